@@ -13,18 +13,15 @@ use zooscope_protocol::api::{
 use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
 use zooscope_protocol::files::ChangePage;
-use zooscope_protocol::history::{
-    ContentionBy, ContentionMap, HistoryStep, IncidentPage, LockTimeline, MuteRequest,
-    NearbyChanges, QueueHistory, RecordedPeriod,
-};
+use zooscope_protocol::history::{IncidentPage, MuteRequest, RecordedPeriod};
 use zooscope_protocol::operation::{ApprovalDecision, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::problem::{DismissRequest, ProblemDetail};
 use zooscope_protocol::recipe::RecipeTrial;
+use zooscope_protocol::request::Request;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath, Zxid};
 
 use crate::router::{encode, redirect_to_sign_in, site_url};
-use crate::timeline::TimeRange;
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
@@ -78,6 +75,13 @@ struct ErrorBody {
 #[derive(serde::Deserialize)]
 struct ClusterName {
     name: String,
+}
+
+pub(crate) async fn read<R>(cluster: &str, request: &R) -> Result<R::Answer>
+where
+    R: Request<Answer: DeserializeOwned>,
+{
+    get(&format!("/api/v1{}", request.url(cluster))).await
 }
 
 pub(crate) async fn clusters() -> Result<Vec<String>> {
@@ -247,83 +251,6 @@ pub(crate) async fn search(
 
 pub(crate) async fn recorded_period(cluster: &str) -> Result<RecordedPeriod> {
     get(&format!("{}/history", cluster_url(cluster))).await
-}
-
-/// The nearest change after `at`, or before it. `lock` is the path of a lock, `None` for all.
-pub(crate) async fn history_step(
-    cluster: &str,
-    at: Timestamp,
-    forward: bool,
-    lock: Option<&str>,
-) -> Result<HistoryStep> {
-    let direction = if forward { "next" } else { "previous" };
-    let path = lock
-        .map(|lock| format!("&path={}", encode(lock, true)))
-        .unwrap_or_default();
-
-    get(&format!(
-        "{}/history/step?at={at}&to={direction}{path}",
-        cluster_url(cluster)
-    ))
-    .await
-}
-
-pub(crate) async fn lock_timeline(
-    cluster: &str,
-    path: &str,
-    TimeRange { from, to }: TimeRange,
-    limit: usize,
-) -> Result<LockTimeline> {
-    let cluster = cluster_url(cluster);
-    let path = encode(path, true);
-    get(&format!(
-        "{cluster}/history/lock?path={path}&from={from}&to={to}&limit={limit}"
-    ))
-    .await
-}
-
-/// The changes of one lock or of all, at most `limit` on each side of a moment.
-pub(crate) async fn nearby_changes(
-    cluster: &str,
-    at: Timestamp,
-    lock: Option<&str>,
-    limit: usize,
-) -> Result<NearbyChanges> {
-    let cluster = cluster_url(cluster);
-    let path = lock
-        .map(|lock| format!("&path={}", encode(lock, true)))
-        .unwrap_or_default();
-
-    get(&format!(
-        "{cluster}/history/changes?at={at}&limit={limit}{path}"
-    ))
-    .await
-}
-
-pub(crate) async fn queue_history(
-    cluster: &str,
-    path: &str,
-    TimeRange { from, to }: TimeRange,
-) -> Result<QueueHistory> {
-    let cluster = cluster_url(cluster);
-    let path = encode(path, true);
-    get(&format!(
-        "{cluster}/history/queue?path={path}&from={from}&to={to}"
-    ))
-    .await
-}
-
-pub(crate) async fn contention(
-    cluster: &str,
-    TimeRange { from, to }: TimeRange,
-    by: ContentionBy,
-    limit: usize,
-) -> Result<ContentionMap> {
-    let cluster = cluster_url(cluster);
-    get(&format!(
-        "{cluster}/history/contention?from={from}&to={to}&by={by}&limit={limit}"
-    ))
-    .await
 }
 
 /// The newest first. `open` selects open or closed incidents.

@@ -1,6 +1,7 @@
 //! The state of the server.
 
 mod files;
+pub mod read;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,26 +10,23 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::zookeeper;
 use zooscope_cluster::{
-    ChangeReceiver, ChangesQuery, Cluster, ContentionQuery, Demand, IncidentRecord, MirrorStats,
-    Problems, Reread,
+    ChangeReceiver, Cluster, Demand, IncidentRecord, MirrorStats, Problems, Reread,
 };
 use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::ExpectedZnode;
-use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::{AuditKind, JournalPage};
 use zooscope_protocol::ensemble::Ensemble;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::files::Certainty;
-use zooscope_protocol::history::{
-    ContentionMap, Direction, LockChange, LockTimeline, QueueHistory, RecordedPeriod, RecordingGap,
-};
+use zooscope_protocol::history::{RecordedPeriod, RecordingGap};
 use zooscope_protocol::problem::CausesQuery;
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::view::{IsLockQuery, Journal, MemberQuery, NodeQuery, StatusQuery};
+use zooscope_protocol::view::{Journal, NodeQuery, StatusQuery};
 use zooscope_protocol::{
     AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath,
 };
@@ -372,111 +370,6 @@ impl VisibleCluster {
         self.cluster.unredacted.recorder().period()
     }
 
-    /// The time of the nearest change of a lock, or of any lock.
-    pub async fn nearest_change(
-        &self,
-        from: Timestamp,
-        direction: Direction,
-        lock: Option<ZnodePath>,
-    ) -> Result<Option<Timestamp>, Refusal> {
-        let visibility = self.visibility.clone();
-        let is_visible = move |path: &ZnodePath| visibility.can_see(path);
-        self.cluster
-            .unredacted
-            .recorder()
-            .nearest_change(from, direction, lock, is_visible)
-            .await
-    }
-
-    /// The changes of locks on one side of a moment, the oldest first.
-    pub async fn lock_changes(&self, query: ChangesQuery) -> Result<Vec<LockChange>, Refusal> {
-        let visibility = self.visibility.clone();
-        let is_visible = move |path: &ZnodePath| visibility.can_see(path);
-        let recorder = self.cluster.unredacted.recorder();
-
-        let mut changes = recorder.lock_changes(query, is_visible).await?;
-        changes.retain(|change| self.visibility.can_see(&change.lock));
-        for change in &mut changes {
-            change.note.redact(&self.visibility);
-        }
-        Ok(changes)
-    }
-
-    /// A queue in a time range. It has no values if the queue or some of its items may be hidden, because samples count all items.
-    pub async fn queue_history(
-        &self,
-        queue: ZnodePath,
-        (from, to): (Timestamp, Timestamp),
-    ) -> Result<QueueHistory, Refusal> {
-        let queue = Some(queue).filter(|queue| self.visibility.can_see_children(queue));
-        let recorder = self.cluster.unredacted.recorder();
-        recorder.queue_history(queue, from, to).await
-    }
-
-    /// The holders and waiters of a lock in a time range.
-    pub async fn lock_timeline(
-        &self,
-        lock: &ZnodePath,
-        (from, to): (Timestamp, Timestamp),
-        limit: usize,
-    ) -> Result<LockTimeline, Refusal> {
-        let no_lock = || {
-            Refusal::from(ReadRefusal::LockNotRecorded {
-                path: Verbatim::new(lock.as_str()),
-            })
-        };
-
-        // Otherwise a refusal because of too many clients would reveal a hidden lock.
-        if !self.visibility.can_see(lock) {
-            return Err(no_lock());
-        }
-
-        let records = self
-            .cluster
-            .unredacted
-            .recorder()
-            .lock_records(lock.clone(), from, to)
-            .await?;
-        let path = lock.clone();
-        let visibility = self.visibility.clone();
-        let cluster = self.cluster.unredacted.clone();
-
-        let timeline = tokio::task::spawn_blocking(move || {
-            let revision =
-                VisibleRevisions::default().get(Arc::new(records.revision()), &visibility);
-            let member = |member: &ZnodePath| {
-                revision.get(&MemberQuery {
-                    lock: &path,
-                    member,
-                })
-            };
-            revision.get(&IsLockQuery(&path)).then(|| LockTimeline {
-                marks: cluster.monitor().marks(from, to),
-                ..records.timeline(limit, member)
-            })
-        });
-
-        let timeline = timeline.await.map_err(|error| {
-            tracing::error!(%error, "cannot build the timeline of a lock");
-            Refusal::from(RequestRefusal::InternalError)
-        })?;
-
-        let timeline = timeline.ok_or_else(no_lock)?;
-        let long_wait_ms = self
-            .cluster
-            .unredacted
-            .mirror()
-            .current()
-            .thresholds
-            .waiting
-            .warn
-            * 1_000;
-        Ok(LockTimeline {
-            long_wait_ms: Some(long_wait_ms),
-            ..timeline
-        })
-    }
-
     /// Like [`Self::revision_at`], but in the present it waits briefly for the details of sessions.
     pub async fn revision_with_sessions(
         &self,
@@ -573,19 +466,6 @@ impl VisibleCluster {
         let mut latest = journal.latest(path, limit, is_visible);
         latest.events.redact(&self.visibility);
         latest
-    }
-
-    /// How long clients were blocked, without hidden locks. Blocks.
-    pub fn contention(&self, query: &ContentionQuery) -> rusqlite::Result<ContentionMap> {
-        let mut map = self
-            .cluster
-            .unredacted
-            .monitor()
-            .contention(query, |path| self.visibility.can_see(path))?;
-        map.gaps
-            .extend(self.cluster.unredacted.recorder().gaps(map.from, map.to));
-        map.marks = self.cluster.unredacted.monitor().marks(map.from, map.to);
-        Ok(map)
     }
 
     /// The problems of the newest revision and of the ensemble.

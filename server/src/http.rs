@@ -49,6 +49,7 @@ use zooscope_protocol::api::{AuditEntry, UserBody};
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::operation::{ApprovalRequired, ExecutionBody};
 use zooscope_protocol::problem::ProblemDetail;
+use zooscope_protocol::request;
 
 pub use error::HttpError;
 pub use openapi::Method;
@@ -266,11 +267,7 @@ fn znode_routes() -> Routes {
 
 fn history_routes() -> Routes {
     Routes::default()
-        .get(
-            "/clusters/{cluster}/history/contention",
-            history::contention,
-            "Get the contention map",
-        )
+        .read::<request::ContentionRequest>("Get the contention map")
         .get(
             "/clusters/{cluster}/problems",
             problems::list,
@@ -311,26 +308,10 @@ fn history_routes() -> Routes {
             history::period,
             "Get the recorded period",
         )
-        .get(
-            "/clusters/{cluster}/history/step",
-            history::step,
-            "Find the nearest change",
-        )
-        .get(
-            "/clusters/{cluster}/history/lock",
-            history::lock,
-            "Get the timeline of a lock",
-        )
-        .get(
-            "/clusters/{cluster}/history/changes",
-            history::changes,
-            "List the changes of locks around a moment",
-        )
-        .get(
-            "/clusters/{cluster}/history/queue",
-            history::queue,
-            "Get the history of a queue",
-        )
+        .read::<request::HistoryStepRequest>("Find the nearest change")
+        .read::<request::LockTimelineRequest>("Get the timeline of a lock")
+        .read::<request::NearbyChangesRequest>("List the changes of locks around a moment")
+        .read::<request::QueueHistoryRequest>("Get the history of a queue")
 }
 
 fn files_routes() -> Routes {

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{LockChange, NearbyChanges};
+use zooscope_protocol::request::NearbyChangesRequest;
+use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::api;
 use crate::browser::is_narrow;
 use crate::components::{dynamic, path_text, short_time, time_of_day, when};
 use crate::router::{MOMENT, Page, Router};
-use crate::state::{Load, Stream, use_fetch};
+use crate::state::{Load, Stream, use_request};
 
 /// On each side of the moment.
 const MAX_CHANGES: usize = 4;
@@ -34,21 +34,19 @@ fn panel() -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let at = move || clock.moment.get().unwrap_or_default();
 
-    let key = move || {
+    let changes = use_request(move || {
         let route = router.route()?;
-        let at = route.moment()?;
-        let lock = match route.page {
-            Page::Lock(path) => Some(path),
+        let path = match &route.page {
+            Page::Lock(path) => Some(ZnodePath::parse(path).ok()?),
             _ => None,
         };
-        Some((route.cluster, at, lock))
-    };
-    let changes = use_fetch(
-        key,
-        |(cluster, at, lock): (String, Timestamp, Option<String>)| async move {
-            api::nearby_changes(&cluster, at, lock.as_deref(), MAX_CHANGES).await
-        },
-    );
+
+        Some(NearbyChangesRequest {
+            at: Some(route.moment()?),
+            path,
+            limit: Some(MAX_CHANGES as u32),
+        })
+    });
 
     changes.refresh_every(REFRESH_INTERVAL, move || {
         let has_room = changes.value(|changes| changes.after.len() < MAX_CHANGES);

@@ -3,8 +3,9 @@
 use leptos::html::Div;
 use leptos::prelude::*;
 use zooscope_protocol::history::{ContentionBy, ContentionRow};
+use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::view::Overview as Summary;
-use zooscope_protocol::{Lock, Timestamp};
+use zooscope_protocol::{Lock, Timestamp, ZnodePath};
 
 use crate::browser::{set_focus, sibling};
 use crate::components::{
@@ -26,7 +27,7 @@ use crate::{api, text};
 const MAX_ROWS: usize = 10;
 pub(super) const AXIS_LABELS: i64 = 9;
 /// The number of contenders to load for finding the busiest moment of a cell.
-const MAX_CONTENDERS: usize = 1_000;
+const MAX_CONTENDERS: u32 = 1_000;
 /// A wait is counted when it is saved, up to this much later.
 const MAX_SAVE_DELAY_MS: i64 = 15_000;
 
@@ -89,19 +90,19 @@ impl MapState {
         };
 
         let is_lock = self.rewind.by.get_untracked() == ContentionBy::Lock;
+        let lock = ZnodePath::parse(&cell.name).ok().filter(|_| is_lock);
         let cluster = untrack(|| self.router.cluster());
 
         self.toasts.run(async move {
-            let waits = TimeRange {
-                from: Timestamp(range.from.0 - MAX_SAVE_DELAY_MS),
-                ..range
-            };
-
-            let timeline = match is_lock {
-                true => api::lock_timeline(&cluster, &cell.name, waits, MAX_CONTENDERS)
-                    .await
-                    .ok(),
-                false => None,
+            let request = lock.map(|path| LockTimelineRequest {
+                path,
+                from: Some(Timestamp(range.from.0 - MAX_SAVE_DELAY_MS)),
+                to: Some(range.to),
+                limit: Some(MAX_CONTENDERS),
+            });
+            let timeline = match request {
+                Some(request) => api::read(&cluster, &request).await.ok(),
+                None => None,
             };
 
             let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use leptos::html::Div;
 use leptos::prelude::*;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::QueueHistory;
+use zooscope_protocol::request::QueueHistoryRequest;
+use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::api;
 use crate::browser::is_narrow;
 use crate::components::{
     dynamic, legend_entry, option_control, pointer_position, short_time, time_axis, time_chart,
@@ -15,7 +15,7 @@ use crate::components::{
 };
 use crate::format::{format_duration_seconds, format_number, format_rate, or_unknown};
 use crate::router::{Router, SPAN};
-use crate::state::{CHART_SPANS, Fetch, Rewind, use_fetch};
+use crate::state::{CHART_SPANS, Fetch, Rewind, use_request};
 use crate::timeline::{Shape, frame, gap_sides, highest, step_line, value_at};
 
 /// Queues are sampled at this interval.
@@ -99,16 +99,18 @@ struct Charts {
 
 impl Charts {
     fn load(path: String, refresh_interval: Duration) -> Self {
-        let router = expect_context::<Router>();
         let rewind = expect_context::<Rewind>();
 
         // The axis changes when the map arrives.
-        let key = move || {
+        let recorded = use_request(move || {
             let has_axis = rewind.with_map(|_| ()).is_some() || rewind.error().is_some();
-            has_axis.then(|| (router.cluster(), path.clone(), rewind.axis()))
-        };
-        let recorded = use_fetch(key, |(cluster, path, axis)| async move {
-            api::queue_history(&cluster, &path, axis).await
+            let axis = has_axis.then(|| rewind.axis())?;
+
+            Some(QueueHistoryRequest {
+                path: ZnodePath::parse(&path).ok()?,
+                from: Some(axis.from),
+                to: Some(axis.to),
+            })
         });
         recorded.refresh_every(refresh_interval, move || rewind.moment().is_none());
 

@@ -9,9 +9,12 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use leptos::prelude::*;
+use serde::de::DeserializeOwned;
+use zooscope_protocol::request::Request;
 
-use crate::api::ApiError;
+use crate::api::{self, ApiError};
 use crate::browser::scoped_interval;
+use crate::router::Router;
 
 /// The state of a [`Fetch`] for its current key.
 pub(crate) enum Load<'a, T> {
@@ -34,6 +37,21 @@ impl<T> Clone for Fetch<T> {
 }
 
 impl<T> Copy for Fetch<T> {}
+
+/// Loads the answer to a request about the cluster of the page, and again whenever one of the two changes.
+pub(crate) fn use_request<R>(
+    request: impl Fn() -> Option<R> + Send + Sync + 'static,
+) -> Fetch<R::Answer>
+where
+    R: Request + Clone + PartialEq + Send + Sync + 'static,
+    R::Answer: DeserializeOwned + Send + Sync,
+{
+    let router = expect_context::<Router>();
+    use_fetch(
+        move || Some((router.cluster(), request()?)),
+        |(cluster, request)| async move { api::read(&cluster, &request).await },
+    )
+}
 
 /// Calls `fetch` for each new key, until the calling component is removed. Nothing is loaded while the key is `None`.
 ///
@@ -58,7 +76,7 @@ where
             .is_ok_and(|mut current| std::mem::replace(&mut *current, next) != *current)
     };
 
-    let start = move || -> Option<Request> {
+    let start = move || -> Option<Loading> {
         let key = requested_key.lock().ok()?.clone()?;
         let response = fetch(key);
         Some(Box::pin(
@@ -134,7 +152,7 @@ impl<T: Send + Sync + 'static> Fetch<T> {
 }
 
 type Value = Box<dyn Any + Send + Sync>;
-type Request = Pin<Box<dyn Future<Output = Result<Value, ApiError>>>>;
+type Loading = Pin<Box<dyn Future<Output = Result<Value, ApiError>>>>;
 type Outcome = Result<(), ApiError>;
 
 /// A [`Fetch`] without the types of its key and value. Signals of each such type would make the program larger.
@@ -154,7 +172,7 @@ impl Requests {
     /// `update_key` returns whether the key has changed. `start` returns `None` without a key.
     fn new(
         update_key: Box<dyn Fn() -> bool + Send + Sync>,
-        start: Box<dyn Fn() -> Option<Request>>,
+        start: Box<dyn Fn() -> Option<Loading>>,
     ) -> Self {
         let last_outcome = RwSignal::new(None);
         let last_value = RwSignal::new(None);
@@ -211,7 +229,7 @@ impl Requests {
 
 /// Drops the request as soon as it is polled and no longer wanted. Leaves the waker of the task in `waker`.
 async fn run_while(
-    mut request: Request,
+    mut request: Loading,
     is_wanted: impl Fn() -> bool,
     waker: StoredValue<Option<Waker>>,
 ) -> Option<Result<Value, ApiError>> {

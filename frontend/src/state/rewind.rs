@@ -1,10 +1,11 @@
 //! Moves the page through the recorded past, and loads the chart of the time around the shown moment.
 
 use leptos::prelude::*;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{
-    ContentionBy, ContentionMap, ContentionRow, Incident, RecordingGap,
+    ContentionBy, ContentionMap, ContentionRow, Direction, Incident, RecordingGap,
 };
+use zooscope_protocol::request::{ContentionRequest, HistoryStepRequest};
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api::ApiError;
 use crate::router::{MOMENT, Page, Router, SPAN, UrlOption};
@@ -14,7 +15,7 @@ use crate::{api, text};
 
 /// How often the newest part of the chart is loaded.
 const REFRESH_INTERVAL_MS: i64 = 30_000;
-const MAX_ROWS: usize = 50;
+const MAX_ROWS: u32 = 50;
 const MAX_INCIDENTS: usize = 200;
 
 pub(crate) static CHART_SPANS: [UrlOption<i64>; 3] = [
@@ -52,7 +53,13 @@ impl Chart {
         let fitted = range.fitted(period.as_ref().ok().and_then(|period| period.since));
         let is_fitted = fitted != *range;
 
-        let mut map = api::contention(cluster, fitted, *by, MAX_ROWS).await?;
+        let contention = ContentionRequest {
+            from: Some(fitted.from),
+            to: Some(fitted.to),
+            by: *by,
+            limit: Some(MAX_ROWS),
+        };
+        let mut map = api::read(cluster, &contention).await?;
         let incidents = api::incidents(cluster, None, MAX_INCIDENTS).await;
 
         let (start, mut recording_gaps) = match period {
@@ -270,11 +277,15 @@ impl Rewind {
             .unwrap_or_else(|| untrack(|| self.clock.present()));
 
         self.toasts.run(async move {
-            let lock = match &route.page {
-                Page::Lock(path) => Some(path.as_str()),
+            let path = match &route.page {
+                Page::Lock(path) => ZnodePath::parse(path).ok(),
                 _ => None,
             };
-            let step = api::history_step(&route.cluster, at, forward, lock).await?;
+            let to = match forward {
+                true => Direction::Next,
+                false => Direction::Previous,
+            };
+            let step = api::read(&route.cluster, &HistoryStepRequest { at, to, path }).await?;
 
             match step.at {
                 Some(at) => self.open(at),

@@ -1,5 +1,6 @@
 //! Sends requests to a running console, or to a read-only one inside this process.
 
+use std::marker::PhantomData;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ use zooscope_protocol::api::{
     AGE_HEADER, CERTAINTY_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER, ZXID_HEADER,
 };
 use zooscope_protocol::files::FilesInfo;
-use zooscope_protocol::{ClusterStatus, Timestamp, View};
+use zooscope_protocol::{ClusterStatus, Timestamp, View, request};
 
 use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};
@@ -108,6 +109,18 @@ enum Transport {
 struct Payload {
     media_type: &'static str,
     bytes: Bytes,
+}
+
+/// An answer as the console has sent it. `--json` prints this, so that it keeps the fields and codes of a newer console.
+pub(super) struct Json<T> {
+    pub(super) value: Value,
+    answer: PhantomData<T>,
+}
+
+impl<T: DeserializeOwned> Json<T> {
+    pub(super) fn parse(&self) -> Result<T, Failure> {
+        from_json(&self.value)
+    }
 }
 
 pub(super) type Parameters<'a> = [(&'a str, &'a str)];
@@ -327,6 +340,17 @@ impl Client {
         })
     }
 
+    pub(super) async fn read_json<R: request::Request>(
+        &self,
+        request: &R,
+    ) -> Result<Json<R::Answer>, Failure> {
+        let bytes = self.send(&request.url(&self.cluster), None).await?;
+        Ok(Json {
+            value: parse_json(&bytes)?,
+            answer: PhantomData,
+        })
+    }
+
     pub(super) async fn get_bytes(
         &self,
         path: &str,
@@ -394,15 +418,21 @@ impl Client {
         parameters: &Parameters<'_>,
         body: Option<Payload>,
     ) -> Result<Bytes, Failure> {
+        let query = serde_urlencoded::to_string(parameters).unwrap_or_default();
+        self.send(&format!("/clusters{path}?{query}"), body).await
+    }
+
+    /// `address` is a path below `/api/v1` with its query.
+    async fn send(&self, address: &str, body: Option<Payload>) -> Result<Bytes, Failure> {
+        let (path, query) = address.split_once('?').unwrap_or((address, ""));
+        let base_path = self.url.path().trim_end_matches('/');
+
         let mut url = self.url.clone();
-        url.set_path(&format!(
-            "{}/api/v1/clusters{path}",
-            self.url.path().trim_end_matches('/')
-        ));
-        url.query_pairs_mut().extend_pairs(parameters);
+        url.set_path(&format!("{base_path}/api/v1{path}"));
+        url.set_query(Some(query));
 
         let is_post = body.is_some();
-        let (status, headers, bytes) = self.transport.send(url, body).await.map_err(|error| {
+        let (status, headers, bytes) = self.transport.send(&url, body).await.map_err(|error| {
             let advice = if is_post {
                 "check the audit log before you try again"
             } else {
@@ -420,7 +450,7 @@ impl Client {
             let mut worst = self.freshness.lock();
             *worst = Some(worst.map_or(freshness, |earlier| worse(earlier, freshness)));
         }
-        if let Some(moment) = self.read_moment(&headers, parameters) {
+        if let Some(moment) = self.read_moment(&headers, &url) {
             self.moment.lock().get_or_insert(moment);
         }
         if status.is_success() {
@@ -454,9 +484,9 @@ impl Client {
         })
     }
 
-    fn read_moment(&self, headers: &HeaderMap, parameters: &Parameters<'_>) -> Option<FilesMoment> {
+    fn read_moment(&self, headers: &HeaderMap, url: &Url) -> Option<FilesMoment> {
         let text = |name: &str| headers.get(name)?.to_str().ok();
-        let at = match parameters.iter().find(|(name, _)| *name == "at") {
+        let at = match url.query_pairs().find(|(name, _)| name == "at") {
             Some((_, at)) => at.parse().ok()?,
             None => self.files?.until,
         };
@@ -472,7 +502,7 @@ impl Client {
 impl Transport {
     async fn send(
         &self,
-        url: Url,
+        url: &Url,
         body: Option<Payload>,
     ) -> anyhow::Result<(StatusCode, HeaderMap, Bytes)> {
         let origin = url.origin().ascii_serialization();
@@ -492,7 +522,7 @@ impl Transport {
                     Some(token) => request.bearer_auth(token.expose()),
                     None => request.header(header::ORIGIN, origin),
                 };
-                let response = request.timeout(timeout(&url)).send().await?;
+                let response = request.timeout(timeout(url)).send().await?;
 
                 Ok((
                     response.status(),

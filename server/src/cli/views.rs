@@ -11,6 +11,7 @@ use zooscope_protocol::history::{
     ContenderEnd, LockTimeline, RecordedContender, RecordedPeriod, RecordingGap,
 };
 use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{
     Child, Lock, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp,
 };
@@ -39,7 +40,6 @@ pub(super) async fn render(
     view: &ViewCommand,
     as_json: bool,
 ) -> Result<Output, Failure> {
-    let limit = zooscope_protocol::View::MAX_ROWS.to_string();
     let mut failure = None;
     let content = match view {
         // Pages in this order don't skip or repeat rows that change meanwhile.
@@ -100,18 +100,18 @@ pub(super) async fn render(
             format(&list, as_json, |list| problems::describe(&list))?
         }
         ViewCommand::History { lock, since } => {
-            let from = history_start(client, *since);
-            let parameters = [
-                ("path", lock.path.resolve(client).await?.as_str()),
-                ("from", &from.to_string()),
-                ("limit", &limit),
-            ];
+            let request = LockTimelineRequest {
+                path: lock.path.resolve(client).await?.clone(),
+                from: Some(history_start(client, *since)),
+                to: None,
+                limit: Some(zooscope_protocol::View::MAX_ROWS),
+            };
 
-            format(
-                &client.get("history/lock", &parameters).await?,
-                as_json,
-                history,
-            )?
+            let timeline = client.read_json(&request).await?;
+            match as_json {
+                true => Content::Json(timeline.value),
+                false => Content::Bytes(history(timeline.parse()?).into()),
+            }
         }
     };
     Ok(Output { content, failure })

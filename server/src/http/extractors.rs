@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::rejection::JsonRejection;
-use axum::extract::{FromRequest, FromRequestParts, Path, Request};
+use axum::extract::{FromRequest, FromRequestParts, Path, RawPathParams, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use axum::{Json, RequestPartsExt};
@@ -11,9 +11,10 @@ use futures::StreamExt;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_urlencoded::Deserializer;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{PathError, Timestamp, View, ZnodePath};
+use zooscope_protocol::{PathError, Timestamp, ZnodePath};
 
 use super::HttpError;
 use super::middleware::RequestIdentity;
@@ -27,7 +28,10 @@ const MAX_BODY_BYTES: usize = 64 * 1024;
 pub(super) const MAX_LONG_BODY_BYTES: usize = 24 * 1024 * 1024;
 const MAX_DRAINED_BYTES: usize = 8 * 1024 * 1024;
 
-/// The query parameters.
+/// The parameters that name a znode. An invalid value has a code of its own.
+const PATH_PARAMETERS: [&str; 3] = ["path", "source", "znode"];
+
+/// The query parameters, and those in the route except `cluster`.
 #[derive(Debug)]
 pub(super) struct Query<T>(pub(super) T);
 
@@ -67,15 +71,7 @@ pub(super) fn bad_path(error: PathError) -> HttpError {
 }
 
 pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, HttpError> {
-    let limit = given.unwrap_or(default);
-    if (1..=View::MAX_ROWS).contains(&limit) {
-        Ok(limit as usize)
-    } else {
-        Err(RequestRefusal::InvalidLimit {
-            max: View::MAX_ROWS,
-        }
-        .into())
-    }
+    Ok(crate::app::read::check_limit(given, default)?)
 }
 
 /// Whether the client asks for a media type by its name.
@@ -160,13 +156,35 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, HttpError> {
-        let query = axum::extract::Query::<T>::try_from_uri(&parts.uri);
-        query.map(|query| Self(query.0)).map_err(|rejection| {
-            HttpError::from(RequestRefusal::InvalidQuery {
-                error: Verbatim::new(rejection.body_text()),
-            })
-        })
+        let query = all_parameters(parts).await?;
+        let parameters = form_urlencoded::parse(query.as_bytes());
+        let request = serde_path_to_error::deserialize(Deserializer::new(parameters));
+
+        // Some requests accept an empty path as "no filter".
+        for (name, value) in parameters {
+            let is_no_filter = value.is_empty() && request.is_ok();
+            if PATH_PARAMETERS.contains(&&*name) && !is_no_filter {
+                parse_path(&value)?;
+            }
+        }
+
+        request.map(Self).map_err(|error| invalid_query(&error))
     }
+}
+
+async fn all_parameters(parts: &mut Parts) -> Result<String, HttpError> {
+    let in_route = parts.extract::<RawPathParams>().await;
+    let in_route = in_route.map_err(|error| invalid_query(&error))?;
+    let in_route = in_route.iter().filter(|(name, _)| *name != "cluster");
+
+    let query = parts.uri.query().unwrap_or_default().to_owned();
+    let mut query = form_urlencoded::Serializer::for_suffix(query, 0);
+    Ok(query.extend_pairs(in_route).finish())
+}
+
+fn invalid_query(error: &dyn std::error::Error) -> HttpError {
+    let error = Verbatim::new(error.to_string());
+    RequestRefusal::InvalidQuery { error }.into()
 }
 
 /// Reads a body, or returns `None` if it is too long. The rest of such a body is drained: a client that is still sending when the

@@ -10,6 +10,8 @@ use axum::routing::{MethodFilter, on};
 use axum::{Extension, Json, Router};
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::api;
@@ -19,6 +21,7 @@ use super::extractors::{Body, Query};
 use crate::VERSION;
 use crate::access::Principal;
 use crate::actions::ActionContext;
+use crate::app::read::Read;
 use crate::app::{App, ClusterContext, VisibleCluster};
 
 const JSON: &str = "application/json";
@@ -145,6 +148,18 @@ impl Routes {
     method!(post, Post);
     method!(put, Put);
     method!(delete, Delete);
+
+    /// Adds the route of a request about a cluster.
+    pub(super) fn read<R>(self, summary: &'static str) -> Self
+    where
+        R: Read + DeserializeOwned + JsonSchema + Send + 'static,
+        R::Answer: Serialize + JsonSchema + Send,
+    {
+        let handler = |context: ClusterContext, Query(request): Query<R>| async move {
+            Ok::<_, HttpError>(Json(context.read(request).await?))
+        };
+        self.get(R::PATH, handler, summary)
+    }
 
     /// Adds a route outside the API.
     pub(super) fn undocumented<T: 'static>(
@@ -403,7 +418,6 @@ describe_handler!(A, B, C, D);
 mod tests {
     use std::collections::BTreeSet;
 
-    use serde::Serialize;
     use strum::IntoEnumIterator;
     use zooscope_protocol::action::{EffectCode, GuardCode, PromptCode, WarningCode};
     use zooscope_protocol::api::{AuditKind, AuditOutcome};

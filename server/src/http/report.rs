@@ -9,6 +9,7 @@ use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::history::{ContenderEnd, Incident, LockTimeline, RecordedContender};
 use zooscope_protocol::problem::{Culprit, ProblemClient, ProblemRow, ProblemState};
+use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{Event, Finding, Timestamp, ZnodePath};
 
 use super::incidents::{ACTION_DELAY_MS, with_actions};
@@ -17,7 +18,7 @@ use crate::app::ClusterContext;
 
 const MAX_LOCKS: usize = 10;
 /// For each lock.
-const MAX_CONTENDERS: usize = 1_000;
+const MAX_CONTENDERS: u32 = 1_000;
 /// Actions are not counted.
 const MAX_EVENTS: usize = 200;
 const REQUESTED: &str = "requested";
@@ -66,15 +67,17 @@ pub(super) async fn respond(
     let findings = findings.chain([&problem.finding]).chain(&problem.symptoms);
     let locks: BTreeSet<ZnodePath> = findings.flat_map(Finding::locks).cloned().collect();
 
-    let cluster = context.visible();
-    let range = (
-        start,
-        now.min(Timestamp(end.0.saturating_add(ACTION_DELAY_MS))),
-    );
+    let until = now.min(Timestamp(end.0.saturating_add(ACTION_DELAY_MS)));
     let mut timelines = Vec::new();
     for lock in locks.iter().take(MAX_LOCKS) {
-        let timeline = cluster.lock_timeline(lock, range, MAX_CONTENDERS).await;
-        timelines.extend(timeline.ok());
+        // A problem may have begun in this millisecond, and an empty range is refused.
+        let request = LockTimelineRequest {
+            path: lock.clone(),
+            from: Some(start.min(Timestamp(until.0.saturating_sub(1)))),
+            to: Some(until),
+            limit: Some(MAX_CONTENDERS),
+        };
+        timelines.extend(context.read(request).await.ok());
     }
 
     // An open problem has only its current clients, and is no incident in its first seconds.

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use leptos::html::Div;
 use leptos::prelude::*;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{ContenderEnd, LockTimeline, Percentiles, RecordedContender};
+use zooscope_protocol::request::LockTimelineRequest;
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::{has_modifier, scoped_interval, sleep};
 use crate::components::{
@@ -24,7 +25,7 @@ use crate::timeline::{
 };
 use crate::{api, text};
 
-const MAX_CONTENDERS: usize = 1_000;
+const MAX_CONTENDERS: u32 = 1_000;
 const INITIAL_SPAN_MS: i64 = HOUR_MS / 4;
 const ZOOM_FACTOR: f64 = 1.5;
 /// How far the buttons move the chart, as a share of its width.
@@ -137,14 +138,20 @@ impl TimelineState {
         let info = expect_context::<ClusterState>().info;
         let knows_present = move || info.read().is_some() || clock.files().is_some();
 
-        let loaded = use_fetch(
-            move || knows_present().then(|| (router.cluster(), path.clone(), range.get())),
-            move |(cluster, path, range)| async move {
-                sleep(LOAD_DELAY).await;
-                let timeline = api::lock_timeline(&cluster, &path, range, MAX_CONTENDERS).await?;
-                Ok((timeline, now()))
-            },
-        );
+        let request = move || {
+            let TimeRange { from, to } = range.get();
+            let request = LockTimelineRequest {
+                path: ZnodePath::parse(&path).ok()?,
+                from: Some(from),
+                to: Some(to),
+                limit: Some(MAX_CONTENDERS),
+            };
+            knows_present().then(|| (router.cluster(), request))
+        };
+        let loaded = use_fetch(request, move |(cluster, request)| async move {
+            sleep(LOAD_DELAY).await;
+            Ok((api::read(&cluster, &request).await?, now()))
+        });
 
         let start = use_fetch(
             move || Some(router.cluster()),

@@ -8,7 +8,7 @@ use crate::fact::Statement;
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
 /// In which direction the nearest change is searched.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
@@ -49,7 +49,7 @@ impl RecordingGap {
     }
 }
 
-/// Answer to `GET /clusters/C/history/step?at=&to=next&path=`.
+/// Where a step through the recording ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HistoryStep {
@@ -57,7 +57,7 @@ pub struct HistoryStep {
     pub at: Option<Timestamp>,
 }
 
-/// Answer to `GET /clusters/C/history/changes?at=&path=&limit=`: the changes of locks that are nearest to a moment.
+/// The changes of locks that are nearest to a moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NearbyChanges {
@@ -76,7 +76,7 @@ pub struct LockChange {
     pub note: Statement<EventNote>,
 }
 
-/// Answer to `GET /clusters/C/history/queue?path=&from=&to=`: a queue in at most 120 columns of time.
+/// A queue in at most 120 columns of time.
 ///
 /// Each list has one value for each column. A value is `null` if nothing was recorded, the queue did not exist, or its recipe does not
 /// show it. Changed queues are sampled every ten seconds, at most 50 at a time, so a shorter peak may be missing.
@@ -101,7 +101,7 @@ pub struct QueueHistory {
     pub gaps: Vec<RecordingGap>,
 }
 
-/// Answer to `GET /clusters/C/history/lock?path=&from=&to=&limit=`: the holders and waiters of a lock.
+/// The holders and waiters of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockTimeline {
@@ -215,7 +215,7 @@ pub enum ContentionBy {
     Session,
 }
 
-/// Answer to `GET /clusters/C/history/contention?from=&to=&by=&limit=`: how long clients were blocked, by time.
+/// How long clients were blocked, by time.
 ///
 /// It adds up the waits of the timelines, up to ten seconds late. Each column has the 100 locks with the longest waits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

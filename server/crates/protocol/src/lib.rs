@@ -31,6 +31,7 @@ pub mod recipe;
 pub mod redact;
 pub mod remedy;
 pub mod replica;
+pub mod request;
 #[cfg(feature = "schema")]
 mod schema;
 pub mod search;

@@ -104,7 +104,8 @@ macro_rules! nothing_to_redact {
 }
 pub(crate) use nothing_to_redact;
 
-/// Implements [`Redact`] for answers that are made from a restricted revision alone. It has no hidden znodes and no masked data.
+/// Implements [`Redact`] for answers that are made only from what the reader may see, such as a restricted revision. Their totals
+/// would reveal hidden rows if these were removed afterwards.
 pub(crate) use nothing_to_redact as already_restricted;
 
 nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);

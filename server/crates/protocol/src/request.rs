@@ -1,0 +1,66 @@
+//! The reads of the HTTP API, one file for each topic. The server, the site, the command line and the OpenAPI document use these types.
+
+mod history;
+
+use serde::Serialize;
+
+pub use history::*;
+
+/// A `GET` request. Its fields are its query parameters, unless [`Self::PATH`] has a placeholder with their name.
+pub trait Request: Serialize {
+    /// Below `/api/v1`, such as `/clusters/{cluster}/plans/{id}`.
+    const PATH: &str;
+
+    /// The JSON of a successful response.
+    type Answer;
+
+    /// The path below `/api/v1` with the query. `cluster` is ignored if the request is about the whole console.
+    fn url(&self, cluster: &str) -> String {
+        url(Self::PATH, cluster, &query(self))
+    }
+}
+
+/// Empty for a request with a list or a map, which a query cannot express. The server then names the missing parameter.
+fn query(request: &(impl Serialize + ?Sized)) -> String {
+    serde_urlencoded::to_string(request).unwrap_or_default()
+}
+
+fn url(template: &str, cluster: &str, query: &str) -> String {
+    let cluster: String = form_urlencoded::byte_serialize(cluster.as_bytes()).collect();
+    let mut url = template.replace("{cluster}", &cluster);
+    let mut separator = '?';
+
+    for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+        let placeholder = format!("{{{name}}}");
+        if url.contains(&placeholder) {
+            url = url.replace(&placeholder, value);
+            continue;
+        }
+
+        // Paths and times stay readable.
+        let value = value.replace("%2F", "/").replace("%3A", ":");
+        url += &format!("{separator}{name}={value}");
+        separator = '&';
+    }
+    url
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Timestamp, ZnodePath};
+
+    #[test]
+    fn url_has_only_the_given_parameters() {
+        let request = QueueHistoryRequest {
+            path: ZnodePath::parse("/jobs/a&b=%2F c").unwrap(),
+            from: Some(Timestamp(0)),
+            to: None,
+        };
+
+        assert_eq!(
+            request.url("eu/prod"),
+            "/clusters/eu%2Fprod/history/queue?path=/jobs/a%26b%3D%252F+c&from=1970-01-01T00:00:00.000Z"
+        );
+    }
+}

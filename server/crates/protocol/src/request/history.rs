@@ -1,0 +1,115 @@
+//! The recorded past.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::history::{
+    ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
+};
+use crate::redact::{Reader, Redact, already_restricted, nothing_to_redact};
+use crate::{Timestamp, ZnodePath};
+
+/// The time of the nearest change of a lock.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct HistoryStepRequest {
+    /// Where the search starts.
+    pub at: Timestamp,
+    pub to: Direction,
+    /// The path of a lock. By default all locks.
+    pub path: Option<ZnodePath>,
+}
+
+impl Request for HistoryStepRequest {
+    const PATH: &str = "/clusters/{cluster}/history/step";
+    type Answer = HistoryStep;
+}
+
+/// The changes of locks before and after a moment.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct NearbyChangesRequest {
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+    /// The path of a lock. By default all locks.
+    pub path: Option<ZnodePath>,
+    /// The maximum number of changes on each side, 1 to 10,000. By default 10.
+    pub limit: Option<u32>,
+}
+
+impl Request for NearbyChangesRequest {
+    const PATH: &str = "/clusters/{cluster}/history/changes";
+    type Answer = NearbyChanges;
+}
+
+/// The holders and waiters of a lock in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LockTimelineRequest {
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+    /// The maximum number of contenders, 1 to 10,000. By default 1,000.
+    pub limit: Option<u32>,
+}
+
+impl Request for LockTimelineRequest {
+    const PATH: &str = "/clusters/{cluster}/history/lock";
+    type Answer = LockTimeline;
+}
+
+/// The depth, the age of the oldest item, the rates and the consumers of a queue in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct QueueHistoryRequest {
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for QueueHistoryRequest {
+    const PATH: &str = "/clusters/{cluster}/history/queue";
+    type Answer = QueueHistory;
+}
+
+/// How long clients were blocked in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ContentionRequest {
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+    #[serde(default)]
+    pub by: ContentionBy,
+    /// The maximum number of rows, 1 to 10,000. By default 50.
+    pub limit: Option<u32>,
+}
+
+impl Request for ContentionRequest {
+    const PATH: &str = "/clusters/{cluster}/history/contention";
+    type Answer = ContentionMap;
+}
+
+nothing_to_redact!(HistoryStep, QueueHistory);
+already_restricted!(ContentionMap, LockTimeline);
+
+impl Redact for NearbyChanges {
+    fn redact(&mut self, reader: &dyn Reader) {
+        for changes in [&mut self.before, &mut self.after] {
+            changes.retain(|change| reader.can_see(&change.lock));
+            for change in changes {
+                change.note.redact(reader);
+            }
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The recorded past: the changes of locks, their timelines, the charts of queues, and the contention map.
+
+use std::sync::Arc;
+
+use zooscope_cluster::{ChangesQuery, ContentionQuery};
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::history::{
+    ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
+};
+use zooscope_protocol::request::{
+    ContentionRequest, HistoryStepRequest, LockTimelineRequest, NearbyChangesRequest,
+    QueueHistoryRequest,
+};
+use zooscope_protocol::view::{IsLockQuery, MemberQuery};
+use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
+
+use super::{Read, Source, check_limit, in_background, internal_error};
+use crate::access::visibility::VisibleRevisions;
+
+const DEFAULT_RANGE_MS: i64 = 60 * 60 * 1_000;
+
+impl Read for HistoryStepRequest {
+    async fn answer(self, source: Source) -> Result<HistoryStep, Refusal> {
+        let recorder = source.unredacted.recorder();
+        let nearest = recorder.nearest_change(self.at, self.to, self.path, source.path_filter());
+
+        Ok(HistoryStep { at: nearest.await? })
+    }
+}
+
+impl Read for NearbyChangesRequest {
+    async fn answer(self, source: Source) -> Result<NearbyChanges, Refusal> {
+        let at = self.at.unwrap_or_else(|| source.visible.now());
+        let limit = check_limit(self.limit, 10)?;
+
+        let recorder = source.unredacted.recorder();
+        let changes = |direction| {
+            let query = ChangesQuery {
+                at,
+                direction,
+                lock: self.path.clone(),
+                limit,
+            };
+            recorder.lock_changes(query, source.path_filter())
+        };
+
+        Ok(NearbyChanges {
+            before: changes(Direction::Previous).await?,
+            after: changes(Direction::Next).await?,
+        })
+    }
+}
+
+impl Read for LockTimelineRequest {
+    async fn answer(self, source: Source) -> Result<LockTimeline, Refusal> {
+        let limit = check_limit(self.limit, 1_000)?;
+        let (from, to) = time_range(&source, self.from, self.to)?;
+        let lock = self.path;
+
+        // Otherwise a refusal because of too many clients would reveal a hidden lock.
+        if !source.visible.visibility.can_see(&lock) {
+            return Err(not_recorded(&lock));
+        }
+
+        let recorder = source.unredacted.recorder();
+        let records = recorder.lock_records(lock.clone(), from, to).await?;
+        let long_wait_s = source.unredacted.mirror().current().thresholds.waiting.warn;
+
+        in_background(move || {
+            let revision = Arc::new(records.revision());
+            let revision = VisibleRevisions::default().get(revision, &source.visible.visibility);
+            if !revision.get(&IsLockQuery(&lock)) {
+                return Err(not_recorded(&lock));
+            }
+
+            let lock = &lock;
+            let member = |member: &ZnodePath| revision.get(&MemberQuery { lock, member });
+            Ok(LockTimeline {
+                marks: source.unredacted.monitor().marks(from, to),
+                long_wait_ms: Some(long_wait_s * 1_000),
+                ..records.timeline(limit, member)
+            })
+        })
+        .await
+    }
+}
+
+impl Read for QueueHistoryRequest {
+    async fn answer(self, source: Source) -> Result<QueueHistory, Refusal> {
+        let (from, to) = time_range(&source, self.from, self.to)?;
+
+        // Samples count all items, so there are no values if some items may be hidden.
+        let visibility = &source.visible.visibility;
+        let queue = Some(self.path).filter(|queue| visibility.can_see_children(queue));
+
+        let recorder = source.unredacted.recorder();
+        recorder.queue_history(queue, from, to).await
+    }
+}
+
+impl Read for ContentionRequest {
+    async fn answer(self, source: Source) -> Result<ContentionMap, Refusal> {
+        let limit = check_limit(self.limit, 50)?;
+        let (from, to) = time_range(&source, self.from, self.to)?;
+        let query = ContentionQuery {
+            from,
+            to,
+            by: self.by,
+            limit,
+        };
+
+        in_background(move || {
+            let monitor = source.unredacted.monitor();
+            let mut map = monitor
+                .contention(&query, source.path_filter())
+                .map_err(|error| internal_error("cannot read the contention map", &error))?;
+
+            let gaps = source.unredacted.recorder().gaps(map.from, map.to);
+            map.gaps.extend(gaps);
+            map.marks = monitor.marks(map.from, map.to);
+            Ok(map)
+        })
+        .await
+    }
+}
+
+fn time_range(
+    source: &Source,
+    from: Option<Timestamp>,
+    to: Option<Timestamp>,
+) -> Result<(Timestamp, Timestamp), RequestRefusal> {
+    let to = to.unwrap_or_else(|| source.visible.now());
+    let from = from.unwrap_or(Timestamp(to.0.saturating_sub(DEFAULT_RANGE_MS)));
+
+    if from < to {
+        Ok((from, to))
+    } else {
+        Err(RequestRefusal::EmptyTimeRange)
+    }
+}
+
+fn not_recorded(lock: &ZnodePath) -> Refusal {
+    let path = Verbatim::new(lock.as_str());
+    ReadRefusal::LockNotRecorded { path }.into()
+}
