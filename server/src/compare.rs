@@ -2,6 +2,8 @@
 //!
 //! Names and data come from one revision of each mirror. Only long data and ACLs are read from ZooKeeper.
 
+mod read;
+
 use std::collections::HashSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -1,35 +1,28 @@
 //! The HTTP API and the site.
 
-mod actions;
 mod assets;
-mod audit;
-mod clusters;
-mod compare;
+mod audit_export;
 mod download;
 mod error;
 mod export;
 mod extractors;
-mod files;
+mod freeze;
 mod freshness;
 mod health;
-mod history;
 mod incidents;
-mod locks;
 mod login;
 mod metrics;
 mod middleware;
+mod node_data;
 mod one_time_key;
 mod openapi;
 mod plans;
 mod problems;
-mod queues;
 mod recipes;
 mod report;
 mod saved;
-mod search;
 pub mod server;
-mod sessions;
-mod tree;
+mod stream;
 mod uploads;
 
 use std::any::Any;
@@ -49,7 +42,7 @@ use zooscope_protocol::api::{AuditEntry, UserBody};
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::operation::{ApprovalRequired, ExecutionBody};
 use zooscope_protocol::problem::ProblemDetail;
-use zooscope_protocol::request;
+use zooscope_protocol::request::{self, Request as _};
 
 pub use error::HttpError;
 pub use openapi::Method;
@@ -145,13 +138,9 @@ fn slow_routes() -> Routes {
             "Upload an export",
         )
         .accepts_file()
+        .read::<request::CompareRequest>("Compare a subtree or an upload with a subtree")
         .get(
-            "/clusters/{cluster}/compare",
-            compare::differences,
-            "Compare a subtree or an upload with a subtree",
-        )
-        .get(
-            "/clusters/{cluster}/saved",
+            request::SavedZnodesRequest::PATH,
             saved::saved,
             "Export the znodes that an action or a job has saved",
         )
@@ -160,20 +149,12 @@ fn slow_routes() -> Routes {
 
 fn cluster_routes() -> Routes {
     Routes::default()
-        .get("/clusters", clusters::list, "List clusters")
-        .get(
-            "/clusters/{cluster}/ensemble",
-            clusters::ensemble,
-            "Get the health of the servers",
-        )
-        .get(
-            "/clusters/{cluster}/events",
-            clusters::events,
-            "List events",
-        )
+        .read_console::<request::ClustersRequest>("List clusters")
+        .read::<request::EnsembleRequest>("Get the health of the servers")
+        .read::<request::EventsRequest>("List events")
         .get(
             "/clusters/{cluster}/stream",
-            clusters::stream,
+            stream::open,
             "Open the WebSocket",
         )
         .returns_media(StatusCode::SWITCHING_PROTOCOLS, &[])
@@ -182,99 +163,51 @@ fn cluster_routes() -> Routes {
 
 fn lock_and_queue_routes() -> Routes {
     Routes::default()
-        .get("/clusters/{cluster}/locks", locks::list, "List locks")
-        .get("/clusters/{cluster}/locks/at", locks::get, "Get a lock")
-        .get("/clusters/{cluster}/queues", queues::list, "List queues")
-        .get("/clusters/{cluster}/queues/at", queues::get, "Get a queue")
-        .get(
-            "/clusters/{cluster}/queues/items",
-            queues::items,
-            "List the items of a queue",
-        )
-        .get(
-            "/clusters/{cluster}/deadlocks",
-            locks::deadlocks,
-            "List deadlocks",
-        )
+        .read::<request::LocksRequest>("List locks")
+        .read::<request::LockRequest>("Get a lock")
+        .read::<request::QueuesRequest>("List queues")
+        .read::<request::QueueRequest>("Get a queue")
+        .read::<request::QueueItemsRequest>("List the items of a queue")
+        .read::<request::DeadlocksRequest>("List deadlocks")
 }
 
 fn session_routes() -> Routes {
     Routes::default()
-        .get(
-            "/clusters/{cluster}/sessions",
-            sessions::list,
-            "List sessions",
-        )
-        .get(
-            "/clusters/{cluster}/sessions/at",
-            sessions::get,
-            "Get a session",
-        )
-        .get(
-            "/clusters/{cluster}/sources",
-            sessions::sources,
-            "List the sources of session details",
-        )
-        .get(
-            "/clusters/{cluster}/waits",
-            sessions::waits,
-            "Get the wait graph",
-        )
-        .get(
-            "/clusters/{cluster}/findings",
-            sessions::findings,
-            "List findings",
-        )
+        .read::<request::SessionsRequest>("List sessions")
+        .read::<request::SessionRequest>("Get a session")
+        .read::<request::SessionSourcesRequest>("List the sources of session details")
+        .read::<request::WaitsRequest>("Get the wait graph")
+        .read::<request::FindingsRequest>("List findings")
 }
 
 fn znode_routes() -> Routes {
     Routes::default()
+        .read::<request::EarlierValuesRequest>("List earlier values of a znode")
+        .read::<request::NodeRequest>("Get a znode")
         .get(
-            "/clusters/{cluster}/node/values",
-            tree::values,
-            "List earlier values of a znode",
-        )
-        .get("/clusters/{cluster}/node", tree::node, "Get a znode")
-        .get(
-            "/clusters/{cluster}/node/data",
-            tree::data,
+            request::NodeDataRequest::PATH,
+            node_data::download,
             "Download the data of a znode",
         )
         .returns_media(StatusCode::OK, &["application/octet-stream"])
         .returns_media(StatusCode::NOT_MODIFIED, &[])
+        .read::<request::ChildrenRequest>("List the children of a znode")
         .get(
-            "/clusters/{cluster}/children",
-            tree::children,
-            "List the children of a znode",
-        )
-        .get(
-            "/clusters/{cluster}/export",
+            request::ExportRequest::PATH,
             export::export,
             "Export a subtree",
         )
         .returns_media(StatusCode::OK, &["application/gzip"])
-        .get(
-            "/clusters/{cluster}/compare/znode",
-            compare::znode,
-            "Get both sides of a compared znode",
-        )
-        .get(
-            "/clusters/{cluster}/search",
-            search::search,
-            "Search znodes",
-        )
+        .read::<request::CompareZnodeRequest>("Get both sides of a compared znode")
+        .read::<request::SearchRequest>("Search znodes")
 }
 
 fn history_routes() -> Routes {
     Routes::default()
         .read::<request::ContentionRequest>("Get the contention map")
+        .read::<request::ProblemsRequest>("List problems")
         .get(
-            "/clusters/{cluster}/problems",
-            problems::list,
-            "List problems",
-        )
-        .get(
-            "/clusters/{cluster}/problems/at",
+            request::ProblemRequest::PATH,
             problems::get,
             "Get a problem",
         )
@@ -286,13 +219,9 @@ fn history_routes() -> Routes {
             "Dismiss the note about a released holder",
         )
         .returns_media(StatusCode::NO_CONTENT, &[])
+        .read::<request::IncidentsRequest>("List incidents")
         .get(
-            "/clusters/{cluster}/incidents",
-            incidents::list,
-            "List incidents",
-        )
-        .get(
-            "/clusters/{cluster}/incidents/{id}",
+            request::IncidentRequest::PATH,
             incidents::get,
             "Get an incident",
         )
@@ -303,11 +232,7 @@ fn history_routes() -> Routes {
             incidents::mute,
             "Mute an incident",
         )
-        .get(
-            "/clusters/{cluster}/history",
-            history::period,
-            "Get the recorded period",
-        )
+        .read::<request::RecordedPeriodRequest>("Get the recorded period")
         .read::<request::HistoryStepRequest>("Find the nearest change")
         .read::<request::LockTimelineRequest>("Get the timeline of a lock")
         .read::<request::NearbyChangesRequest>("List the changes of locks around a moment")
@@ -316,47 +241,31 @@ fn history_routes() -> Routes {
 
 fn files_routes() -> Routes {
     Routes::default()
-        .get(
-            "/clusters/{cluster}/files",
-            files::summary,
-            "Get the period and the gaps of a data directory",
-        )
-        .get(
-            "/clusters/{cluster}/files/summary",
-            files::sentences,
-            "Describe a data directory in sentences",
-        )
-        .get(
-            "/clusters/{cluster}/files/changes",
-            files::changes,
-            "List the logged changes of a path or a session",
-        )
-        .get(
-            "/clusters/{cluster}/files/totals",
-            files::totals,
-            "Sum up the logged changes",
-        )
+        .read::<request::FilesRequest>("Get the period and the gaps of a data directory")
+        .read::<request::FilesSentencesRequest>("Describe a data directory in sentences")
+        .read::<request::LoggedChangesRequest>("List the logged changes of a path or a session")
+        .read::<request::TotalsRequest>("Sum up the logged changes")
 }
 
 fn action_routes() -> Routes {
     Routes::default()
         .get(
-            "/clusters/{cluster}/plans",
+            request::OperationsRequest::PATH,
             plans::list,
             "List requests for approval and bulk jobs",
         )
         .get(
-            "/clusters/{cluster}/plans/{id}",
+            request::OperationRequest::PATH,
             plans::get,
             "Get an operation",
         )
         .get(
-            "/clusters/{cluster}/plans/{id}/changes",
+            request::PlannedChangesRequest::PATH,
             plans::changes,
             "List the changes of a job on trees",
         )
         .get(
-            "/clusters/{cluster}/plans/{id}/change",
+            request::ChangeContentRequest::PATH,
             plans::change,
             "Get the data that a job will write",
         )
@@ -391,7 +300,7 @@ fn recipe_routes() -> Routes {
             recipes::try_out,
             "Try a recipe",
         )
-        .get("/recipes", recipes::list, "List recipes")
+        .read_console::<request::RecipesRequest>("List recipes")
         .post("/recipes", recipes::create, "Declare a recipe")
         .put("/recipes/{name}", recipes::replace, "Replace a recipe")
         .delete("/recipes/{name}", recipes::delete, "Delete a recipe")
@@ -399,37 +308,41 @@ fn recipe_routes() -> Routes {
 
 fn audit_routes() -> Routes {
     Routes::default()
-        .get("/audit", audit::page, "List audit entries")
-        .get("/audit/export", audit::export, "Export the audit log")
+        .read_console::<request::AuditRequest>("List audit entries")
+        .get(
+            request::AuditRequest::EXPORT_PATH,
+            audit_export::export,
+            "Export the audit log",
+        )
         .returns::<Vec<AuditEntry>>(StatusCode::OK)
         .returns_media(StatusCode::OK, &["text/csv", "application/x-ndjson"])
-        .get(
-            "/audit/{id}",
-            audit::action,
-            "Get the audit entries of an action",
-        )
+        .read_console::<request::AuditActionRequest>("Get the audit entries of an action")
 }
 
 fn permission_routes() -> Routes {
     Routes::default()
-        .get(
-            "/clusters/{cluster}/may",
-            actions::permissions,
-            "List your permissions at a path",
-        )
-        .post("/freeze", actions::freeze, "Stop or resume all actions")
+        .read::<request::PermissionsRequest>("List your permissions at a path")
+        .post("/freeze", freeze::set, "Stop or resume all actions")
 }
 
 fn user_routes() -> Routes {
     Routes::default()
-        .get("/session", health::current_session, "Get the current user")
+        .get(
+            request::CurrentUserRequest::PATH,
+            health::current_session,
+            "Get the current user",
+        )
         .post(
             "/session/step-up",
             login::step_up,
             "Enter the password again",
         )
         .returns::<UserBody>(StatusCode::OK)
-        .get("/sign-ins", login::sessions, "List your sign-ins")
+        .get(
+            request::SignInsRequest::PATH,
+            login::sessions,
+            "List your sign-ins",
+        )
         .post(
             "/sign-ins/end-others",
             login::end_other_sessions,
@@ -440,7 +353,11 @@ fn user_routes() -> Routes {
 
 fn public_routes() -> Routes {
     Routes::default()
-        .get("/login", login::method, "Get the sign-in method")
+        .get(
+            request::LoginMethodRequest::PATH,
+            login::method,
+            "Get the sign-in method",
+        )
         .post("/login", login::sign_in, "Sign in")
         .returns::<UserBody>(StatusCode::OK)
         .post("/logout", login::sign_out, "Sign out")

@@ -1,15 +1,34 @@
 //! Answers the [requests](zooscope_protocol::request) of the API, one file for each topic. Each answer is redacted before it leaves.
 
+pub mod audit;
+mod cluster;
+mod console;
+mod files;
 mod history;
+pub mod incidents;
+mod locks;
+mod problems;
+mod queues;
+mod search;
+mod sessions;
+mod znodes;
+
+use std::sync::Arc;
 
 use zooscope_cluster::Cluster;
 use zooscope_host::error_chain;
+use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::refusal::RequestRefusal;
+use zooscope_protocol::api::Page;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Redact;
 use zooscope_protocol::request::Request;
-use zooscope_protocol::{Refusal, View, ZnodePath};
+use zooscope_protocol::view::ListPage;
+use zooscope_protocol::{PathError, Refusal, RevisionId, Timestamp, View, ZnodePath};
 
-use super::{ClusterContext, VisibleCluster};
+use super::{App, ClusterContext, VisibleCluster};
+use crate::access::Principal;
+use crate::access::visibility::VisibleRevision;
 
 /// A request about one cluster.
 pub trait Read: Request<Answer: Redact> {
@@ -23,6 +42,38 @@ pub trait Read: Request<Answer: Redact> {
 pub struct Source {
     unredacted: Cluster,
     visible: VisibleCluster,
+    context: ClusterContext,
+}
+
+/// A request about the whole console. Its answer may name znodes of several clusters, each with rules of its own.
+pub trait ConsoleRead: Request {
+    /// The answer before its redaction.
+    fn answer(
+        self,
+        caller: &Caller<'_>,
+    ) -> impl Future<Output = Result<Self::Answer, Refusal>> + Send;
+
+    fn redact(answer: &mut Self::Answer, caller: &Caller<'_>);
+}
+
+/// Only [`read_console`] creates one, so nothing else can call [`ConsoleRead::answer`].
+#[derive(Debug)]
+pub struct Caller<'a> {
+    app: &'a App,
+    principal: &'a Principal,
+}
+
+/// Answers a request, and removes what the caller may not see.
+pub async fn read_console<R: ConsoleRead>(
+    app: &App,
+    principal: &Principal,
+    request: R,
+) -> Result<R::Answer, Refusal> {
+    let caller = Caller { app, principal };
+    let mut answer = request.answer(&caller).await?;
+
+    R::redact(&mut answer, &caller);
+    Ok(answer)
 }
 
 impl ClusterContext {
@@ -33,6 +84,7 @@ impl ClusterContext {
         let source = Source {
             unredacted: self.cluster.unredacted.clone(),
             visible,
+            context: self.clone(),
         };
 
         let mut answer = request.answer(source).await?;
@@ -44,6 +96,35 @@ impl ClusterContext {
 }
 
 impl Source {
+    /// For reads in other modules. It gives no access to unredacted data.
+    pub fn context(&self) -> &ClusterContext {
+        &self.context
+    }
+
+    /// The source at a time in the past. Fails unless it has the whole tree of that time.
+    async fn at(self, at: Option<Timestamp>) -> Result<Self, Refusal> {
+        let visible = self.visible.at(at, None).await?;
+        Ok(Self { visible, ..self })
+    }
+
+    /// The revision at a time in the past, or the newest one after a short wait for the details of sessions.
+    async fn revision_with_sessions(
+        &self,
+        at: Option<Timestamp>,
+    ) -> Result<Arc<VisibleRevision>, Refusal> {
+        if at.is_none() {
+            self.unredacted.refresh_sessions().await;
+        }
+        self.visible.revision_at(at).await
+    }
+
+    /// Whether an ACL, and not a mask, keeps the caller from the data of a znode.
+    fn is_unreadable(&self, path: &ZnodePath) -> bool {
+        let znode = self.visible.revision().get(&StoredQuery(path));
+        let lacks_data = znode.is_some_and(|znode| !znode.record.readable);
+        lacks_data && self.visible.visibility.can_see_data(path)
+    }
+
     /// Tells whether the caller may see a znode, also on another thread.
     fn path_filter(&self) -> impl Fn(&ZnodePath) -> bool + Send + Sync + use<> {
         let visibility = self.visible.visibility.clone();
@@ -57,6 +138,21 @@ pub fn check_limit(given: Option<u32>, default: u32) -> Result<usize, RequestRef
     match given.unwrap_or(default) {
         limit if (1..=max).contains(&limit) => Ok(limit as usize),
         _ => Err(RequestRefusal::InvalidLimit { max }),
+    }
+}
+
+pub fn invalid_path(error: PathError) -> RequestRefusal {
+    let error = Verbatim::new(error.to_string());
+    RequestRefusal::InvalidPath { error }
+}
+
+/// `body` adds the ages to a row.
+fn page_body<T, B>(revision: RevisionId, page: ListPage<T>, body: impl Fn(T) -> B) -> Page<B> {
+    Page {
+        revision,
+        total: page.total.into(),
+        items: page.rows.into_iter().map(body).collect(),
+        next: page.next.as_ref().map(ToString::to_string),
     }
 }
 

@@ -8,10 +8,11 @@ use serde_json::{Value, json};
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
-use zooscope_protocol::api::{ExecuteRequest, LockBody, Page};
+use zooscope_protocol::api::{ExecuteRequest, LockBody};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
-use zooscope_protocol::{Action, Item, Member, Node, Outcome, SessionId, Step, Target, ZnodePath};
+use zooscope_protocol::request::{LockRequest, NodeRequest, QueueItemsRequest};
+use zooscope_protocol::{Action, Member, Node, Outcome, SessionId, Step, Target, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};
@@ -57,7 +58,8 @@ pub(super) async fn release(
     let node = read_live_node(&client, path).await?;
 
     let read_lock = async |path: &ZnodePath| {
-        from_json::<LockBody>(&client.get("locks/at", &[("path", path.as_str())]).await?)
+        let path = path.clone();
+        client.read(&LockRequest { path, at: None }).await
     };
     let parent_lock = node.part_of.as_ref().filter(|_| node.recipe.is_none());
     let lock = read_lock(parent_lock.map_or(path, |lock| &lock.path))
@@ -106,11 +108,13 @@ pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(),
     } = read_live_node(&client, path).await?;
 
     let target = if recipe.is_some() {
-        let page: Page<Item> = from_json(
-            &client
-                .get("queues/items", &[("path", path.as_str()), ("limit", "1")])
-                .await?,
-        )?;
+        let request = QueueItemsRequest {
+            path,
+            after: None,
+            limit: Some(1),
+            at: None,
+        };
+        let page = client.read(&request).await?;
         page.items.first().context("the queue is empty")?.into()
     } else {
         Target {
@@ -154,12 +158,16 @@ pub(super) async fn connect_for_action(
 }
 
 async fn read_live_node(client: &Client, path: &ZnodePath) -> Result<Node, Failure> {
-    let node = client
-        .get("node", &[("path", path.as_str()), ("bytes", "0")])
-        .await;
+    let request = NodeRequest {
+        path: path.clone(),
+        bytes: Some(0),
+        at: None,
+    };
+    let body = client.read(&request).await;
+
     match client.take_source().await {
         Some(source) if !source.freshness.is_live() => Err(source.refusal()),
-        _ => from_json(&node?),
+        _ => Ok(body?.node),
     }
 }
 

@@ -25,7 +25,8 @@ use zooscope_protocol::api::{
     AGE_HEADER, CERTAINTY_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER, ZXID_HEADER,
 };
 use zooscope_protocol::files::FilesInfo;
-use zooscope_protocol::{ClusterStatus, Timestamp, View, request};
+use zooscope_protocol::request::{self, ClustersRequest, Download};
+use zooscope_protocol::{ClusterStatus, Timestamp};
 
 use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};
@@ -122,8 +123,6 @@ impl<T: DeserializeOwned> Json<T> {
         from_json(&self.value)
     }
 }
-
-pub(super) type Parameters<'a> = [(&'a str, &'a str)];
 
 impl Client {
     pub(super) async fn connect(
@@ -279,7 +278,7 @@ impl Client {
     }
 
     async fn clusters(&self) -> Result<Vec<ClusterBody>, Failure> {
-        from_json(&parse_json(&self.request("", &[], None).await?)?)
+        self.read(&ClustersRequest {}).await
     }
 
     async fn status(&self, name: &str) -> Result<ClusterBody, Failure> {
@@ -340,6 +339,13 @@ impl Client {
         })
     }
 
+    pub(super) async fn read<R>(&self, request: &R) -> Result<R::Answer, Failure>
+    where
+        R: request::Request<Answer: DeserializeOwned>,
+    {
+        self.read_json(request).await?.parse()
+    }
+
     pub(super) async fn read_json<R: request::Request>(
         &self,
         request: &R,
@@ -351,44 +357,32 @@ impl Client {
         })
     }
 
-    pub(super) async fn get_bytes(
+    /// All pages of a list as one page. `page_after` makes the request for the page that follows a cursor.
+    pub(super) async fn read_all<R: request::Request>(
         &self,
-        path: &str,
-        parameters: &Parameters<'_>,
-    ) -> Result<Bytes, Failure> {
-        self.request(&format!("/{}/{path}", self.cluster), parameters, None)
-            .await
-    }
-
-    pub(super) async fn get(
-        &self,
-        path: &str,
-        parameters: &Parameters<'_>,
-    ) -> Result<Value, Failure> {
-        parse_json(&self.get_bytes(path, parameters).await?)
-    }
-
-    /// All pages of a list as one page.
-    pub(super) async fn get_all(
-        &self,
-        path: &str,
-        parameters: &Parameters<'_>,
-    ) -> Result<Value, Failure> {
-        let limit = View::MAX_ROWS.to_string();
+        page_after: impl Fn(Option<String>) -> R,
+    ) -> Result<Json<R::Answer>, Failure> {
         let mut items = Vec::new();
-        let mut after = None::<String>;
+        let mut after = None;
+
         loop {
-            let mut parameters = [parameters, &[("limit", &limit)]].concat();
-            parameters.extend(after.as_deref().map(|after| ("after", after)));
-            let mut page = self.get(path, &parameters).await?;
-            let page_items = page.get_mut("items").and_then(Value::as_array_mut);
+            let mut page = self.read_json(&page_after(after)).await?;
+            let page_items = page.value.get_mut("items").and_then(Value::as_array_mut);
             items.append(page_items.context("the console's answer is not a page")?);
-            after = page["next"].as_str().map(str::to_owned);
+
+            after = page.value["next"].as_str().map(str::to_owned);
             if after.is_none() {
-                page["items"] = items.into();
+                page.value["items"] = items.into();
                 return Ok(page);
             }
         }
+    }
+
+    pub(super) async fn download(
+        &self,
+        request: &impl request::Request<Answer = Download>,
+    ) -> Result<Bytes, Failure> {
+        self.send(&request.url(&self.cluster), None).await
     }
 
     pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
@@ -408,18 +402,8 @@ impl Client {
     }
 
     async fn post_payload(&self, path: &str, payload: Payload) -> Result<Value, Failure> {
-        let path = format!("/{}/{path}", self.cluster);
-        parse_json(&self.request(&path, &[], Some(payload)).await?)
-    }
-
-    async fn request(
-        &self,
-        path: &str,
-        parameters: &Parameters<'_>,
-        body: Option<Payload>,
-    ) -> Result<Bytes, Failure> {
-        let query = serde_urlencoded::to_string(parameters).unwrap_or_default();
-        self.send(&format!("/clusters{path}?{query}"), body).await
+        let address = format!("/clusters/{}/{path}", self.cluster);
+        parse_json(&self.send(&address, Some(payload)).await?)
     }
 
     /// `address` is a path below `/api/v1` with its query.

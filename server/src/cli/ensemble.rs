@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use serde_json::Value;
 use zooscope_protocol::ensemble::{Ensemble, EnsembleServer};
+use zooscope_protocol::request::EnsembleRequest;
 
-use super::client::{Client, ConnectionFlags, from_json};
+use super::client::{Client, ConnectionFlags, Json};
 use super::views::{cell, table};
 use super::{Failure, one_line, print};
 
@@ -37,22 +37,21 @@ pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
     let body = wait_for_samples(&client, samples).await?;
 
     let output = if flags.json {
-        format!("{body}\n")
+        format!("{}\n", body.value)
     } else {
-        report(&from_json(&body)?)
+        report(&body.parse()?)
     };
     print(output).map(drop)
 }
 
-async fn wait_for_samples(client: &Client, count: usize) -> Result<Value, Failure> {
+async fn wait_for_samples(client: &Client, count: usize) -> Result<Json<Ensemble>, Failure> {
     let start = Instant::now();
     let mut times = Vec::new();
 
     while start.elapsed() < SAMPLE_TIMEOUT {
-        let body = client.get("ensemble", &[]).await?;
-        let ensemble: Ensemble = from_json(&body)?;
+        let body = client.read_json(&EnsembleRequest {}).await?;
 
-        times.extend(ensemble.at);
+        times.extend(body.parse()?.at);
         times.dedup();
         if times.len() >= count {
             return Ok(body);

@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 use zooscope_protocol::bulk::{BulkOutcome, BulkProgress, BulkState};
 use zooscope_protocol::operation::Operation;
+use zooscope_protocol::request::OperationRequest;
 
 use super::client::{Client, from_json};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};
@@ -16,7 +17,7 @@ use super::plans::MAX_LISTED_ZNODES;
 use super::{Failure, one_line};
 
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
-const RESULTS_PER_PAGE: &str = "1000";
+const RESULTS_PER_PAGE: u32 = 1_000;
 const BAR_TEMPLATE: &str = "{wide_bar} {human_pos} of {human_len}, {eta} left {msg}";
 
 /// Catches Ctrl-C and SIGTERM from its creation on.
@@ -71,9 +72,7 @@ pub(super) async fn follow(
 async fn wait(client: &Client, id: &str, bar: &ProgressBar) -> Result<Value, Failure> {
     let start = Instant::now();
     loop {
-        let answer = client
-            .get(&format!("plans/{id}"), &[("limit", "1")])
-            .await?;
+        let answer = read_operation(client, id, 0, 1).await?;
         let progress = progress(&answer)?;
         if progress.is_finished() {
             return Ok(answer);
@@ -130,8 +129,7 @@ async fn list_failures(client: &Client, id: &str, count: u32) -> Result<(), Fail
     let mut next = Some(0);
 
     while let Some(after) = next.filter(|_| missing > 0) {
-        let parameters = [("after", &*after.to_string()), ("limit", RESULTS_PER_PAGE)];
-        let page = progress(&client.get(&format!("plans/{id}"), &parameters).await?)?;
+        let page = progress(&read_operation(client, id, after, RESULTS_PER_PAGE).await?)?;
 
         let results = page.results.into_iter();
         for result in results
@@ -147,6 +145,21 @@ async fn list_failures(client: &Client, id: &str, count: u32) -> Result<(), Fail
     }
 
     Ok(())
+}
+
+/// The JSON of an operation with up to `limit` results, from number `after`.
+async fn read_operation(
+    client: &Client,
+    id: &str,
+    after: u32,
+    limit: u32,
+) -> Result<Value, Failure> {
+    let request = OperationRequest {
+        id: id.to_owned(),
+        after: Some(after),
+        limit: Some(limit),
+    };
+    Ok(client.read_json(&request).await?.value)
 }
 
 fn progress(operation: &Value) -> Result<BulkProgress, Failure> {

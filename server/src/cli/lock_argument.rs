@@ -1,9 +1,9 @@
 //! A lock on the command line. For a name instead of a path, the error suggests the paths that contain it.
 
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::api::{LockBody, Page};
+use zooscope_protocol::request::LocksRequest;
 
-use super::client::{Client, from_json};
+use super::client::Client;
 use super::{Failure, one_line};
 
 const MAX_SUGGESTIONS: usize = 5;
@@ -32,7 +32,12 @@ impl LockArgument {
         };
 
         // The filter also matches holders.
-        let locks: Page<LockBody> = from_json(&client.get("locks", &[("q", name)]).await?)?;
+        let request = LocksRequest {
+            q: name.clone(),
+            ..LocksRequest::default()
+        };
+        let locks = client.read(&request).await?;
+
         let lowercase = name.to_lowercase();
         let paths: Vec<&str> = locks
             .items

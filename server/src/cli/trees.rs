@@ -12,6 +12,7 @@ use zooscope::tree_file::{MAX_FILE_BYTES, Trailer};
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
 use zooscope_protocol::compare::{Comparison, TreeSource, Upload};
 use zooscope_protocol::operation::PlanRequest;
+use zooscope_protocol::request::{CompareRequest, ExportRequest};
 use zooscope_protocol::{Action, View, ZnodePath};
 
 use super::actions::{ActionFlags, connect_for_action, execute};
@@ -195,11 +196,14 @@ async fn read_export(
     path: &ZnodePath,
     acl: Option<bool>,
 ) -> Result<(Bytes, Source), Failure> {
-    let acl = acl.map(|acl| acl.to_string());
-    let mut parameters = vec![("path", path.as_str())];
-    parameters.extend(acl.as_deref().map(|acl| ("acl", acl)));
+    let request = ExportRequest {
+        path: path.clone(),
+        acl,
+        at: None,
+        zxid: None,
+    };
 
-    let file = client.get_bytes("export", &parameters).await;
+    let file = client.download(&request).await;
     with_source(client, file).await
 }
 
@@ -280,23 +284,16 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
         source_files,
     } = open_sides(flags).await?;
 
-    let source_path = flags.source.as_ref().filter(|_| upload.is_none());
-    let acl = flags.acl.map(|acl| acl.to_string());
-    let limit = View::MAX_ROWS.to_string();
-    let parameters = [
-        ("path", Some(flags.target.as_str())),
-        ("source", source_path.map(ZnodePath::as_str)),
-        ("source_cluster", flags.source_cluster.as_deref()),
-        ("upload", upload.as_deref()),
-        ("acl", acl.as_deref()),
-        ("limit", Some(&limit)),
-    ];
-    let parameters: Vec<_> = parameters
-        .into_iter()
-        .filter_map(|(name, value)| Some((name, value?)))
-        .collect();
-
-    let comparison = read_comparison(&client, &parameters).await;
+    let request = CompareRequest {
+        path: flags.target.clone(),
+        source: flags.source.clone().filter(|_| upload.is_none()),
+        source_cluster: flags.source_cluster.clone(),
+        upload,
+        acl: flags.acl,
+        after: None,
+        limit: Some(View::MAX_ROWS),
+    };
+    let comparison = read_comparison(&client, request).await;
     let (comparison, source) = with_source(&client, comparison).await?;
 
     if flags.json {
@@ -328,14 +325,13 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
 /// All pages as one. The console compares again for each page.
 async fn read_comparison(
     client: &Client,
-    parameters: &[(&str, &str)],
+    mut request: CompareRequest,
 ) -> Result<Comparison, Failure> {
-    let mut comparison: Comparison = from_json(&client.get("compare", parameters).await?)?;
+    let mut comparison = client.read(&request).await?;
 
-    while let Some(after) = comparison.next {
-        let after = after.to_string();
-        let parameters = [parameters, &[("after", &after)]].concat();
-        let page: Comparison = from_json(&client.get("compare", &parameters).await?)?;
+    while comparison.next.is_some() {
+        request.after = comparison.next;
+        let page = client.read(&request).await?;
 
         if page.counts != comparison.counts {
             return Err(Failure::runtime(

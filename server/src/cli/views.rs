@@ -5,23 +5,27 @@ use std::io::IsTerminal as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use zooscope_protocol::api::{LockBody, Page, QueueBody};
+use zooscope_protocol::api::{ChildrenBody, LockBody, Page, QueueBody};
 use zooscope_protocol::duration::format_duration;
-use zooscope_protocol::history::{
-    ContenderEnd, LockTimeline, RecordedContender, RecordedPeriod, RecordingGap,
+use zooscope_protocol::history::{ContenderEnd, LockTimeline, RecordedContender, RecordingGap};
+use zooscope_protocol::lock::{KindEvidence, LockSort};
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::request::{
+    ChildrenRequest, LockRequest, LockTimelineRequest, LocksRequest, NodeDataRequest, NodeRequest,
+    ProblemsRequest, QueuesRequest, RecordedPeriodRequest,
 };
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::request::LockTimelineRequest;
+use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{
-    Child, Lock, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp,
+    Child, Lock, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp, View, ZnodePath,
 };
 
-use super::client::{Client, from_json};
+use super::client::{Client, Json};
 use super::files::FilesFlags;
 use super::moment::Moment;
 use super::{Failure, ViewCommand, one_line, problems};
 
 const DEFAULT_HISTORY_MS: i64 = 3_600_000;
+const MAX_JSON_DATA_BYTES: usize = 1024 * 1024;
 
 pub(super) struct Output {
     pub(super) content: Content,
@@ -43,78 +47,92 @@ pub(super) async fn render(
     let mut failure = None;
     let content = match view {
         // Pages in this order don't skip or repeat rows that change meanwhile.
-        ViewCommand::Locks(_) => format(
-            &client.get_all("locks", &[("sort", "path")]).await?,
-            as_json,
-            locks,
-        )?,
-        ViewCommand::Queues(_) => format(
-            &client.get_all("queues", &[("sort", "path")]).await?,
-            as_json,
-            queues,
-        )?,
+        ViewCommand::Locks(_) => {
+            let page_after = |after| LocksRequest {
+                sort: LockSort::Path,
+                limit: Some(View::MAX_ROWS),
+                after,
+                ..LocksRequest::default()
+            };
+            format(client.read_all(page_after).await?, as_json, locks)?
+        }
+        ViewCommand::Queues(_) => {
+            let page_after = |after| QueuesRequest {
+                sort: QueueSort::Path,
+                limit: Some(View::MAX_ROWS),
+                after,
+                ..QueuesRequest::default()
+            };
+            format(client.read_all(page_after).await?, as_json, queues)?
+        }
         ViewCommand::Who(lock) => {
             let at = recorded_time(client, &lock.flags.files)?;
-            let time = at.map(|at| at.to_string());
-            let mut parameters = vec![("path", lock.path.resolve(client).await?.as_str())];
-            parameters.extend(time.as_deref().map(|time| ("at", time)));
+            let path = lock.path.resolve(client).await?.clone();
 
-            let body = client.get("locks/at", &parameters).await?;
+            let body = client.read_json(&LockRequest { path, at }).await?;
             if let Some(at) = at {
                 warn_about_gap(client, at).await?;
             }
 
-            format(&body, as_json, |body| {
-                who(&body, at.unwrap_or_else(|| client.now()))
-            })?
+            let now = at.unwrap_or_else(|| client.now());
+            format(body, as_json, |body| who(&body, now))?
         }
-        ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) if as_json => Content::Json(
-            client
-                .get_all("children", &[("path", root.path.as_str())])
-                .await?,
-        ),
+        ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) if as_json => {
+            Content::Json(read_children(client, &root.path).await?.value)
+        }
         ViewCommand::Tree { root, depth } => {
-            Content::Bytes(tree(client, root.path.as_str(), *depth).await?.into())
+            Content::Bytes(tree(client, &root.path, *depth).await?.into())
         }
-        ViewCommand::Ls(root) => Content::Bytes(tree(client, root.path.as_str(), 1).await?.into()),
-        ViewCommand::Get(znode) if as_json => Content::Json(
-            client
-                .get(
-                    "node",
-                    &[("path", znode.path.as_str()), ("bytes", "1048576")],
-                )
-                .await?,
-        ),
+        ViewCommand::Ls(root) => Content::Bytes(tree(client, &root.path, 1).await?.into()),
+        ViewCommand::Get(znode) if as_json => {
+            let request = NodeRequest {
+                path: znode.path.clone(),
+                bytes: Some(MAX_JSON_DATA_BYTES),
+                at: None,
+            };
+            Content::Json(client.read_json(&request).await?.value)
+        }
         ViewCommand::Get(znode) => {
-            let parameters = [("path", znode.path.as_str())];
-            let data = client.get_bytes("node/data", &parameters).await?;
+            let path = znode.path.clone();
+            let data = client.download(&NodeDataRequest { path, at: None }).await?;
             Content::Bytes(for_output(&data))
         }
         ViewCommand::Problems { all, fail_on, .. } => {
-            let filter = Vec::from_iter((!all).then_some(("open", "true")));
-            let list = client.get("problems", &filter).await?;
+            let request = ProblemsRequest {
+                open: (!all).then_some(true),
+                ..ProblemsRequest::default()
+            };
+            let list = client.read_json(&request).await?;
             if let Some(threshold) = fail_on {
-                failure = problems::check(&from_json(&list)?, *threshold);
+                failure = problems::check(&list.parse()?, *threshold);
             }
 
-            format(&list, as_json, |list| problems::describe(&list))?
+            format(list, as_json, |list| problems::describe(&list))?
         }
         ViewCommand::History { lock, since } => {
             let request = LockTimelineRequest {
                 path: lock.path.resolve(client).await?.clone(),
                 from: Some(history_start(client, *since)),
                 to: None,
-                limit: Some(zooscope_protocol::View::MAX_ROWS),
+                limit: Some(View::MAX_ROWS),
             };
-
-            let timeline = client.read_json(&request).await?;
-            match as_json {
-                true => Content::Json(timeline.value),
-                false => Content::Bytes(history(timeline.parse()?).into()),
-            }
+            format(client.read_json(&request).await?, as_json, history)?
         }
     };
     Ok(Output { content, failure })
+}
+
+async fn read_children(client: &Client, path: &ZnodePath) -> Result<Json<ChildrenBody>, Failure> {
+    let page_after = |after| ChildrenRequest {
+        path: path.clone(),
+        q: String::new(),
+        sort: ChildSort::Name,
+        values: false,
+        after,
+        limit: Some(View::MAX_ROWS),
+        at: None,
+    };
+    client.read_all(page_after).await
 }
 
 /// The time to ask the console for. A console that was started for `--from` already stands at `--at`.
@@ -152,19 +170,19 @@ fn for_output(data: &[u8]) -> Vec<u8> {
 }
 
 fn format<T: DeserializeOwned>(
-    json: &Value,
+    json: Json<T>,
     as_json: bool,
     text: impl Fn(T) -> String,
 ) -> Result<Content, Failure> {
     Ok(if as_json {
-        Content::Json(json.clone())
+        Content::Json(json.value)
     } else {
-        Content::Bytes(text(from_json(json)?).into())
+        Content::Bytes(text(json.parse()?).into())
     })
 }
 
 async fn warn_about_gap(client: &Client, at: Timestamp) -> Result<(), Failure> {
-    let period: RecordedPeriod = from_json(&client.get("history", &[]).await?)?;
+    let period = client.read(&RecordedPeriodRequest {}).await?;
     if let Some(gap) = period.gaps.iter().find(|gap| gap.contains(at)) {
         note!(
             "No data for this time. {} This is the state of {:#}.",
@@ -374,17 +392,18 @@ fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     }
 }
 
-async fn tree(client: &Client, root: &str, depth: u8) -> Result<String, Failure> {
-    let children = async |path: &str, level: u8| {
-        let page: Page<Child> = from_json(&client.get_all("children", &[("path", path)]).await?)?;
+async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result<String, Failure> {
+    let children = async |path: &ZnodePath, level: u8| {
+        let page = read_children(client, path).await?.parse()?.page;
         let entry = |child: Child| {
-            (
-                format!("{}/{}", path.trim_end_matches('/'), child.name),
-                level,
-                child,
-            )
+            let path = path.child(&child.name).map_err(Failure::runtime)?;
+            Ok::<_, Failure>((path, level, child))
         };
-        Ok::<_, Failure>(page.items.into_iter().rev().map(entry).collect::<Vec<_>>())
+        page.items
+            .into_iter()
+            .rev()
+            .map(entry)
+            .collect::<Result<Vec<_>, _>>()
     };
 
     let mut open = children(root, 1).await?;

@@ -3,12 +3,9 @@
 use axum::Json;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use zooscope_cluster::zookeeper;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::{Plan, Refusal, RefusalCode, api};
-
-use crate::app::read_refusal;
 
 /// An error response. Its detail says what the user can do.
 #[derive(Debug)]
@@ -27,11 +24,6 @@ impl HttpError {
     pub fn log(message: &str, error: &dyn std::error::Error) -> Self {
         tracing::error!(error = %error_chain(error), "{message}");
         Self::internal()
-    }
-
-    /// A failed read from ZooKeeper.
-    pub fn read_failed(error: &zookeeper::Error) -> Self {
-        read_refusal(error).into()
     }
 
     /// The response contains the new plan.

@@ -9,22 +9,20 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, TryStreamExt as _, stream};
-use schemars::JsonSchema;
-use serde::Deserialize;
 use zooscope_cluster::zookeeper::Error;
 use zooscope_host::error_chain;
 use zooscope_model::Znode;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind};
-use zooscope_protocol::{Refusal, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::request::ExportRequest;
+use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::HttpError;
 use super::download::file_headers;
-use super::extractors::{Query, VisibleCluster, parse_path};
-use super::tree::no_node;
+use super::extractors::Query;
 use crate::access::visibility::VisibleRevision;
-use crate::app::ClusterContext;
+use crate::app::{ClusterContext, VisibleCluster, missing_znode};
 use crate::compare::MAX_DEFAULT_ACLS;
 use crate::compare::check_complete;
 use crate::quota::SharedPermit;
@@ -32,15 +30,6 @@ use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 
 /// Lines are sent as soon as they have this size.
 const CHUNK_BYTES: usize = 64 * 1024;
-
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ExportQuery {
-    path: String,
-    acl: Option<bool>,
-    at: Option<Timestamp>,
-    zxid: Option<Zxid>,
-}
 
 struct Export {
     cluster: VisibleCluster,
@@ -56,18 +45,18 @@ struct Export {
 pub(super) async fn export(
     context: ClusterContext,
     headers: HeaderMap,
-    Query(query): Query<ExportQuery>,
+    Query(query): Query<ExportRequest>,
 ) -> Result<Response, HttpError> {
     check_same_site(&headers)?;
 
-    let path = parse_path(&query.path)?;
+    let path = query.path;
     let permit = acquire_permit(&context)?;
 
     let cluster = context.visible().at(query.at, query.zxid).await?;
     let revision = cluster.current_revision(&path).await?;
     let top = revision
         .get(&StoredQuery(&path))
-        .ok_or_else(|| no_node(&path))?;
+        .ok_or_else(|| missing_znode(&path))?;
     let tree = revision.get(&TreeQuery);
     check_complete(&tree, &path)?;
 

@@ -8,20 +8,19 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use axum::{Json, RequestPartsExt};
 use futures::StreamExt;
-use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_urlencoded::Deserializer;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::{PathError, Timestamp, ZnodePath};
 
 use super::HttpError;
 use super::middleware::RequestIdentity;
 use crate::access::Principal;
 use crate::actions::{ActionContext, Actions};
-pub(super) use crate::app::VisibleCluster;
-use crate::app::{App, ClusterContext};
+use crate::app::read::invalid_path;
+use crate::app::{App, ClusterContext, VisibleCluster};
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// For bodies that name thousands of znodes or contain the data of one.
@@ -38,41 +37,6 @@ pub(super) struct Query<T>(pub(super) T);
 /// A JSON body.
 #[derive(Debug)]
 pub(super) struct Body<T, const MAX_BYTES: usize = MAX_BODY_BYTES>(pub(super) T);
-
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct PathQuery {
-    pub(super) path: String,
-}
-
-/// A path, and for a data directory a moment.
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct PathAtQuery {
-    pub(super) path: String,
-    pub(super) at: Option<Timestamp>,
-}
-
-/// `?at=`, a time in the past.
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct TimeQuery {
-    pub(super) at: Option<Timestamp>,
-}
-
-pub(super) fn parse_path(text: &str) -> Result<ZnodePath, HttpError> {
-    ZnodePath::parse_openable(text).map_err(bad_path)
-}
-
-pub(super) fn bad_path(error: PathError) -> HttpError {
-    HttpError::from(RequestRefusal::InvalidPath {
-        error: Verbatim::new(error.to_string()),
-    })
-}
-
-pub(super) fn parse_limit(given: Option<u32>, default: u32) -> Result<usize, HttpError> {
-    Ok(crate::app::read::check_limit(given, default)?)
-}
 
 /// Whether the client asks for a media type by its name.
 pub(super) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
@@ -164,7 +128,7 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
         for (name, value) in parameters {
             let is_no_filter = value.is_empty() && request.is_ok();
             if PATH_PARAMETERS.contains(&&*name) && !is_no_filter {
-                parse_path(&value)?;
+                ZnodePath::parse_openable(&value).map_err(invalid_path)?;
             }
         }
 

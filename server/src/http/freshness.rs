@@ -14,7 +14,7 @@ use zooscope_protocol::api::{
 };
 use zooscope_protocol::{ClusterStatus, Timestamp, Zxid};
 
-use crate::app::{App, VisibleCluster};
+use crate::app::{App, MirrorStatus, VisibleCluster};
 use crate::clock;
 
 #[derive(Debug, Default, Deserialize)]
@@ -83,7 +83,11 @@ pub(super) async fn add_headers(
 impl Observation {
     fn of(cluster: &VisibleCluster) -> Self {
         let stats = cluster.stats();
-        let (status, since, fallback) = cluster.status();
+        let MirrorStatus {
+            status,
+            since,
+            fallback,
+        } = cluster.status();
         let stale_ms = match status {
             ClusterStatus::Live => stats.stale_ms,
             ClusterStatus::Stale | ClusterStatus::Failed if stats.scan_ms.is_some() => {

@@ -21,7 +21,7 @@ use super::extractors::{Body, Query};
 use crate::VERSION;
 use crate::access::Principal;
 use crate::actions::ActionContext;
-use crate::app::read::Read;
+use crate::app::read::{ConsoleRead, Read, read_console};
 use crate::app::{App, ClusterContext, VisibleCluster};
 
 const JSON: &str = "application/json";
@@ -157,6 +157,18 @@ impl Routes {
     {
         let handler = |context: ClusterContext, Query(request): Query<R>| async move {
             Ok::<_, HttpError>(Json(context.read(request).await?))
+        };
+        self.get(R::PATH, handler, summary)
+    }
+
+    /// Adds the route of a request about the whole console.
+    pub(super) fn read_console<R>(self, summary: &'static str) -> Self
+    where
+        R: ConsoleRead + DeserializeOwned + JsonSchema + Send + 'static,
+        R::Answer: Serialize + JsonSchema + Send,
+    {
+        let handler = |State(app): State<App>, principal: Principal, Query(request): Query<R>| async move {
+            Ok::<_, HttpError>(Json(read_console(&app, &principal, request).await?))
         };
         self.get(R::PATH, handler, summary)
     }
@@ -342,6 +354,11 @@ impl<T: JsonSchema> Describe for Query<T> {
     fn describe(operation: &mut Operation<'_>) {
         let object = T::json_schema(operation.schemas).to_value();
         for (name, schema) in object["properties"].as_object().into_iter().flatten() {
+            let is_in_route = |known: &Value| known["name"] == *name;
+            if operation.parameters.iter().any(is_in_route) {
+                continue;
+            }
+
             let required = object["required"]
                 .as_array()
                 .is_some_and(|names| names.contains(&json!(name)));

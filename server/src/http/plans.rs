@@ -4,40 +4,30 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use schemars::JsonSchema;
 use serde::Deserialize;
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::operation::{
-    ApprovalDecision, ApprovalRequired, Operation, OperationBody, OperationPlanBody, PlanRequest,
+    ApprovalDecision, ApprovalRequired, Operation, OperationPlanBody, PlanRequest,
+};
+use zooscope_protocol::request::{
+    ChangeContentRequest, OperationRequest, OperationsRequest, PlannedChangesRequest, Request,
 };
 
 use super::HttpError;
-use super::extractors::{Body, MAX_LONG_BODY_BYTES, Query, parse_limit};
+use super::extractors::{Body, MAX_LONG_BODY_BYTES, Query};
 use crate::actions::{ActionContext, ExecuteError, Verdict};
 use crate::app::App;
+use crate::app::read::check_limit;
 
 const DEFAULT_RESULTS: u32 = 100;
+
+/// [`ActionContext`] redacts operations, because a job can have the rules of two clusters.
+type Answer<R> = Result<Json<<R as Request>::Answer>, HttpError>;
 
 /// The ID of an operation, or the digest of its plan.
 #[derive(Debug, Deserialize)]
 pub(super) struct Id {
     id: String,
-}
-
-/// A page of the results or the changes of a job.
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ResultsQuery {
-    after: Option<u32>,
-    limit: Option<u32>,
-}
-
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ChangeQuery {
-    /// The position of the change in its job.
-    index: u32,
 }
 
 pub(super) async fn create(
@@ -47,37 +37,34 @@ pub(super) async fn create(
     Ok(Json(context.plan(request).await?))
 }
 
-pub(super) async fn list(context: ActionContext) -> Json<Vec<Operation>> {
-    Json(context.list())
+pub(super) async fn list(context: ActionContext) -> Answer<OperationsRequest> {
+    Ok(Json(context.list()))
 }
 
 pub(super) async fn get(
     context: ActionContext,
-    Path(Id { id }): Path<Id>,
-    Query(query): Query<ResultsQuery>,
-) -> Result<Json<OperationBody>, HttpError> {
-    let after = query.after.unwrap_or(0) as usize;
-    let limit = parse_limit(query.limit, DEFAULT_RESULTS)?;
+    Query(request): Query<OperationRequest>,
+) -> Answer<OperationRequest> {
+    let after = request.after.unwrap_or(0) as usize;
+    let limit = check_limit(request.limit, DEFAULT_RESULTS)?;
 
-    Ok(Json(context.get(&id, after, limit).await?))
+    Ok(Json(context.get(&request.id, after, limit).await?))
 }
 
 pub(super) async fn changes(
     context: ActionContext,
-    Path(Id { id }): Path<Id>,
-    Query(query): Query<ResultsQuery>,
-) -> Result<Json<PlannedChanges>, HttpError> {
-    let after = query.after.unwrap_or(0) as usize;
-    let limit = parse_limit(query.limit, DEFAULT_RESULTS)?;
+    Query(request): Query<PlannedChangesRequest>,
+) -> Answer<PlannedChangesRequest> {
+    let after = request.after.unwrap_or(0) as usize;
+    let limit = check_limit(request.limit, DEFAULT_RESULTS)?;
 
-    Ok(Json(context.changes(&id, after, limit)?))
+    Ok(Json(context.changes(&request.id, after, limit)?))
 }
 
 pub(super) async fn change(
     context: ActionContext,
-    Path(Id { id }): Path<Id>,
-    Query(ChangeQuery { index }): Query<ChangeQuery>,
-) -> Result<Json<ChangeContent>, HttpError> {
+    Query(ChangeContentRequest { id, index }): Query<ChangeContentRequest>,
+) -> Answer<ChangeContentRequest> {
     Ok(Json(context.change_content(&id, index as usize).await?))
 }
 

@@ -1,84 +1,31 @@
-//! The list of problems, and one problem with its incidents.
+//! One problem as JSON or as a report, and the dismissal of a note.
 
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use schemars::JsonSchema;
-use serde::Deserialize;
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::{AuditDetail, AuditKind};
-use zooscope_protocol::problem::{
-    Cause, CausesQuery, CureKind, DismissRequest, ProblemDetail, ProblemKey, ProblemList,
-};
-use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{FindingCode, Severity, Timestamp};
+use zooscope_protocol::problem::{Cause, CausesQuery, CureKind, DismissRequest, ProblemKey};
+use zooscope_protocol::request::ProblemRequest;
 
-use super::extractors::{Body, Query, accepts, parse_limit, parse_path};
-use super::incidents::with_actions;
+use super::extractors::{Body, Query, accepts};
 use super::{HttpError, report};
 use crate::access::Permission;
-use crate::app::{ClusterContext, VisibleCluster};
+use crate::app::ClusterContext;
 
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ProblemsParameters {
-    open: Option<bool>,
-    /// The code of the cause or of a symptom.
-    code: Option<FindingCode>,
-    /// The lowest severity.
-    severity: Option<Severity>,
-    path: Option<String>,
-    /// A part of the title, or of a client's name, address or session.
-    q: Option<String>,
-    at: Option<Timestamp>,
-    limit: Option<u32>,
-}
-
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ProblemParameters {
-    key: String,
-    at: Option<Timestamp>,
-}
-
-/// The open problems by harm, then the others.
-pub(super) async fn list(
-    cluster: VisibleCluster,
-    Query(query): Query<ProblemsParameters>,
-) -> Result<Json<ProblemList>, HttpError> {
-    let path = query.path.as_deref().map(parse_path).transpose()?;
-    let limit = parse_limit(query.limit, 100)?;
-    let filter = ProblemFilter {
-        open: query.open,
-        code: query.code,
-        severity: query.severity,
-        path,
-        query: query.q.unwrap_or_default(),
-        limit: u32::try_from(limit).unwrap_or(u32::MAX),
-    };
-
-    Ok(Json(cluster.problems_at(query.at).await.list(&filter)))
-}
-
-/// One problem with its incidents, also as Markdown.
 pub(super) async fn get(
     context: ClusterContext,
-    Query(ProblemParameters { key, at }): Query<ProblemParameters>,
+    Query(request): Query<ProblemRequest>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
-    let problems = context.visible().problems_at(at).await;
-    let history = problems.find(&ProblemKey(key));
-    let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
-
-    if accepts(&headers, "text/markdown") {
-        return Ok(report::respond(&context, history, at).await);
+    if !accepts(&headers, "text/markdown") {
+        return Ok(Json(context.read(request).await?).into_response());
     }
 
-    let detail = ProblemDetail {
-        problem: history.row,
-        incidents: with_actions(&context, history.records).await,
-    };
-    Ok(Json(detail).into_response())
+    let problems = context.visible().problems_at(request.at).await;
+    let history = problems.find(&ProblemKey(request.key));
+    let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
+    Ok(report::respond(&context, history, request.at).await)
 }
 
 /// Ends the note about the released holders of a lock. Like a mute, it needs an operator and is audited.

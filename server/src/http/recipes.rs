@@ -1,43 +1,24 @@
-//! The built-in and the declared recipes.
+//! Tries, saves and deletes declared recipes.
 
 use axum::Json;
 use axum::extract::{Path, State};
 use zooscope_model::views::TrialQuery;
-use zooscope_model::{DeclarationError, DeclaredRecipe, built_in_recipes};
+use zooscope_model::{DeclarationError, DeclaredRecipe};
 use zooscope_protocol::Declaration;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::{AuditDetail, AuditKind, RecipesBody};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::recipe::RecipeTrial;
+use zooscope_protocol::request::RecipesRequest;
 
 use super::HttpError;
 use super::extractors::Body;
 use crate::access::{Permission, Principal};
+use crate::app::read::read_console;
 use crate::app::{App, ClusterContext};
 use crate::audit;
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
-
-pub(super) async fn list(State(app): State<App>, principal: Principal) -> Json<RecipesBody> {
-    Json(recipes_body(&app, &principal))
-}
-
-/// Omits declarations for paths that are hidden from the caller in any cluster.
-fn recipes_body(app: &App, principal: &Principal) -> RecipesBody {
-    let mut declared = app.recipes.active();
-    for cluster in &app.clusters {
-        let visibility = app.authorizer.visibility(principal, &cluster.config.name);
-        declared.retain(|declaration| visibility.can_see_declaration(declaration));
-    }
-
-    let mut kept = app.recipes.saved_names();
-    kept.retain(|name| declared.iter().any(|declaration| declaration.name == *name));
-    RecipesBody {
-        known: built_in_recipes(),
-        declared,
-        kept,
-    }
-}
 
 /// The locks and queues that a declaration would recognise now. Nothing is saved.
 pub(super) async fn try_out(
@@ -148,7 +129,9 @@ async fn change(
         ChangeError::File(error) => internal_error(&error),
     })?;
 
-    Ok(Json(recipes_body(&app, principal)))
+    Ok(Json(
+        read_console(&app, principal, RecipesRequest {}).await?,
+    ))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]

@@ -12,9 +12,9 @@ use zooscope_protocol::problem::{Culprit, ProblemClient, ProblemRow, ProblemStat
 use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{Event, Finding, Timestamp, ZnodePath};
 
-use super::incidents::{ACTION_DELAY_MS, with_actions};
 use crate::alerts::problem_link;
 use crate::app::ClusterContext;
+use crate::app::read::incidents::{ACTION_DELAY_MS, with_actions};
 
 const MAX_LOCKS: usize = 10;
 /// For each lock.

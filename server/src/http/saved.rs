@@ -5,28 +5,19 @@ use std::io;
 
 use axum::http::HeaderMap;
 use axum::response::Response;
-use schemars::JsonSchema;
-use serde::Deserialize;
 use zooscope_protocol::action::refusal::FileRefusal;
 use zooscope_protocol::api::{AuditEntry, AuditKind};
+use zooscope_protocol::request::SavedZnodesRequest;
 use zooscope_protocol::{Role, ZnodePath};
 
 use super::HttpError;
-use super::audit::read_error;
 use super::export::{acquire_permit, check_same_site, download, start_file};
 use super::extractors::Query;
 use crate::access::Visibility;
 use crate::app::ClusterContext;
+use crate::app::read::audit::read_error;
 use crate::audit::{SavedChange, ZnodeSnapshot};
 use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
-
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct SavedQuery {
-    audit_id: Option<String>,
-    /// The digest of a job.
-    job: Option<String>,
-}
 
 /// Each znode as it was before the first transaction that changed it.
 #[derive(Default)]
@@ -37,7 +28,7 @@ struct SavedTree {
 pub(super) async fn saved(
     context: ClusterContext,
     headers: HeaderMap,
-    Query(query): Query<SavedQuery>,
+    Query(query): Query<SavedZnodesRequest>,
 ) -> Result<Response, HttpError> {
     check_same_site(&headers)?;
     if context.principal.role < Role::Admin {
@@ -82,7 +73,7 @@ pub(super) async fn saved(
 /// One entry for each transaction in this cluster, the oldest first.
 async fn transactions(
     context: &ClusterContext,
-    query: SavedQuery,
+    query: SavedZnodesRequest,
 ) -> Result<Vec<AuditEntry>, HttpError> {
     let audit = &context.app.audit;
     let entries = match (query.audit_id, query.job) {

@@ -10,6 +10,7 @@ pub use crate::audit::{
 };
 use crate::fact::Statement;
 use crate::recipe::{BuiltInRecipe, DetectionReason};
+use crate::redact::{Reader, Redact};
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::Session;
 use crate::view::{LockDetail, QueueDetail, SessionDetail};
@@ -105,6 +106,12 @@ pub struct Page<T> {
     pub items: Vec<T>,
     /// The value of `after` for the next page. `None` on the last page.
     pub next: Option<String>,
+}
+
+impl<T: Redact> Redact for Page<T> {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.items.redact(reader);
+    }
 }
 
 /// A page of children.

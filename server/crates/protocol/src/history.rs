@@ -16,7 +16,7 @@ pub enum Direction {
     Previous,
 }
 
-/// Answer to `GET /clusters/C/history`.
+/// The time that the recording covers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordedPeriod {
@@ -252,7 +252,7 @@ pub struct ContentionRow {
     pub columns: Vec<u64>,
 }
 
-/// One occurrence of a problem that lasted longer than its threshold. `GET /clusters/C/incidents?open=&path=&before=&limit=` lists the newest first.
+/// One occurrence of a problem that lasted longer than its threshold.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Incident {

@@ -1,17 +1,39 @@
 //! The reads of the HTTP API, one file for each topic. The server, the site, the command line and the OpenAPI document use these types.
 
+mod audit;
+mod cluster;
+mod compare;
+mod console;
+mod files;
 mod history;
+mod locks;
+mod operations;
+mod problems;
+mod queues;
+mod sessions;
+mod znodes;
 
 use serde::Serialize;
 
+pub use audit::*;
+pub use cluster::*;
+pub use compare::*;
+pub use console::*;
+pub use files::*;
 pub use history::*;
+pub use locks::*;
+pub use operations::*;
+pub use problems::*;
+pub use queues::*;
+pub use sessions::*;
+pub use znodes::*;
 
 /// A `GET` request. Its fields are its query parameters, unless [`Self::PATH`] has a placeholder with their name.
 pub trait Request: Serialize {
     /// Below `/api/v1`, such as `/clusters/{cluster}/plans/{id}`.
     const PATH: &str;
 
-    /// The JSON of a successful response.
+    /// The JSON of a successful response, or [`Download`].
     type Answer;
 
     /// The path below `/api/v1` with the query. `cluster` is ignored if the request is about the whole console.
@@ -19,6 +41,10 @@ pub trait Request: Serialize {
         url(Self::PATH, cluster, &query(self))
     }
 }
+
+/// The answer to a request for a file.
+#[derive(Debug)]
+pub enum Download {}
 
 /// Empty for a request with a list or a map, which a query cannot express. The server then names the missing parameter.
 fn query(request: &(impl Serialize + ?Sized)) -> String {
@@ -61,6 +87,19 @@ mod tests {
         assert_eq!(
             request.url("eu/prod"),
             "/clusters/eu%2Fprod/history/queue?path=/jobs/a%26b%3D%252F+c&from=1970-01-01T00:00:00.000Z"
+        );
+    }
+
+    #[test]
+    fn id_goes_into_the_path() {
+        let request = ChangeContentRequest {
+            id: "a/b?".to_owned(),
+            index: 7,
+        };
+
+        assert_eq!(
+            request.url("prod"),
+            "/clusters/prod/plans/a%2Fb%3F/change?index=7"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The recorded past: the changes of locks, their timelines, the charts of queues, and the contention map.
+//! The recorded past: its period, the changes of locks, their timelines, the charts of queues, and the contention map.
 
 use std::sync::Arc;
 
@@ -7,10 +7,11 @@ use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{
     ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
+    RecordedPeriod,
 };
 use zooscope_protocol::request::{
     ContentionRequest, HistoryStepRequest, LockTimelineRequest, NearbyChangesRequest,
-    QueueHistoryRequest,
+    QueueHistoryRequest, RecordedPeriodRequest,
 };
 use zooscope_protocol::view::{IsLockQuery, MemberQuery};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
@@ -19,6 +20,12 @@ use super::{Read, Source, check_limit, in_background, internal_error};
 use crate::access::visibility::VisibleRevisions;
 
 const DEFAULT_RANGE_MS: i64 = 60 * 60 * 1_000;
+
+impl Read for RecordedPeriodRequest {
+    async fn answer(self, source: Source) -> Result<RecordedPeriod, Refusal> {
+        Ok(source.unredacted.recorder().period())
+    }
+}
 
 impl Read for HistoryStepRequest {
     async fn answer(self, source: Source) -> Result<HistoryStep, Refusal> {

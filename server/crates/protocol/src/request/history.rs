@@ -5,9 +5,20 @@ use serde::{Deserialize, Serialize};
 use super::Request;
 use crate::history::{
     ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
+    RecordedPeriod,
 };
 use crate::redact::{Reader, Redact, already_restricted, nothing_to_redact};
 use crate::{Timestamp, ZnodePath};
+
+/// The start, the size and the gaps of the recording.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RecordedPeriodRequest {}
+
+impl Request for RecordedPeriodRequest {
+    const PATH: &str = "/clusters/{cluster}/history";
+    type Answer = RecordedPeriod;
+}
 
 /// The time of the nearest change of a lock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -100,7 +111,7 @@ impl Request for ContentionRequest {
     type Answer = ContentionMap;
 }
 
-nothing_to_redact!(HistoryStep, QueueHistory);
+nothing_to_redact!(HistoryStep, QueueHistory, RecordedPeriod);
 already_restricted!(ContentionMap, LockTimeline);
 
 impl Redact for NearbyChanges {

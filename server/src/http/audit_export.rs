@@ -4,20 +4,19 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use schemars::JsonSchema;
-use serde::Deserialize;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::request::{AuditFormat, AuditRequest};
 
-use super::{AuditQuery, parse_filter, read_error, redact};
+use super::HttpError;
+use super::download::file_headers;
+use super::extractors::Query;
 use crate::access::Principal;
 use crate::app::App;
+use crate::app::read::audit::{parse_filter, read_error, redact_entry};
 use crate::audit::{AuditError, Filter};
 use crate::clock;
-use crate::http::HttpError;
-use crate::http::download::file_headers;
-use crate::http::extractors::Query;
 
 const ENTRIES_PER_CHUNK: usize = 500;
 
@@ -48,63 +47,53 @@ const COLUMNS: [&str; 24] = [
     "undoes",
 ];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Format {
-    Csv,
-    Json,
-    Ndjson,
+/// The media type and the extension of the file.
+fn file_type(format: AuditFormat) -> (&'static str, &'static str) {
+    match format {
+        AuditFormat::Csv => ("text/csv; charset=utf-8; header=present", "csv"),
+        AuditFormat::Json => ("application/json", "json"),
+        AuditFormat::Ndjson => ("application/x-ndjson", "ndjson"),
+    }
 }
 
-impl Format {
-    /// The media type and the extension of the file.
-    fn file_type(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Csv => ("text/csv; charset=utf-8; header=present", "csv"),
-            Self::Json => ("application/json", "json"),
-            Self::Ndjson => ("application/x-ndjson", "ndjson"),
+fn file_start(format: AuditFormat) -> Vec<u8> {
+    match format {
+        AuditFormat::Csv => csv(std::iter::once(COLUMNS.map(str::to_owned))),
+        AuditFormat::Json => b"[".to_vec(),
+        AuditFormat::Ndjson => Vec::new(),
+    }
+}
+
+fn format_entries(format: AuditFormat, entries: &[AuditEntry], first: bool) -> Vec<u8> {
+    if format == AuditFormat::Csv {
+        return csv(entries.iter().map(cells));
+    }
+
+    let mut bytes = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        if format == AuditFormat::Json {
+            bytes.extend(if first && index == 0 {
+                b"\n".as_slice()
+            } else {
+                b",\n"
+            });
+        }
+
+        // Writing an entry as JSON cannot fail.
+        bytes.extend(serde_json::to_vec(entry).unwrap_or_default());
+        if format == AuditFormat::Ndjson {
+            bytes.push(b'\n');
         }
     }
 
-    fn header(self) -> Vec<u8> {
-        match self {
-            Self::Csv => csv(std::iter::once(COLUMNS.map(str::to_owned))),
-            Self::Json => b"[".to_vec(),
-            Self::Ndjson => Vec::new(),
-        }
-    }
-
-    fn format_entries(self, entries: &[AuditEntry], first: bool) -> Vec<u8> {
-        if self == Self::Csv {
-            return csv(entries.iter().map(cells));
-        }
-
-        let mut bytes = Vec::new();
-        for (index, entry) in entries.iter().enumerate() {
-            if self == Self::Json {
-                bytes.extend(if first && index == 0 {
-                    b"\n".as_slice()
-                } else {
-                    b",\n"
-                });
-            }
-
-            // Writing an entry as JSON cannot fail.
-            bytes.extend(serde_json::to_vec(entry).unwrap_or_default());
-            if self == Self::Ndjson {
-                bytes.push(b'\n');
-            }
-        }
-
-        bytes
-    }
+    bytes
 }
 
 /// Exports all matching entries. If the log cannot be read to its end, the response breaks off, so a complete file has all entries.
-pub(in crate::http) async fn export(
+pub(super) async fn export(
     State(app): State<App>,
     principal: Principal,
-    Query(query): Query<AuditQuery>,
+    Query(query): Query<AuditRequest>,
 ) -> Result<Response, HttpError> {
     if query.after.is_some() || query.limit.is_some() {
         return Err(RequestRefusal::PagedExport.into());
@@ -130,7 +119,7 @@ pub(in crate::http) async fn export(
         .filter(char::is_ascii_alphanumeric)
         .collect();
 
-    let (media_type, extension) = format.file_type();
+    let (media_type, extension) = file_type(format);
     let headers = file_headers(media_type, &format!("zooscope-audit-{time}.{extension}"));
     Ok((headers, body).into_response())
 }
@@ -140,7 +129,7 @@ fn chunks(
     app: App,
     principal: Principal,
     filter: Filter,
-    format: Format,
+    format: AuditFormat,
 ) -> impl Stream<Item = Result<Vec<u8>, AuditError>> + Send {
     stream::try_unfold(Some((filter, true)), move |state| {
         let app = app.clone();
@@ -153,11 +142,15 @@ fn chunks(
             let mut page = app.audit.page(filter.clone(), ENTRIES_PER_CHUNK).await?;
             page.items
                 .iter_mut()
-                .for_each(|entry| redact(&app, &principal, entry));
+                .for_each(|entry| redact_entry(&app, &principal, entry));
 
-            let mut bytes = if first { format.header() } else { Vec::new() };
-            bytes.extend(format.format_entries(&page.items, first));
-            if page.next.is_none() && format == Format::Json {
+            let mut bytes = if first {
+                file_start(format)
+            } else {
+                Vec::new()
+            };
+            bytes.extend(format_entries(format, &page.items, first));
+            if page.next.is_none() && format == AuditFormat::Json {
                 bytes.extend(b"\n]\n");
             }
 

@@ -1,60 +1,20 @@
-//! Permissions for actions, and the freeze that stops all of them.
-
-use std::collections::BTreeSet;
+//! The freeze that stops all actions.
 
 use axum::Json;
 use axum::extract::State;
-use strum::IntoEnumIterator as _;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::api::{
-    AuditDetail, AuditKind, FreezeBody, PermissionBody, PermissionsBody, UserBody,
-};
+use zooscope_protocol::api::{AuditDetail, AuditKind, FreezeBody, UserBody};
 use zooscope_protocol::fact::Verbatim;
 
-use super::extractors::{Body, PathQuery, Query, parse_path};
+use super::extractors::Body;
 use super::{HttpError, health};
 use crate::access::{Permission, Principal};
-use crate::app::{App, ClusterContext};
+use crate::app::App;
 use crate::audit;
 
-/// The caller's permissions at a path.
-pub(super) async fn permissions(
-    context: ClusterContext,
-    Query(PathQuery { path: text }): Query<PathQuery>,
-) -> Result<Json<PermissionsBody>, HttpError> {
-    let path = parse_path(&text)?;
-    let name = context.name();
-    let authorizer = &context.app.authorizer;
-    let principal = &context.principal;
-    let is_hidden = !path.is_root() && !authorizer.visibility(principal, name).can_see(&path);
-
-    let permissions = Permission::iter().map(|permission| {
-        // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
-        let ignores_rules = is_hidden && !permission.writes();
-        let paths = if ignores_rules {
-            BTreeSet::new()
-        } else {
-            BTreeSet::from([path.clone()])
-        };
-        let check = authorizer.check(principal, &BTreeSet::from([permission]), &paths, name);
-
-        PermissionBody {
-            permission,
-            allowed: check.is_ok(),
-            denial_reason: check.as_ref().err().map(|refusal| refusal.to_string()),
-            requirements: check.map(Into::into).unwrap_or_default(),
-        }
-    });
-
-    Ok(Json(PermissionsBody {
-        permissions: permissions.collect(),
-        path,
-    }))
-}
-
 /// Freezes or unfreezes all actions.
-pub(super) async fn freeze(
+pub(super) async fn set(
     State(app): State<App>,
     principal: Principal,
     Body(FreezeBody { on, reason }): Body<FreezeBody>,

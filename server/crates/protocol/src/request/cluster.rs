@@ -1,0 +1,59 @@
+//! A cluster as a whole: its servers, its events, and the permissions of the caller.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::ZnodePath;
+use crate::api::{JournalPage, PermissionsBody};
+use crate::ensemble::Ensemble;
+use crate::redact::{Reader, Redact, already_restricted};
+
+/// The health of the ZooKeeper servers.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct EnsembleRequest {}
+
+impl Request for EnsembleRequest {
+    const PATH: &str = "/clusters/{cluster}/ensemble";
+    type Answer = Ensemble;
+}
+
+/// A page of events, the oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct EventsRequest {
+    /// The number of the last event that the caller knows.
+    #[serde(default)]
+    pub after: u64,
+    /// Only those at or below this znode.
+    pub path: Option<ZnodePath>,
+    /// The maximum number of events, 1 to 10,000. By default 1,000.
+    pub limit: Option<u32>,
+}
+
+impl Request for EventsRequest {
+    const PATH: &str = "/clusters/{cluster}/events";
+    type Answer = JournalPage;
+}
+
+/// What the caller may do at a path.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct PermissionsRequest {
+    pub path: ZnodePath,
+}
+
+impl Request for PermissionsRequest {
+    const PATH: &str = "/clusters/{cluster}/may";
+    type Answer = PermissionsBody;
+}
+
+already_restricted!(PermissionsBody);
+
+impl Redact for JournalPage {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.events.redact(reader);
+    }
+}

@@ -1,0 +1,56 @@
+//! The console as a whole: its clusters, its recipes and its users.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::api::{ClusterBody, LoginMethod, RecipesBody, SignInSession, UserBody};
+
+/// All clusters, in the order of the configuration.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ClustersRequest {}
+
+impl Request for ClustersRequest {
+    const PATH: &str = "/clusters";
+    type Answer = Vec<ClusterBody>;
+}
+
+/// The built-in and the declared recipes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RecipesRequest {}
+
+impl Request for RecipesRequest {
+    const PATH: &str = "/recipes";
+    type Answer = RecipesBody;
+}
+
+/// The caller, and whether actions are stopped.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CurrentUserRequest {}
+
+impl Request for CurrentUserRequest {
+    const PATH: &str = "/session";
+    type Answer = UserBody;
+}
+
+/// The caller's sign-in sessions, the last used first.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SignInsRequest {}
+
+impl Request for SignInsRequest {
+    const PATH: &str = "/sign-ins";
+    type Answer = Vec<SignInSession>;
+}
+
+/// How users sign in. It needs no sign-in itself.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LoginMethodRequest {}
+
+impl Request for LoginMethodRequest {
+    const PATH: &str = "/login";
+    type Answer = LoginMethod;
+}

@@ -1,0 +1,88 @@
+//! What only the files of a data directory know.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::files::{ChangePage, FilesSummary, Total, TotalsBy};
+use crate::redact::{Reader, Redact, already_restricted, nothing_to_redact};
+use crate::{SessionId, ZnodePath, Zxid};
+
+/// The period, the gaps and the damage of the files.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FilesRequest {}
+
+impl Request for FilesRequest {
+    const PATH: &str = "/clusters/{cluster}/files";
+    type Answer = FilesSummary;
+}
+
+/// The summary as `zooscope open` prints it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FilesSentencesRequest {}
+
+impl Request for FilesSentencesRequest {
+    const PATH: &str = "/clusters/{cluster}/files/summary";
+    type Answer = FilesSentences;
+}
+
+/// The period, the result of the digest check, and each doubt.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FilesSentences(pub Vec<String>);
+
+/// A page of the changes of a znode, a subtree or a session, the newest first.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LoggedChangesRequest {
+    pub path: Option<ZnodePath>,
+    /// Whether the znodes below `path` are included.
+    #[serde(default)]
+    pub subtree: bool,
+    pub session: Option<SessionId>,
+    /// Only transactions with a lower zxid.
+    pub before: Option<Zxid>,
+    /// The page ends with the transaction that reaches this many changes, 1 to 10,000. By default 50.
+    pub limit: Option<u32>,
+}
+
+impl Request for LoggedChangesRequest {
+    const PATH: &str = "/clusters/{cluster}/files/changes";
+    type Answer = ChangePage;
+}
+
+/// The paths or sessions with the most changes, or the errors of failed writes.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct TotalsRequest {
+    #[serde(default)]
+    pub by: TotalsBy,
+    /// Paths are cut after this many names. By default 2.
+    pub depth: Option<u8>,
+    /// The maximum number of rows, 1 to 10,000. By default 50.
+    pub limit: Option<u32>,
+}
+
+impl Request for TotalsRequest {
+    const PATH: &str = "/clusters/{cluster}/files/totals";
+    type Answer = Vec<Total>;
+}
+
+nothing_to_redact!(FilesSummary, FilesSentences);
+already_restricted!(Total);
+
+impl Redact for ChangePage {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.items.retain(|change| reader.can_see(&change.path));
+
+        for change in &mut self.items {
+            if !reader.can_see_data(&change.path) {
+                change.before = None;
+                change.after = None;
+            }
+        }
+    }
+}

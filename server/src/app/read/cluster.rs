@@ -1,0 +1,61 @@
+//! A cluster as a whole: its servers, its events, and the permissions of the caller.
+
+use std::collections::BTreeSet;
+
+use strum::IntoEnumIterator as _;
+use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
+use zooscope_protocol::ensemble::Ensemble;
+use zooscope_protocol::request::{EnsembleRequest, EventsRequest, PermissionsRequest};
+use zooscope_protocol::{Event, Refusal};
+
+use super::{Read, Source, check_limit};
+use crate::access::Permission;
+
+impl Read for EnsembleRequest {
+    async fn answer(self, source: Source) -> Result<Ensemble, Refusal> {
+        Ok(source.visible.ensemble())
+    }
+}
+
+impl Read for EventsRequest {
+    async fn answer(self, source: Source) -> Result<JournalPage, Refusal> {
+        let limit = check_limit(self.limit, 1_000)?;
+        let is_visible = |event: &Event| event.is_visible_to(&source.visible.visibility);
+
+        let journal = source.unredacted.mirror().journal();
+        Ok(journal.page(self.after, self.path.as_ref(), limit, is_visible))
+    }
+}
+
+impl Read for PermissionsRequest {
+    async fn answer(self, source: Source) -> Result<PermissionsBody, Refusal> {
+        let Self { path } = self;
+        let name = source.context.name();
+        let authorizer = &source.context.app.authorizer;
+        let principal = &source.context.principal;
+        let is_hidden = !path.is_root() && !source.visible.visibility.can_see(&path);
+
+        let permissions = Permission::iter().map(|permission| {
+            // The refusal would quote the rule that hides the path. Check a hidden path as if no rule applied to it.
+            let ignores_rules = is_hidden && !permission.writes();
+            let paths = if ignores_rules {
+                BTreeSet::new()
+            } else {
+                BTreeSet::from([path.clone()])
+            };
+            let check = authorizer.check(principal, &BTreeSet::from([permission]), &paths, name);
+
+            PermissionBody {
+                permission,
+                allowed: check.is_ok(),
+                denial_reason: check.as_ref().err().map(|refusal| refusal.to_string()),
+                requirements: check.map(Into::into).unwrap_or_default(),
+            }
+        });
+
+        Ok(PermissionsBody {
+            permissions: permissions.collect(),
+            path,
+        })
+    }
+}

@@ -1,0 +1,43 @@
+//! The clusters and the recipes of the console.
+
+use zooscope_model::built_in_recipes;
+use zooscope_protocol::Refusal;
+use zooscope_protocol::api::{ClusterBody, RecipesBody};
+use zooscope_protocol::request::{ClustersRequest, RecipesRequest};
+use zooscope_protocol::view::StatusQuery;
+
+use super::{Caller, ConsoleRead};
+use crate::app::VisibleCluster;
+
+impl ConsoleRead for ClustersRequest {
+    async fn answer(self, caller: &Caller<'_>) -> Result<Vec<ClusterBody>, Refusal> {
+        let body = |cluster: VisibleCluster| ClusterBody {
+            info: cluster.revision().get(&StatusQuery),
+            stale_ms: cluster.stats().stale_ms,
+        };
+
+        let clusters = caller.app.visible_clusters(caller.principal);
+        Ok(clusters.map(body).collect())
+    }
+
+    /// The revision of each cluster has redacted its status.
+    fn redact(_: &mut Vec<ClusterBody>, _: &Caller<'_>) {}
+}
+
+impl ConsoleRead for RecipesRequest {
+    async fn answer(self, caller: &Caller<'_>) -> Result<RecipesBody, Refusal> {
+        Ok(RecipesBody {
+            known: built_in_recipes(),
+            declared: caller.app.recipes.active(),
+            kept: caller.app.recipes.saved_names(),
+        })
+    }
+
+    /// Omits declarations for paths that are hidden from the caller in any cluster.
+    fn redact(RecipesBody { declared, kept, .. }: &mut RecipesBody, caller: &Caller<'_>) {
+        for cluster in caller.app.visible_clusters(caller.principal) {
+            declared.retain(|declaration| cluster.visibility.can_see_declaration(declaration));
+        }
+        kept.retain(|name| declared.iter().any(|declaration| declaration.name == *name));
+    }
+}

@@ -1,0 +1,76 @@
+//! Locks and their deadlocks.
+
+use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::api::{LockBody, Page};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::request::{DeadlocksRequest, LockRequest, LocksRequest};
+use zooscope_protocol::view::{
+    Deadlock, DeadlocksQuery, IsLockQuery, ListQuery, LockQuery, LocksQuery,
+};
+use zooscope_protocol::{Refusal, ZnodePath};
+
+use super::{Read, Source, check_limit, invalid_path, page_body};
+
+/// How many holders and waiters of each lock a list contains.
+const LISTED_MEMBERS: usize = 100;
+
+impl Read for LocksRequest {
+    async fn answer(self, source: Source) -> Result<Page<LockBody>, Refusal> {
+        let after = self.after.as_deref().map(str::parse).transpose();
+        let after = after.map_err(invalid_path)?;
+        let query = LocksQuery {
+            list: ListQuery {
+                after: after.as_ref(),
+                ..ListQuery::first(&self.q, self.sort, check_limit(self.limit, 500)?)
+            },
+            max_holders: LISTED_MEMBERS,
+            max_waiters: LISTED_MEMBERS,
+        };
+
+        if self.at.is_none() {
+            source.unredacted.demand().request_sessions();
+        }
+        let revision = source.visible.revision_at(self.at).await?;
+        let page = revision.get(&query);
+
+        let now = self.at.unwrap_or_else(|| source.visible.now());
+        let body = |lock| LockBody::at(lock, now);
+        Ok(page_body(revision.id(), page, body))
+    }
+}
+
+impl Read for LockRequest {
+    async fn answer(self, source: Source) -> Result<LockBody, Refusal> {
+        let Self { path, at } = self;
+        let mut revision = source.visible.revision_at(at).await?;
+
+        // Don't query watches unless the path is a lock.
+        if at.is_none() && revision.get(&IsLockQuery(&path)) {
+            source.unredacted.refresh_watches(&path).await;
+            revision = source.visible.revision();
+        }
+
+        let detail = revision.get(&LockQuery {
+            path: &path,
+            max_members: usize::MAX,
+        });
+        let body = LockBody::of_detail(detail, at.unwrap_or_else(|| source.visible.now()));
+        body.ok_or_else(|| missing_lock(&source, &path).into())
+    }
+}
+
+impl Read for DeadlocksRequest {
+    async fn answer(self, source: Source) -> Result<Vec<Deadlock>, Refusal> {
+        let revision = source.visible.revision_at(self.at).await?;
+        Ok(revision.get(&DeadlocksQuery))
+    }
+}
+
+fn missing_lock(source: &Source, lock: &ZnodePath) -> ReadRefusal {
+    let path = Verbatim::new(lock.as_str());
+    if source.is_unreadable(lock) {
+        ReadRefusal::LockUnreadable { path }
+    } else {
+        ReadRefusal::NoSuchLock { path }
+    }
+}

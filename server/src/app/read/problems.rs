@@ -1,0 +1,48 @@
+//! The list of problems, one problem with its incidents, and the findings.
+
+use zooscope_protocol::Refusal;
+use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::problem::{ProblemDetail, ProblemKey, ProblemList};
+use zooscope_protocol::request::{FindingsRequest, ProblemRequest, ProblemsRequest};
+use zooscope_protocol::view::{FindingList, FindingsQuery, ProblemFilter};
+
+use super::incidents::with_actions;
+use super::{Read, Source, check_limit};
+
+impl Read for ProblemsRequest {
+    async fn answer(self, source: Source) -> Result<ProblemList, Refusal> {
+        let filter = ProblemFilter {
+            open: self.open,
+            code: self.code,
+            severity: self.severity,
+            path: self.path,
+            query: self.q.unwrap_or_default(),
+            limit: check_limit(self.limit, 100)? as u32,
+        };
+
+        Ok(source.visible.problems_at(self.at).await.list(&filter))
+    }
+}
+
+impl Read for ProblemRequest {
+    async fn answer(self, source: Source) -> Result<ProblemDetail, Refusal> {
+        let problems = source.visible.problems_at(self.at).await;
+        let history = problems.find(&ProblemKey(self.key));
+        let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
+
+        Ok(ProblemDetail {
+            problem: history.row,
+            incidents: with_actions(&source.context, history.records).await,
+        })
+    }
+}
+
+impl Read for FindingsRequest {
+    async fn answer(self, source: Source) -> Result<FindingList, Refusal> {
+        let query = FindingsQuery {
+            code: self.code,
+            limit: check_limit(self.limit, 500)?,
+        };
+        Ok(source.visible.revision_at(self.at).await?.get(&query))
+    }
+}

@@ -1,0 +1,103 @@
+//! Znodes: one with its data and ACL, its earlier values, and pages of children.
+
+use zooscope_model::Record;
+use zooscope_model::views::StoredQuery;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::api::{ChildrenBody, NodeBody, Page, ZnodeValue};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::request::{ChildrenRequest, EarlierValuesRequest, NodeRequest};
+use zooscope_protocol::view::{ChildPageQuery, WatchersQuery};
+use zooscope_protocol::{Bytes, ChildRange, Refusal};
+
+use super::{Read, Source, check_limit};
+use crate::app::missing_znode;
+
+const MAX_VALUES: usize = 1_000;
+
+impl Read for NodeRequest {
+    async fn answer(self, source: Source) -> Result<NodeBody, Refusal> {
+        let bytes = self.bytes.unwrap_or(Self::DEFAULT_BYTES);
+        if bytes > Self::MAX_BYTES {
+            let max = Self::MAX_BYTES as u64;
+            return Err(RequestRefusal::TooManyBytes { max }.into());
+        }
+
+        let source = source.at(self.at).await?;
+        let mut node = source.visible.read_node(&self.path).await?;
+        node.truncated |= node.data.0.len() > bytes;
+        node.data.0.truncate(bytes);
+
+        // Waiting for the servers would slow down every script that reads many znodes.
+        source.unredacted.demand().request_watchers(&self.path);
+        let watchers = source.visible.revision().get(&WatchersQuery(&self.path));
+        Ok(NodeBody { node, watchers })
+    }
+}
+
+impl Read for EarlierValuesRequest {
+    async fn answer(self, source: Source) -> Result<Vec<ZnodeValue>, Refusal> {
+        let Self { path, at } = self;
+        let source = source.at(at).await?;
+        let current = source.visible.revision().get(&StoredQuery(&path));
+
+        if !source.visible.visibility.can_see_data(&path) {
+            let masked = ReadRefusal::DataMasked {
+                path: Verbatim::new(path.as_str()),
+            };
+            return Err(current.map_or(missing_znode(&path), |_| masked).into());
+        }
+
+        let values = match source.visible.files() {
+            Some((files, position)) => files.earlier_values(&path, position),
+            None => source.unredacted.mirror().values().get(&path),
+        };
+
+        // Other znodes may have been at the same path before.
+        let newest = current.as_ref().map(|znode| &znode.record);
+        let newest = newest.or(values.first()).ok_or(missing_znode(&path))?;
+        let own = values
+            .iter()
+            .filter(|value| value.stat.czxid == newest.stat.czxid);
+        Ok(own.take(MAX_VALUES).map(to_value).collect())
+    }
+}
+
+impl Read for ChildrenRequest {
+    async fn answer(self, source: Source) -> Result<ChildrenBody, Refusal> {
+        let limit = check_limit(self.limit, 500)? as u32;
+        let source = source.at(self.at).await?;
+        let range = ChildRange {
+            query: self.q,
+            sort: self.sort,
+            values: self.values,
+            ..ChildRange::first(self.path, limit)
+        };
+
+        let revision = source.visible.revision();
+        let found = revision.get(&ChildPageQuery {
+            range: &range,
+            after: self.after.as_deref(),
+        });
+        let found = found.ok_or_else(|| missing_znode(&range.path))?;
+
+        Ok(ChildrenBody {
+            sort: found.sort,
+            page: Page {
+                revision: revision.id(),
+                total: found.total,
+                items: found.rows,
+                next: found.next,
+            },
+        })
+    }
+}
+
+fn to_value(Record { stat, data, .. }: &Record) -> ZnodeValue {
+    ZnodeValue {
+        version: stat.version,
+        mzxid: stat.mzxid,
+        modified: stat.mtime,
+        complete: usize::try_from(stat.data_length).is_ok_and(|length| length == data.len()),
+        data: Bytes(data.to_vec()),
+    }
+}

@@ -1,0 +1,415 @@
+//! A cluster as one caller may see it, now or at a moment of a data directory. Everything that it returns outside `app` is redacted.
+
+use std::sync::Arc;
+
+use zooscope_cluster::{FilesReader, IncidentRecord, MirrorStats, Problems, Reread, zookeeper};
+use zooscope_host::error_chain;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::ensemble::Ensemble;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::files::{Certainty, LogMoment};
+use zooscope_protocol::history::RecordingGap;
+use zooscope_protocol::problem::CausesQuery;
+use zooscope_protocol::redact::Redact as _;
+use zooscope_protocol::view::{Journal, NodeQuery, StatusQuery};
+use zooscope_protocol::{
+    AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath, Zxid,
+};
+use zooscope_replay::Position;
+
+use super::MirroredCluster;
+use crate::access::Visibility;
+use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
+
+/// A cluster as a caller may see it. It has what several reads, the stream, exports and metrics share.
+#[derive(Debug)]
+pub struct VisibleCluster {
+    cluster: MirroredCluster,
+    pub(super) visibility: Visibility,
+    role: Role,
+    /// Set by [`Self::at`].
+    pinned: Option<PinnedMoment>,
+}
+
+/// The moment to which a [`VisibleCluster`] is pinned.
+#[derive(Debug)]
+struct PinnedMoment {
+    position: Position,
+    time: Timestamp,
+    revision: Arc<VisibleRevision>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct MirrorStatus {
+    pub status: ClusterStatus,
+    /// When the status last changed.
+    pub since: Timestamp,
+    pub fallback: Option<Fallback>,
+}
+
+impl VisibleCluster {
+    pub(super) fn new(cluster: MirroredCluster, visibility: Visibility, role: Role) -> Self {
+        Self {
+            cluster,
+            visibility,
+            role,
+            pinned: None,
+        }
+    }
+
+    /// The time of [`Self::revision`]: the wall clock, the end of the files, or the moment of [`Self::at`].
+    pub fn now(&self) -> Timestamp {
+        match &self.pinned {
+            Some(moment) => moment.time,
+            None => self.cluster.unredacted.now(),
+        }
+    }
+
+    pub fn revision(&self) -> Arc<VisibleRevision> {
+        if let Some(moment) = &self.pinned {
+            return moment.revision.clone();
+        }
+
+        self.cluster
+            .visible
+            .get(self.cluster.unredacted.mirror().current(), &self.visibility)
+    }
+
+    /// Like [`Self::revision`], with all writes in `subtree` that were confirmed before this call. Fails if the mirror is out of date
+    /// after a short wait, and in a gap of the files.
+    pub async fn current_revision(
+        &self,
+        subtree: &ZnodePath,
+    ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
+        // Otherwise the time that it takes would show whether a hidden znode exists.
+        let reread = match self.visibility.can_see(subtree) {
+            true => Reread::Subtree(subtree),
+            false => Reread::Nothing,
+        };
+        if !self.cluster.unredacted.mirror().refresh(reread).await {
+            return Err(ReadRefusal::MirrorOutdated);
+        }
+
+        let revision = self.revision();
+        match self.certainty() {
+            Some(Certainty::Gap) => Err(ReadRefusal::MomentInGap),
+            _ => Ok(revision),
+        }
+    }
+
+    /// How certain the moment of [`Self::revision`] is. `None` unless the cluster shows a data directory.
+    pub fn certainty(&self) -> Option<Certainty> {
+        let (files, position) = self.files()?;
+        Some(files.directory().certainty(position))
+    }
+
+    /// The last transaction of [`Self::revision`]. `None` unless the cluster shows a data directory.
+    pub fn shown_zxid(&self) -> Option<Zxid> {
+        let (files, position) = self.files()?;
+        Some(files.directory().step(position).zxid)
+    }
+
+    /// The revision at a time in the past, or the newest one.
+    pub async fn revision_at(
+        &self,
+        at: Option<Timestamp>,
+    ) -> Result<Arc<VisibleRevision>, Refusal> {
+        let Some(at) = at else {
+            return Ok(self.revision());
+        };
+        let newest = self.cluster.unredacted.mirror().current();
+        let revision = self
+            .cluster
+            .unredacted
+            .recorder()
+            .revision_at(at, &newest)
+            .await?;
+        Ok(VisibleRevisions::default().get(revision, &self.visibility))
+    }
+
+    pub fn status(&self) -> MirrorStatus {
+        let info = &self.cluster.unredacted.mirror().current().info;
+        MirrorStatus {
+            status: info.status,
+            since: info.since,
+            fallback: info.fallback,
+        }
+    }
+
+    pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
+        self.cluster.unredacted.recorder().gap_at(at)
+    }
+
+    /// The health of the ZooKeeper servers.
+    pub fn ensemble(&self) -> Ensemble {
+        let mut ensemble = Ensemble::clone(&self.cluster.unredacted.ensemble().current());
+        ensemble.redact(&self.visibility);
+
+        // The difference to the visible count would be the number of hidden znodes.
+        if self.visibility.hides_znodes() {
+            for server in &mut ensemble.servers {
+                server.znodes = None;
+            }
+        }
+        ensemble
+    }
+
+    pub fn stats(&self) -> MirrorStats {
+        self.cluster.stats()
+    }
+
+    /// The newest events at or below a path. The console's own znodes are included only if the path is one of them.
+    pub fn latest_events(&self, path: Option<&ZnodePath>, limit: u32) -> Journal {
+        let is_own = |path: &ZnodePath| path.as_str().split('/').nth(1) == Some("zooscope");
+        let includes_own = path.is_some_and(is_own);
+        let is_visible = |event: &Event| {
+            (includes_own || !event.path.as_ref().is_some_and(is_own))
+                && event.is_visible_to(&self.visibility)
+        };
+        let journal = self.cluster.unredacted.mirror().journal();
+
+        let mut latest = journal.latest(path, limit, is_visible);
+        latest.events.redact(&self.visibility);
+        latest
+    }
+
+    /// The problems of the newest revision and of the ensemble.
+    pub fn problems(&self) -> Problems {
+        let revision = self.revision();
+        let is_live = revision.get(&StatusQuery).status == ClusterStatus::Live;
+
+        let mut ensemble = self.cluster.unredacted.monitor().ensemble_causes();
+        ensemble.redact(&self.visibility);
+        let mut causes = revision.get(&CausesQuery);
+        causes.extend(ensemble);
+
+        Problems::present(causes, is_live, self.incidents(), self.now())
+    }
+
+    /// The problems at a time in the past, or the current ones. Of the ensemble, the past has only the incidents.
+    pub async fn problems_at(&self, at: Option<Timestamp>) -> Problems {
+        let Some(at) = at else {
+            return self.problems();
+        };
+
+        // Incidents outlive the recording, and an outage is a gap in it.
+        let revision = self.revision_at(Some(at)).await.ok();
+        let is_recorded = revision.is_some() && self.gap_at(at).is_none();
+
+        let causes = revision.map(|revision| revision.get(&CausesQuery));
+        Problems::past(
+            causes.unwrap_or_default(),
+            is_recorded,
+            self.incidents(),
+            at,
+        )
+    }
+
+    /// The incidents, the newest first.
+    pub fn incidents(&self) -> Vec<Arc<IncidentRecord>> {
+        let incidents = self.cluster.unredacted.monitor().incidents();
+        if self.visibility.is_unrestricted() {
+            return incidents;
+        }
+
+        incidents
+            .iter()
+            .filter_map(|record| record.redacted(&self.visibility).map(Arc::new))
+            .collect()
+    }
+
+    /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, it comes from the mirror, without its ACL.
+    pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, ReadRefusal> {
+        if !self.visibility.can_see(path) {
+            return Err(missing_znode(path));
+        }
+
+        let revision = self.revision();
+        let mirrored = revision.get(&NodeQuery(path));
+        let mut node = match self.read_unredacted(path).await {
+            Ok(node) => Node {
+                recipe: mirrored.as_ref().and_then(|node| node.recipe.clone()),
+                system: mirrored.as_ref().and_then(|node| node.system.clone()),
+                part_of: mirrored.and_then(|node| node.part_of),
+                ..node
+            },
+            Err(zookeeper::Error::NoNode) => return Err(missing_znode(path)),
+            Err(error) => mirrored.ok_or_else(|| read_refusal(&error))?,
+        };
+        revision.redact_node(&mut node, self.role);
+
+        Ok(node)
+    }
+
+    /// Reads the whole data of a znode from ZooKeeper, no faster than the limits of the mirror allow. `None` is `null`.
+    pub async fn read_data(
+        &self,
+        path: &ZnodePath,
+    ) -> Result<(Option<Vec<u8>>, Stat), zookeeper::Error> {
+        if !self.visibility.can_see_data(path) {
+            return Err(zookeeper::Error::NoAuth);
+        }
+
+        if self.shows_files() {
+            let node = self.read_unredacted(path).await?;
+            return Ok(((!node.is_null).then_some(node.data.0), node.stat));
+        }
+
+        self.cluster
+            .unredacted
+            .mirror()
+            .reader()
+            .ok_or(zookeeper::Error::NotConnected)?
+            .data(path)
+            .await
+    }
+
+    /// Reads the ACL of a znode from ZooKeeper, within the same limits as [`Self::read_data`].
+    pub async fn read_acl(
+        &self,
+        path: &ZnodePath,
+    ) -> Result<(Vec<AclEntry>, Stat), zookeeper::Error> {
+        if !self.visibility.can_see(path) {
+            return Err(zookeeper::Error::NoNode);
+        }
+
+        let (mut acl, stat) = if self.shows_files() {
+            // A fuzzy snapshot can lack an ACL.
+            let node = self.read_unredacted(path).await?;
+            (node.acl.ok_or(zookeeper::Error::NoAuth)?, node.stat)
+        } else {
+            let reader = self.cluster.unredacted.mirror().reader();
+            reader
+                .ok_or(zookeeper::Error::NotConnected)?
+                .acl(path)
+                .await?
+        };
+
+        redact_acl(&mut acl, self.role);
+        Ok((acl, stat))
+    }
+
+    /// The cluster at a time or after a transaction. Without either, it stays in the present.
+    ///
+    /// # Errors
+    /// For a running cluster, whose tree is not recorded, and for a moment outside the files.
+    pub async fn at(self, at: Option<Timestamp>, zxid: Option<Zxid>) -> Result<Self, Refusal> {
+        if at.is_none() && zxid.is_none() {
+            return Ok(self);
+        }
+
+        let files = self.reader().ok_or(ReadRefusal::TreeNotRecorded)?.clone();
+        let position = locate(&files, at, zxid)?;
+        let time = at.unwrap_or_else(|| files.directory().step(position).time);
+
+        let pinning = tokio::task::spawn_blocking(move || {
+            let revision = self.revision_of(&files, position);
+            Self {
+                pinned: Some(PinnedMoment {
+                    position,
+                    time,
+                    revision,
+                }),
+                ..self
+            }
+        });
+        pinning.await.map_err(|error| {
+            tracing::error!(%error, "cannot build the tree of a moment");
+            Refusal::from(RequestRefusal::InternalError)
+        })
+    }
+
+    pub fn shows_files(&self) -> bool {
+        self.reader().is_some()
+    }
+
+    /// The last transaction at a moment, and how sure the tree is then. `None` for a running cluster, and outside the files.
+    pub fn log_moment(
+        &self,
+        at: Option<Timestamp>,
+        zxid: Option<Zxid>,
+    ) -> Option<(LogMoment, Certainty)> {
+        let files = self.reader()?;
+        let position = locate(files, at, zxid).ok()?;
+        let step = files.directory().step(position);
+        let moment = LogMoment {
+            zxid: step.zxid,
+            time: step.time,
+        };
+
+        Some((moment, files.directory().certainty(position)))
+    }
+
+    /// The files, and the position of the shown moment in them.
+    pub(super) fn files(&self) -> Option<(&Arc<FilesReader>, Position)> {
+        let files = self.reader()?;
+        let pinned = self.pinned.as_ref().map(|moment| moment.position);
+        Some((files, pinned.unwrap_or_else(|| files.until())))
+    }
+
+    /// Reads a znode without redaction, from the files at the shown moment or from ZooKeeper.
+    async fn read_unredacted(&self, path: &ZnodePath) -> Result<Node, zookeeper::Error> {
+        match self.files() {
+            Some((files, position)) => files.node(path, position).ok_or(zookeeper::Error::NoNode),
+            None => self.cluster.unredacted.mirror().read_node(path).await,
+        }
+    }
+
+    fn reader(&self) -> Option<&Arc<FilesReader>> {
+        self.cluster.unredacted.files()
+    }
+
+    pub(super) fn revision_of(
+        &self,
+        files: &FilesReader,
+        position: Position,
+    ) -> Arc<VisibleRevision> {
+        VisibleRevisions::default().get(files.revision(position), &self.visibility)
+    }
+}
+
+/// Also the refusal for a hidden znode.
+pub fn missing_znode(path: &ZnodePath) -> ReadRefusal {
+    let path = Verbatim::new(path.as_str());
+    ReadRefusal::NoSuchZnode { path }
+}
+
+/// The refusal for a failed read from ZooKeeper. Unexpected errors are logged.
+pub fn read_refusal(error: &zookeeper::Error) -> ReadRefusal {
+    match error {
+        zookeeper::Error::NoNode => ReadRefusal::ZnodeDeleted,
+        zookeeper::Error::NoAuth => ReadRefusal::ZnodeUnreadable,
+        error => {
+            tracing::warn!(error = %error_chain(error), "cannot read from ZooKeeper");
+            ReadRefusal::ReadFailed {
+                code: error.refusal_code(),
+                error: Verbatim::new(error.to_string()),
+            }
+        }
+    }
+}
+
+fn locate(
+    files: &FilesReader,
+    at: Option<Timestamp>,
+    zxid: Option<Zxid>,
+) -> Result<Position, Refusal> {
+    let Some(zxid) = zxid else {
+        return files.position_at(at);
+    };
+    if at.is_some() {
+        return Err(RequestRefusal::InvalidParameter {
+            name: Verbatim::new("zxid"),
+            error: Verbatim::new("it cannot be combined with `at`"),
+        }
+        .into());
+    }
+
+    let directory = files.directory();
+    let last = directory.step(files.until()).zxid;
+    directory
+        .at_zxid(zxid)
+        .filter(|position| zxid <= last && *position >= files.from())
+        .map(|position| position.min(files.until()))
+        .ok_or_else(|| ReadRefusal::ZxidOutsideFiles { zxid }.into())
+}
