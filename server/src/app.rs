@@ -13,7 +13,7 @@ use zooscope_host::secret::Secret;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::api::AuditKind;
 use zooscope_protocol::event::EventNote;
-use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Capabilities, Refusal, Timestamp, ZnodePath};
 
 use crate::access::visibility::VisibleRevisions;
 use crate::access::{Authenticator, Authorizer, Permission, Principal};
@@ -146,6 +146,10 @@ impl MirroredCluster {
         }
     }
 
+    pub fn capabilities(&self) -> Capabilities {
+        self.unredacted.capabilities()
+    }
+
     /// Requests session details from ZooKeeper's servers.
     pub fn demand(&self) -> &Demand {
         self.unredacted.demand()
@@ -190,8 +194,8 @@ impl MirroredCluster {
 
     pub fn stats(&self) -> MirrorStats {
         let mut stats = self.unredacted.mirror().stats();
-        if self.unredacted.files().is_some() {
-            // No server answers, and no change can be missed.
+        if !self.capabilities().events {
+            // No change can be missed.
             stats.stale_ms = Some(0);
         }
         stats

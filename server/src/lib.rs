@@ -37,6 +37,7 @@ use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
+use zooscope_protocol::Capabilities;
 
 use crate::access::authenticator::Cookies;
 use crate::access::freeze::FreezeSwitch;
@@ -253,7 +254,11 @@ async fn start_with(
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
     let clock = Clock::new(clock::now);
     let retention = Arc::new(RetentionClock::open(&config.data_dir, clock.clone()));
-    let authorizer = Arc::new(authorizer(&config)?.with_files(files.is_some()));
+    let capabilities = match files {
+        Some(_) => Capabilities::DATA_DIRECTORY,
+        None => Capabilities::ZOOKEEPER,
+    };
+    let authorizer = Arc::new(authorizer(&config)?.with_capabilities(capabilities));
     let cookies = Cookies::open(
         config.listen.uses_https(),
         config.listen.base_path.clone(),

@@ -11,7 +11,7 @@ use zooscope_protocol::action::{Warning, WarningCode};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
-use zooscope_protocol::{Plan, Refusal, Step, ZnodePath};
+use zooscope_protocol::{Capabilities, Plan, Refusal, Step, ZnodePath};
 
 use super::Principal;
 use super::freeze::FreezeSwitch;
@@ -25,8 +25,8 @@ pub struct Authorizer {
     /// How often the policy was replaced.
     change_count: AtomicU64,
     read_only: bool,
-    /// Files have no alerts and no actions, so nothing can be muted or frozen.
-    shows_files: bool,
+    /// Without an audit log, nothing can be muted or frozen.
+    has_audit_log: bool,
     /// In these clusters, actions need a reason and a typed confirmation.
     production_clusters: BTreeSet<String>,
     /// Applies to each user in addition to the limits of the policy.
@@ -136,7 +136,7 @@ impl Authorizer {
             policy: RwLock::new(Arc::new(policy)),
             change_count: AtomicU64::new(0),
             read_only,
-            shows_files: false,
+            has_audit_log: true,
             production_clusters,
             action_rate,
             freeze,
@@ -145,9 +145,9 @@ impl Authorizer {
     }
 
     #[must_use]
-    pub fn with_files(self, shows_files: bool) -> Self {
+    pub fn with_capabilities(self, capabilities: Capabilities) -> Self {
         Self {
-            shows_files,
+            has_audit_log: capabilities.audit_log,
             ..self
         }
     }
@@ -477,11 +477,11 @@ impl Authorizer {
     }
 
     fn check_actions_enabled(&self, permission: Permission) -> Result<(), Refusal> {
-        let needs_live_cluster = matches!(
+        let needs_audit_log = matches!(
             permission,
             Permission::Mute | Permission::Freeze | Permission::Unfreeze
         );
-        if self.shows_files && needs_live_cluster {
+        if needs_audit_log && !self.has_audit_log {
             return Err(AccessRefusal::ReadOnlyMode.into());
         }
         if !permission.writes() && permission != Permission::DeclareRecipe {

@@ -28,7 +28,7 @@ use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::ClusterHeartbeat;
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::{
-    Content, Refusal, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
+    Capabilities, Content, Refusal, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
 };
 
 use super::flow_control::FlowControl;
@@ -65,8 +65,11 @@ struct UserViews<'a> {
 }
 
 impl ViewSource for UserViews<'_> {
-    fn shows_files(&self) -> bool {
-        self.app.shows_files()
+    fn capabilities(&self, cluster: &str) -> Capabilities {
+        let cluster = self.app.cluster(cluster);
+        cluster
+            .map(MirroredCluster::capabilities)
+            .unwrap_or_default()
     }
 
     fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)> {

@@ -13,8 +13,8 @@ use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{
-    ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId, Timestamp, View,
-    ZnodePath,
+    Capabilities, ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId,
+    Timestamp, View, ZnodePath,
 };
 
 use crate::access::Visibility;
@@ -28,9 +28,9 @@ pub(super) trait ViewSource {
         None
     }
 
-    /// Whether the whole tree of the past is known, and not only its locks and queues.
-    fn shows_files(&self) -> bool {
-        false
+    /// Those of ZooKeeper for an unknown cluster.
+    fn capabilities(&self, _cluster: &str) -> Capabilities {
+        Capabilities::ZOOKEEPER
     }
 }
 
@@ -116,7 +116,8 @@ impl Subscriptions {
                 view,
                 at,
             } => {
-                validate(&view, at, source.shows_files()).map_err(|refusal| (Some(id), refusal))?;
+                let capabilities = source.capabilities(&cluster);
+                validate(&view, at, capabilities).map_err(|refusal| (Some(id), refusal))?;
                 if source.view(&cluster, &View::Status).is_none() {
                     return Err((
                         Some(id),
@@ -405,9 +406,9 @@ impl<T: Serialize> EncodedValue<T> {
 const MAX_QUERY_BYTES: usize = 1_000;
 
 /// Checks the limits on paths, rows and queries, and that a view of the past was recorded.
-fn validate(view: &View, at: Option<Timestamp>, shows_files: bool) -> Result<(), Refusal> {
+fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> Result<(), Refusal> {
     let is_recorded = match view {
-        View::Children(_) | View::Node { .. } => shows_files,
+        View::Children(_) | View::Node { .. } => capabilities.past_tree,
         View::Ensemble | View::Watchers { .. } | View::Journal { .. } | View::Operations { .. } => {
             false
         }

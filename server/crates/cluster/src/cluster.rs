@@ -8,7 +8,7 @@ use tokio_util::task::TaskTracker;
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{Revision, SessionReport};
-use zooscope_protocol::{Timestamp, ZnodePath};
+use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
 
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;
@@ -159,6 +159,10 @@ impl Cluster {
         })
     }
 
+    pub fn capabilities(&self) -> Capabilities {
+        self.mirror.current().info.capabilities
+    }
+
     /// `None` for a live cluster.
     pub fn files(&self) -> Option<&Arc<FilesReader>> {
         self.mirror.files()
@@ -210,7 +214,7 @@ impl Cluster {
     /// `reported_at` returns the time of the oldest detail that is needed, or `None` if one is missing.
     async fn wait_for_report(&self, reported_at: impl Fn(&SessionReport) -> Option<Timestamp>) {
         // Session details are published only while the cluster is connected.
-        if self.files().is_some() || !self.mirror.current().info.status.allows_actions() {
+        if !self.capabilities().servers || !self.mirror.current().info.status.allows_actions() {
             return;
         }
 

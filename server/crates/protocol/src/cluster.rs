@@ -38,6 +38,57 @@ pub struct ClusterInfo {
     pub has_private_znodes: bool,
     /// Set if the console shows a data directory instead of a running cluster.
     pub files: Option<FilesInfo>,
+    pub capabilities: Capabilities,
+}
+
+/// What the source of a cluster can do. Pages ask for this, and not for the kind of the source. It does not change with the
+/// connection, the role of the user, or the shown moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Capabilities {
+    /// The console can change znodes.
+    pub actions: bool,
+    /// The console keeps an audit log, which approvals, mutes and the freeze need.
+    pub audit_log: bool,
+    /// Servers can be asked for their health, their sessions and their watches.
+    pub servers: bool,
+    /// The tree goes on changing, and the console lists these events.
+    pub events: bool,
+    /// The whole tree of the past is known, and not only its locks and queues.
+    pub past_tree: bool,
+    /// Each change is known, with the session that made it.
+    pub changes: bool,
+}
+
+impl Capabilities {
+    pub const ZOOKEEPER: Self = Self {
+        actions: true,
+        audit_log: true,
+        servers: true,
+        events: true,
+        past_tree: false,
+        changes: false,
+    };
+
+    pub const CLICKHOUSE_KEEPER: Self = Self {
+        actions: false,
+        ..Self::ZOOKEEPER
+    };
+
+    pub const DATA_DIRECTORY: Self = Self {
+        actions: false,
+        audit_log: false,
+        servers: false,
+        events: false,
+        past_tree: true,
+        changes: true,
+    };
+}
+
+impl Default for Capabilities {
+    fn default() -> Self {
+        Self::ZOOKEEPER
+    }
 }
 
 /// The mirror works without a recursive watch: it watches the directories of locks and queues, and scans the rest periodically.

@@ -44,7 +44,8 @@ pub mod znode;
 pub use action::{Action, ActionKind, Outcome, Plan, Refusal, RefusalCode, Step, Target};
 pub use auth::{AuthMode, Permission, Role};
 pub use cluster::{
-    ClusterInfo, ClusterStatus, Colour, Environment, Fallback, FallbackCause, Rollback,
+    Capabilities, ClusterInfo, ClusterStatus, Colour, Environment, Fallback, FallbackCause,
+    Rollback,
 };
 pub use delta::Delta;
 pub use event::{Event, EventKind};

@@ -9,7 +9,8 @@ use zooscope_model::{Record, Revision, SessionReport, Tree};
 use zooscope_protocol::files::{Certainty, FilesInfo};
 use zooscope_protocol::history::{ContenderEnd, RecordingGap};
 use zooscope_protocol::{
-    ClientInfo, ClusterInfo, ClusterStatus, EventKind, SessionId, Timestamp, ZnodePath, Zxid,
+    Capabilities, ClientInfo, ClusterInfo, ClusterStatus, EventKind, SessionId, Timestamp,
+    ZnodePath, Zxid,
 };
 use zooscope_replay::{DataDirectory, DeleteCause, Effect, Position, State, StepKind, Znode};
 
@@ -157,6 +158,7 @@ impl Replay {
         };
 
         replay.info.files = Some(timeline.info(position));
+        replay.info.capabilities = Capabilities::DATA_DIRECTORY;
         replay.set_status(if timeline.is_gap(position) {
             ClusterStatus::Stale
         } else {

@@ -15,7 +15,8 @@ use tracing::info;
 use zooscope_model::{SessionReport, Tree, diff};
 use zooscope_protocol::event::{EventNote, ZxidRollback};
 use zooscope_protocol::{
-    ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp, ZnodePath, Zxid,
+    Capabilities, ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp,
+    ZnodePath, Zxid,
 };
 
 use super::health::{Health, probe_health, sync_server};
@@ -265,6 +266,10 @@ impl Follower {
         self.failed_scans = 0;
         self.writer.tree = tree;
         self.writer.info.fallback = active.fallback.map(|cause| Fallback { cause, scanned_at });
+        self.writer.info.capabilities = match active.fallback {
+            Some(FallbackCause::Keeper) => Capabilities::CLICKHOUSE_KEEPER,
+            _ => Capabilities::ZOOKEEPER,
+        };
         self.writer.info.has_private_znodes = !private_parents.is_empty();
         self.writer.mirror.record_answer(started.elapsed());
         self.writer.publish();
