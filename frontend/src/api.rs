@@ -7,8 +7,8 @@ use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
     AuditAction, AuditPage, CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginMethod,
-    LoginRequest, PermissionsBody, RecipesBody, Requirements, SignInSession, StepUpRequest,
-    UserBody, ZnodeValue,
+    LoginRequest, PermissionsBody, Requirements, SignInSession, StepUpRequest, UserBody,
+    ZnodeValue,
 };
 use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
@@ -17,7 +17,7 @@ use zooscope_protocol::history::{IncidentPage, MuteRequest, RecordedPeriod};
 use zooscope_protocol::operation::{ApprovalDecision, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::problem::{DismissRequest, ProblemDetail};
 use zooscope_protocol::recipe::RecipeTrial;
-use zooscope_protocol::request::Request;
+use zooscope_protocol::request::{ClustersRequest, Download, Request};
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath, Zxid};
 
@@ -25,6 +25,7 @@ use crate::router::{encode, redirect_to_sign_in, site_url};
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
+const API: &str = "/api/v1";
 const RECIPES: &str = "/api/v1/recipes";
 const AUDIT: &str = "/api/v1/audit";
 const LOGIN: &str = "/api/v1/login";
@@ -81,11 +82,32 @@ pub(crate) async fn read<R>(cluster: &str, request: &R) -> Result<R::Answer>
 where
     R: Request<Answer: DeserializeOwned>,
 {
-    get(&format!("/api/v1{}", request.url(cluster))).await
+    read_part(cluster, request).await
+}
+
+/// For a request that is not about one cluster.
+pub(crate) async fn read_console<R>(request: &R) -> Result<R::Answer>
+where
+    R: Request<Answer: DeserializeOwned>,
+{
+    read("", request).await
+}
+
+/// Decodes only the fields that `T` has. A whole answer with flattened fields needs a large decoder.
+pub(crate) async fn read_part<T: DeserializeOwned>(
+    cluster: &str,
+    request: &impl Request,
+) -> Result<T> {
+    get(&format!("{API}{}", request.url(cluster))).await
+}
+
+/// The `href` of a download.
+pub(crate) fn link(cluster: &str, request: &impl Request<Answer = Download>) -> String {
+    site_url(&format!("{API}{}", request.url(cluster)))
 }
 
 pub(crate) async fn clusters() -> Result<Vec<String>> {
-    let clusters: Vec<ClusterName> = get("/api/v1/clusters").await?;
+    let clusters: Vec<ClusterName> = read_part("", &ClustersRequest {}).await?;
     Ok(clusters.into_iter().map(|cluster| cluster.name).collect())
 }
 
@@ -149,10 +171,6 @@ pub(crate) async fn earlier_values(cluster: &str, path: &ZnodePath) -> Result<Ve
         encode(path.as_str(), true)
     ))
     .await
-}
-
-pub(crate) fn export_url(cluster: &str, path: &str, at: Option<Timestamp>) -> String {
-    site_url(&znode_url(cluster, "export", path, at))
 }
 
 /// What an action (`key` is `audit_id`) or a job (`job`) has saved, as an export.
@@ -446,10 +464,6 @@ pub(crate) async fn permissions(cluster: &str, path: &str) -> Result<Permissions
         encode(path, true)
     ))
     .await
-}
-
-pub(crate) async fn recipes() -> Result<RecipesBody> {
-    get(RECIPES).await
 }
 
 pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Result<RecipeTrial> {

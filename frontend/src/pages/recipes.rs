@@ -5,6 +5,7 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
+use zooscope_protocol::request::RecipesRequest;
 use zooscope_protocol::{Declaration, Permission};
 
 use crate::api::ApiError;
@@ -17,7 +18,7 @@ use crate::{api, text};
 
 #[component]
 pub(crate) fn Recipes() -> impl IntoView {
-    let recipes = use_fetch(|| Some(()), |()| api::recipes());
+    let recipes = use_fetch(|| Some(()), |()| api::read_console(&RecipesRequest {}));
 
     let form = RecipeForm::new();
     if let Some(route) = expect_context::<Router>().route_untracked() {

@@ -1,6 +1,7 @@
 //! The dialog that exports a znode with everything below it.
 
 use leptos::prelude::*;
+use zooscope_protocol::request::ExportRequest;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AuthMode, ChildRange, View, ZnodePath};
 
@@ -52,7 +53,13 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     };
 
     let at = expect_context::<Stream>().clock.tree_moment.get_untracked();
-    let url = api::export_url(&router.cluster(), path.as_str(), at);
+    let request = ExportRequest {
+        path: path.clone(),
+        acl: None,
+        at,
+        zxid: None,
+    };
+    let url = api::link(&router.cluster(), &request);
     let origin = window().location().origin().unwrap_or_default();
     let has_tokens = user
         .session()
