@@ -12,6 +12,7 @@ mod top_bar;
 mod user_menu;
 
 use leptos::prelude::*;
+use zooscope_protocol::Capabilities;
 
 use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, freeze_dialog};
@@ -134,8 +135,9 @@ fn App() -> impl IntoView {
 /// Creates the state that the pages share, and provides it as context.
 fn provide_state() {
     let router = Router::start();
-    let clock = Clock::start(router);
-    let stream = Stream::new(clock);
+    let capabilities = RwSignal::new(Capabilities::default());
+    let clock = Clock::start(router, capabilities);
+    let stream = Stream::new(clock, capabilities);
     let theme = theme();
     provide_context(router);
     provide_context(stream);

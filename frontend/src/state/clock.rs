@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::Timestamp;
+use zooscope_protocol::{Capabilities, Timestamp};
 
 use crate::router::Router;
 use crate::timeline::TimeRange;
@@ -18,16 +18,19 @@ pub(crate) struct Clock {
     offset: StoredValue<i64>,
     /// The moment in the past that the page shows.
     pub(crate) moment: Memo<Option<Timestamp>>,
-    /// The moment at which znodes are read. Always `None` on a live cluster, whose recording lacks the tree.
+    /// The moment at which znodes are read. Always `None` if the source does not know the tree of the past.
     pub(crate) tree_moment: Memo<Option<Timestamp>>,
     /// The period of the files, if the console shows a data directory.
     files: RwSignal<Option<TimeRange>>,
 }
 
 impl Clock {
-    pub(crate) fn start(router: Router) -> Self {
+    pub(crate) fn start(router: Router, capabilities: RwSignal<Capabilities>) -> Self {
         let files = RwSignal::new(None::<TimeRange>);
-        let tree_moment = Memo::new(move |_| files.get().and(router.route()?.moment_in_files()));
+        let tree_moment = Memo::new(move |_| {
+            let moment = router.route()?.moment_in_files();
+            moment.filter(|_| capabilities.get().past_tree)
+        });
         let moment = Memo::new(move |_| tree_moment.get().or(router.route()?.moment()));
 
         let clock = Self {

@@ -32,7 +32,7 @@ impl ClusterState {
     ) -> Self {
         let view = use_view(|| View::Status);
         let info = Memo::new(move |_| view.read(ClusterInfo::clone));
-        stop_clock_for_files(stream, info);
+        follow_source(stream, info);
 
         let status =
             Memo::new(move |_| connection_status(stream, rewind, &name.get(), info.get().as_ref()));
@@ -48,9 +48,7 @@ impl ClusterState {
                 ConnectionStatus::Live(_) if read_only => {
                     Some("Read-only mode: actions are disabled.".to_owned())
                 }
-                ConnectionStatus::Live(_)
-                    if info.read().as_ref().is_some_and(ClusterInfo::is_keeper) =>
-                {
+                ConnectionStatus::Live(_) if !stream.capabilities.get().actions => {
                     Some(notice::KEEPER_ACTIONS.to_owned())
                 }
                 ConnectionStatus::Live(_) => user.freeze_reason().map(|reason| {
@@ -111,8 +109,8 @@ impl ClusterState {
     }
 }
 
-/// The period stays while there is no status, as for a moment before the files.
-fn stop_clock_for_files(stream: Stream, info: Memo<Option<ClusterInfo>>) {
+/// The capabilities and the period of the files stay while there is no status, as for a moment before the files.
+fn follow_source(stream: Stream, info: Memo<Option<ClusterInfo>>) {
     Effect::new(move || {
         if let Some(info) = &*info.read() {
             let period = info.files.map(|files| TimeRange {
@@ -120,6 +118,10 @@ fn stop_clock_for_files(stream: Stream, info: Memo<Option<ClusterInfo>>) {
                 to: files.until,
             });
             stream.clock.set_files(period);
+
+            if stream.capabilities.get_untracked() != info.capabilities {
+                stream.capabilities.set(info.capabilities);
+            }
         }
     });
 }

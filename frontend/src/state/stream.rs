@@ -23,8 +23,8 @@ use zooscope_protocol::view::{
 };
 use zooscope_protocol::znode::Watchers;
 use zooscope_protocol::{
-    ClientFrame, ClusterInfo, Content, Node, Replica, RevisionId, ServerFrame, SubscriptionId,
-    Timestamp, View,
+    Capabilities, ClientFrame, ClusterInfo, Content, Node, Replica, RevisionId, ServerFrame,
+    SubscriptionId, Timestamp, View,
 };
 
 use crate::api;
@@ -58,6 +58,8 @@ pub(crate) struct Stream {
     /// Counts lost connections and failed attempts.
     pub(crate) connection_losses: RwSignal<u32>,
     pub(crate) clock: Clock,
+    /// Those of ZooKeeper until the status of a cluster has arrived.
+    pub(crate) capabilities: RwSignal<Capabilities>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,7 +96,7 @@ struct SubscriptionSignals {
 }
 
 impl Stream {
-    pub(crate) fn new(clock: Clock) -> Self {
+    pub(crate) fn new(clock: Clock, capabilities: RwSignal<Capabilities>) -> Self {
         Self {
             inner: StoredValue::new_local(StreamInner::default()),
             connection: RwSignal::new(ConnectionState::Connecting),
@@ -103,6 +105,7 @@ impl Stream {
             permissions_version: RwSignal::new(0),
             connection_losses: RwSignal::new(0),
             clock,
+            capabilities,
         }
     }
 
@@ -556,7 +559,12 @@ fn has_past_in_files(view: &View) -> bool {
     matches!(view, View::Status | View::Children(_) | View::Node { .. })
 }
 
-/// Whether the console shows the files of a data directory instead of a live cluster. Reactive.
+/// What the source of the page's cluster can do. Reactive.
+pub(crate) fn capabilities() -> Capabilities {
+    expect_context::<Stream>().capabilities.get()
+}
+
+/// Whether the console shows a data directory. Only for wording: other decisions ask for [`capabilities`]. Reactive.
 pub(crate) fn shows_files() -> bool {
     expect_context::<Stream>().clock.files().is_some()
 }
