@@ -6,10 +6,10 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
-    AuditAction, AuditPage, CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginMethod,
-    LoginRequest, PermissionsBody, Requirements, SignInSession, StepUpRequest, UserBody,
-    ZnodeValue,
+    CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginMethod, LoginRequest,
+    PermissionsBody, Requirements, SignInSession, StepUpRequest, UserBody, ZnodeValue,
 };
+use zooscope_protocol::audit::{AuditAction, AuditPage};
 use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
 use zooscope_protocol::files::ChangePage;

@@ -33,7 +33,8 @@ use zooscope_protocol::action::refusal::{
     ExecutionRefusal, OperationRefusal, ReadRefusal, RequestRefusal,
 };
 use zooscope_protocol::action::{ExecutionResult, Prompt, SetData};
-use zooscope_protocol::api::{AuditDetail, AuditKind, AuditOutcome, ExecuteRequest};
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::audit::{AuditDetail, AuditKind, AuditOutcome};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest};
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::operation::{ExecutionBody, OperationBody, OperationPlanBody, PlanRequest};

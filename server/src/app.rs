@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MirrorStats};
 use zooscope_host::secret::Secret;
 use zooscope_protocol::action::ExpectedZnode;
-use zooscope_protocol::api::AuditKind;
+use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::{Capabilities, Refusal, Timestamp, ZnodePath};
 

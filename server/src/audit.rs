@@ -26,7 +26,7 @@ use zooscope_host::retention::RetentionClock;
 use zooscope_host::storage::FileError;
 use zooscope_protocol::action::Transaction;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::api::{
+use zooscope_protocol::audit::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
 use zooscope_protocol::event::EventNote;

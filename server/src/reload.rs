@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use zooscope_host::error_chain;
-use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 
 use crate::actions::Actions;

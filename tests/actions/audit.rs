@@ -12,8 +12,9 @@ use harness::zookeeper::{
 use harness::{Console, Fixture, TIMEOUT, confirmation, encode_query, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::api::{
-    AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase, ExecuteRequest,
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::audit::{
+    AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode};
 

@@ -7,7 +7,7 @@ use harness::console::run_command;
 use harness::zookeeper::{self, options};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::api::{
+use zooscope_protocol::audit::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
 use zooscope_protocol::{Action, Outcome, Plan};

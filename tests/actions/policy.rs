@@ -8,9 +8,8 @@ use harness::{ApiClient, Console, Fixture, ObjectState, Peer, confirmation, zook
 use serde_json::{Value, json};
 use zooscope_protocol::Permission;
 use zooscope_protocol::action::{ExecutionResult, Restore};
-use zooscope_protocol::api::{
-    AuditKind, AuditOutcome, AuditPage, ExecuteRequest, PermissionsBody, PlanBody, UserBody,
-};
+use zooscope_protocol::api::{ExecuteRequest, PermissionsBody, PlanBody, UserBody};
+use zooscope_protocol::audit::{AuditKind, AuditOutcome, AuditPage};
 use zooscope_protocol::operation::{Operation, OperationBody, OperationState};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
 

@@ -18,7 +18,7 @@ use harness::{Console, Fixture, confirmation, eventually};
 use zookeeper_client::{Client, Error};
 use zooscope_protocol::Action;
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::api::{AuditEntry, AuditOutcome};
+use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
 use zooscope_protocol::bulk::BulkAction;
 
 /// In the order of an execution. `in_flight` kills while the transaction is being sent.

@@ -8,7 +8,7 @@ use harness::zookeeper::options;
 use harness::{Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::action::{Due, Put, QueueEnd, Requeue};
-use zooscope_protocol::api::AuditAction;
+use zooscope_protocol::audit::AuditAction;
 use zooscope_protocol::{Action, Bytes, FindingCode, Outcome, Target};
 
 #[tokio::test]

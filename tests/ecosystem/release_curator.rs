@@ -6,7 +6,7 @@ use harness::lock_fixture::{LockFixture, clause_codes, matching_lock, release_ac
 use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::api::AuditDetail;
+use zooscope_protocol::audit::AuditDetail;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{Action, Lock, MemberState, RefusalCode, Target};
 

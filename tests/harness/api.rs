@@ -9,8 +9,9 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::{
-    AuditPage, CSRF_HEADER, ClusterBody, ErrorResponse, ExecuteRequest, LockBody, Page, QueueBody,
+    CSRF_HEADER, ClusterBody, ErrorResponse, ExecuteRequest, LockBody, Page, QueueBody,
 };
+use zooscope_protocol::audit::AuditPage;
 use zooscope_protocol::bulk::{BulkPlan, BulkProgress};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationBody};
 use zooscope_protocol::{

@@ -7,7 +7,8 @@ use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, crea
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::api::{AuditOutcome, AuditPhase, RecipesBody};
+use zooscope_protocol::api::RecipesBody;
+use zooscope_protocol::audit::{AuditOutcome, AuditPhase};
 use zooscope_protocol::recipe::{RecipeKind, RecipeTrial};
 use zooscope_protocol::{
     Confidence, Finding, FindingCode, Lock, LockKind, QueueKind, RefusalCode, Severity, Step,

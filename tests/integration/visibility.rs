@@ -9,7 +9,7 @@ use harness::{ApiClient, Fixture, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::api::AuditAction;
+use zooscope_protocol::audit::AuditAction;
 use zooscope_protocol::bulk::BulkState;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::lock::LockSort;

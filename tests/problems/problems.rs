@@ -7,7 +7,7 @@ use harness::{ApiClient, Fixture, ObjectState, Peer, TIMEOUT, eventually};
 use reqwest::header::ACCEPT;
 use serde_json::json;
 use zooscope_protocol::action::DeadLetter;
-use zooscope_protocol::api::AuditPage;
+use zooscope_protocol::audit::AuditPage;
 use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::ensemble::EnsembleHealth;
 use zooscope_protocol::problem::{

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use strum::IntoEnumIterator as _;
-use zooscope_protocol::api::{AuditEntry, AuditKind, AuditOutcome, AuditPage};
-use zooscope_protocol::audit::AuditDetailCode;
+use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutcome, AuditPage};
 
 use crate::components::{
     FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::api::{AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot};
+use zooscope_protocol::audit::{AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot};
 use zooscope_protocol::{Action, Permission, Plan, Role, ZnodePath};
 
 use crate::components::{

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Due, ReturnPosition};
-use zooscope_protocol::api::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
+use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkState};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::remedy::RemedyKind;

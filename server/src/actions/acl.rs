@@ -8,7 +8,7 @@ use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, RequestRefusal};
-use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::ActionContext;

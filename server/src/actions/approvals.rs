@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::operation::{self as api, ApprovalDecision, OperationBody};
 

@@ -11,9 +11,8 @@ use zooscope_host::error_chain;
 use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
-use zooscope_protocol::api::{
-    AuditDetail, AuditEntry, AuditIdentity, AuditOutcome, ExecuteRequest,
-};
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
 
 use super::ActionContext;

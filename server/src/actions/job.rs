@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use zooscope_protocol::action::ExcludedZnode;
 use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal};
-use zooscope_protocol::api::{AuditDetail, AuditKind, ExecuteRequest};
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::bulk::BulkPlan;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::operation::Operation;

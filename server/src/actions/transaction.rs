@@ -8,7 +8,7 @@ use zooscope_host::error_chain;
 use zooscope_host::secret::sha256_hex;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
 use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
-use zooscope_protocol::api::{AuditDetail, AuditEntry};
+use zooscope_protocol::audit::{AuditDetail, AuditEntry};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, TransactionBehavior, params};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase};
+use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::fact::Verbatim;
 
 use super::AuditError;

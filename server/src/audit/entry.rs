@@ -9,10 +9,9 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OptionalExtension as _, Params, Row, Transaction};
 use sha2::{Digest as _, Sha256};
 use zooscope_host::secret::random_id;
-use zooscope_protocol::api::{
-    AuditDetail, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPhase,
+use zooscope_protocol::audit::{
+    AuditDetail, AuditDetailCode, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPhase,
 };
-use zooscope_protocol::audit::AuditDetailCode;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
 

@@ -6,7 +6,7 @@ use rusqlite::Row;
 use rusqlite::types::ValueRef;
 use serde_json::{Map, Value, json};
 use zooscope_protocol::action::PromptCode;
-use zooscope_protocol::api::{AuditEntry, AuditKind, AuditPhase};
+use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditPhase};
 
 /// The earlier formats end with the columns `images` and `fact`.
 const COLUMN_COUNTS: [usize; 2] = [21, 25];

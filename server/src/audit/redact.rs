@@ -1,6 +1,6 @@
 //! Masks or truncates znode data in the log, according to `[audit]` in the configuration.
 
-use zooscope_protocol::api::AuditSnapshot;
+use zooscope_protocol::audit::AuditSnapshot;
 use zooscope_protocol::redact::{Masks, Redact as _};
 use zooscope_protocol::{AclEntry, Bytes, Plan};
 

@@ -15,7 +15,7 @@ use zooscope_host::error_chain;
 use zooscope_host::storage::{
     FileError, open_database, open_read_only, private_file, sync_folder, write_atomic_unsynced,
 };
-use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::audit::AuditEntry;
 
 use super::AuditError;
 use super::entry::{entry_from_row, insert_entry, last_entry};

@@ -1,6 +1,6 @@
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::action::refusal::SignInRefusal;
-use zooscope_protocol::api::AuditIdentity;
+use zooscope_protocol::audit::AuditIdentity;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Action, Stat, Zxid};
 

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::api::AuditEntry;
+use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::request::{AuditFormat, AuditRequest};
 
 use super::HttpError;

@@ -14,7 +14,7 @@ use zooscope_host::error_chain;
 use zooscope_model::Znode;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
-use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::request::ExportRequest;
 use zooscope_protocol::{Refusal, ZnodePath};
 

@@ -4,7 +4,8 @@ use axum::Json;
 use axum::extract::State;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::api::{AuditDetail, AuditKind, FreezeBody, UserBody};
+use zooscope_protocol::api::{FreezeBody, UserBody};
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 
 use super::extractors::Body;

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use zooscope_cluster::IncidentRecord;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{Incident, MuteRequest};
 use zooscope_protocol::request::IncidentRequest;

@@ -11,9 +11,8 @@ use serde::Deserialize;
 use zeroize::Zeroizing;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::SignInRefusal;
-use zooscope_protocol::api::{
-    AuditDetail, AuditKind, LoginMethod, LoginRequest, SignInSession, StepUpRequest,
-};
+use zooscope_protocol::api::{LoginMethod, LoginRequest, SignInSession, StepUpRequest};
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::auth::{AuthMode, SignInError};
 use zooscope_protocol::fact::Verbatim;
 

@@ -437,8 +437,8 @@ mod tests {
 
     use strum::IntoEnumIterator;
     use zooscope_protocol::action::{EffectCode, GuardCode, PromptCode, WarningCode};
-    use zooscope_protocol::api::{AuditKind, AuditOutcome};
     use zooscope_protocol::audit::AuditDetailCode;
+    use zooscope_protocol::audit::{AuditKind, AuditOutcome};
     use zooscope_protocol::remedy::AdviceCode;
     use zooscope_protocol::{FindingCode, Permission, RefusalCode};
 

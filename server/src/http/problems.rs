@@ -4,7 +4,7 @@ use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::api::{AuditDetail, AuditKind};
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::problem::{Cause, CausesQuery, CureKind, DismissRequest, ProblemKey};
 use zooscope_protocol::request::ProblemRequest;
 

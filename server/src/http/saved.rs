@@ -6,7 +6,7 @@ use std::io;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use zooscope_protocol::action::refusal::FileRefusal;
-use zooscope_protocol::api::{AuditEntry, AuditKind};
+use zooscope_protocol::audit::{AuditEntry, AuditKind};
 use zooscope_protocol::request::SavedZnodesRequest;
 use zooscope_protocol::{Role, ZnodePath};
 

@@ -6,7 +6,7 @@ use leptos::html::{Input, Textarea};
 use leptos::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::api::AuditOutcome;
+use zooscope_protocol::audit::AuditOutcome;
 use zooscope_protocol::{Action, Bytes, Node, Permission, ZnodePath, Zxid};
 
 use self::conflict::{Choice, conflict_banner, merge_view};

@@ -4,10 +4,6 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::audit::{
-    AuditAction, AuditDetail, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPage,
-    AuditPhase, AuditSnapshot,
-};
 use crate::fact::Statement;
 use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::redact::{Reader, Redact};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::{
     DeadLetter, Due, GiveBack, OperationPlan, Requeue, ReturnPosition, SetAcl, Transfer,
 };
-use crate::api::AuditDetail;
+use crate::audit::AuditDetail;
 use crate::compare::{Comparison, ZnodeContent};
 use crate::fact::{Statement, fact};
 use crate::{AclEntry, Action, ActionKind, Refusal, RefusalCode, Target, Timestamp, ZnodePath};

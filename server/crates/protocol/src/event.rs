@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{AuditDetail, AuditKind, AuditOutcome};
+use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::fact::{Client, Statement, Verbatim, fact};
 use crate::history::ContenderEnd;
 use crate::redact::{Reader, Redact, nothing_to_redact};

@@ -15,7 +15,7 @@ use zooscope_protocol::action::refusal::{
 use zooscope_protocol::action::{
     AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer, Warning,
 };
-use zooscope_protocol::api::AuditOutcome;
+use zooscope_protocol::audit::AuditOutcome;
 use zooscope_protocol::bulk::BulkAction;
 use zooscope_protocol::compare::{ShownData, TreeSource};
 use zooscope_protocol::fact::Statement;

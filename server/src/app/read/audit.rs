@@ -2,7 +2,7 @@
 
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::api::{AuditAction, AuditEntry, AuditKind, AuditPage};
+use zooscope_protocol::audit::{AuditAction, AuditEntry, AuditKind, AuditPage};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::request::{AuditActionRequest, AuditGranularity, AuditRequest};

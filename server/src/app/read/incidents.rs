@@ -7,7 +7,7 @@ use strum::IntoEnumIterator as _;
 use zooscope_cluster::IncidentRecord;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::api::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
+use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::history::{Incident, IncidentPage};

@@ -13,7 +13,7 @@ use zooscope_host::clock::ClockReading;
 use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
 use zooscope_model::{MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
-use zooscope_protocol::api::{AuditKind, AuditOutcome};
+use zooscope_protocol::audit::{AuditKind, AuditOutcome};
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::history::{ContenderEnd, RecordingGap};
 use zooscope_protocol::queue::QueueSort;

@@ -1,7 +1,7 @@
 //! The notes of events. They are short, and have no full stop.
 
 use super::Wording;
-use crate::api::{AuditDetail, AuditKind, AuditOutcome};
+use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::duration::format_duration;
 use crate::event::{ContenderStep, EventNote, ZxidRollback};
 use crate::fact::{Statement, Verbatim};

@@ -1,7 +1,7 @@
 use strum::IntoEnumIterator as _;
 
 use super::assert_sentences;
-use crate::api::{AuditDetail, AuditKind, AuditOutcome};
+use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::event::{ContenderStep, EventNote, ZxidRollback};
 use crate::fact::{Client, Verbatim};
 use crate::history::ContenderEnd;
