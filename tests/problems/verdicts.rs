@@ -5,8 +5,9 @@ use harness::lock_fixture::release_action;
 use harness::zookeeper::options;
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
+use zooscope_protocol::finding::CureKind;
 use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::problem::{CureKind, ProblemList, ProblemRow};
+use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::{FindingCode, Severity};
 
 use crate::problems::wait_for_report;

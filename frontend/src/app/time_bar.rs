@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::moment::parse_moment;
-use zooscope_protocol::problem::HarmLevel;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::scoped_timeout;

@@ -2,7 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition, SessionTarget};
-use zooscope_protocol::problem::{CureKind, ProblemRow};
+use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{

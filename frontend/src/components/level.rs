@@ -1,8 +1,8 @@
 //! Shows a severity as an icon, a word and a colour.
 
 use leptos::prelude::*;
-use zooscope_protocol::finding::Figure;
-use zooscope_protocol::problem::{HarmLevel, ProblemRow};
+use zooscope_protocol::finding::{Figure, HarmLevel};
+use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::{Finding, Lock, Severity};
 
 use crate::components::{Icon, icon};

@@ -1,7 +1,8 @@
 //! The overview: problems first, then the most important locks and queues.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::{HarmLevel, ProblemList, ProblemRow};
+use zooscope_protocol::finding::HarmLevel;
+use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Queue, View, ZnodePath};
 

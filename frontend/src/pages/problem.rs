@@ -1,9 +1,10 @@
 //! One problem: its facts, its cure, its clients, and each time that it occurred.
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::{CureKind, HarmLevel};
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::problem::{
-    CureKind, HarmLevel, ProblemClient, ProblemDetail, ProblemKey, ProblemRow, ProblemState,
+    ProblemClient, ProblemDetail, ProblemKey, ProblemRow, ProblemState,
 };
 use zooscope_protocol::{FindingScope, Permission, Timestamp, View, ZnodePath};
 

@@ -1,7 +1,7 @@
 //! The past: the time bar, timelines and incidents.
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::ContenderEnd;
+use zooscope_protocol::event::ContenderEnd;
 
 use crate::format::{format_duration, format_number, format_timestamp};
 use crate::text::{and_more, many};

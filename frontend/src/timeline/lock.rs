@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::{ContenderEnd, LockTimeline, RecordedContender};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::{LockTimeline, RecordedContender};
 
 use crate::format::contender_name;
 use crate::timeline::{Span, TimeRange, without_gaps};

@@ -7,7 +7,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zooscope_protocol::api::{ChildrenBody, LockBody, Page, QueueBody};
 use zooscope_protocol::duration::format_duration;
-use zooscope_protocol::history::{ContenderEnd, LockTimeline, RecordedContender, RecordingGap};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{

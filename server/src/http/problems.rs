@@ -5,7 +5,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::problem::{Cause, CausesQuery, CureKind, DismissRequest, ProblemKey};
+use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::problem::{Cause, CausesQuery, DismissRequest, ProblemKey};
 use zooscope_protocol::request::ProblemRequest;
 
 use super::extractors::{Body, Query, accepts};

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use leptos::html::Div;
 use leptos::prelude::*;
-use zooscope_protocol::history::{ContenderEnd, LockTimeline, Percentiles, RecordedContender};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
 use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{Timestamp, ZnodePath};
 

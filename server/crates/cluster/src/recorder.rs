@@ -34,7 +34,8 @@ use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::history::{ContenderEnd, Direction, RecordedPeriod, RecordingGap};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
 
 use self::blocked_time::BlockedTime;

@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zooscope_protocol::finding::FindingRole;
-use zooscope_protocol::problem::{Cause, Harm, HarmLevel, ProblemKey};
+use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
+use zooscope_protocol::problem::{Cause, ProblemKey};
 use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
 use crate::findings::changes_hands;

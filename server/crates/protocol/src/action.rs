@@ -8,7 +8,7 @@ mod znodes;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AclEntry, RevisionId, SessionId, ZnodePath, Zxid};
+use crate::{AclEntry, RevisionId, SessionId, Target, ZnodePath};
 
 pub use items::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition,
@@ -85,21 +85,6 @@ pub enum Action {
 #[serde(deny_unknown_fields)]
 pub struct SessionTarget {
     pub session: SessionId,
-}
-
-/// A znode as the operator saw it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub struct Target {
-    pub path: ZnodePath,
-    /// The transaction that created it, which distinguishes it from a later znode of the same name.
-    pub czxid: Zxid,
-    /// Its data version.
-    pub version: i32,
-    /// The session that owns it. Absent for a persistent znode.
-    #[serde(default)]
-    pub session: Option<SessionId>,
 }
 
 /// The outcome of an execution.

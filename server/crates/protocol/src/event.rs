@@ -4,9 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::fact::{Client, Statement, Verbatim, fact};
-use crate::history::ContenderEnd;
 use crate::redact::{Reader, Redact, nothing_to_redact};
-use crate::{ClusterStatus, LockKind, Timestamp, ZnodePath, Zxid};
+use crate::{ClusterStatus, LockKind, SessionId, Timestamp, ZnodePath, Zxid};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -110,6 +109,23 @@ fact!(
 );
 
 nothing_to_redact!(AuditKind, AuditOutcome, ClusterStatus, ContenderEnd);
+
+/// Why a contender of a lock ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum ContenderEnd {
+    /// It released the lock or stopped waiting.
+    Released,
+    /// In a data directory: its client closed the session. A live cluster does not show whether it expired instead.
+    SessionEnded,
+    /// A user of this console removed it.
+    ConsoleAction,
+    /// Its session expired. Only a data directory shows this.
+    Expired,
+    /// This other session deleted its znode. Only a data directory shows this.
+    DeletedBy(SessionId),
+}
 
 impl Event {
     /// Whether its znode, if any, is not hidden. For a change of a lock, the client's znode counts too.

@@ -9,6 +9,7 @@ use crate::redact::{Reader, Redact};
 use crate::{SessionId, TeamNote, ZnodePath};
 
 mod facts;
+mod harm;
 mod profile;
 
 pub use facts::{
@@ -16,7 +17,8 @@ pub use facts::{
     FindingCode, FindingFact, ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period,
     QuotaUnit, RetryEvidence,
 };
-pub use profile::{Evidence, Figure, FindingRole, Profile, Threshold};
+pub use harm::{Harm, HarmLevel};
+pub use profile::{CureKind, Evidence, Figure, FindingRole, Profile, Threshold};
 
 /// A problem that the console has detected. In JSON the fields of its statement are at the top level.
 ///

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ensemble::EnsembleMark;
-use crate::event::EventNote;
+use crate::event::{ContenderEnd, EventNote};
 use crate::fact::Statement;
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
@@ -150,23 +150,6 @@ pub struct RecordedContender {
     /// Whether the console saw its arrival and, if it acquired the lock, the acquisition. Otherwise the times are those at which
     /// the console found it.
     pub observed: bool,
-}
-
-/// Why a contender of a lock ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum ContenderEnd {
-    /// It released the lock or stopped waiting.
-    Released,
-    /// In a data directory: its client closed the session. A live cluster does not show whether it expired instead.
-    SessionEnded,
-    /// A user of this console removed it.
-    ConsoleAction,
-    /// Its session expired. Only a data directory shows this.
-    Expired,
-    /// This other session deleted its znode. Only a data directory shows this.
-    DeletedBy(SessionId),
 }
 
 /// How long a lock was held and awaited.

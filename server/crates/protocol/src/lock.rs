@@ -1,16 +1,12 @@
 //! Locks with their holders and waiters.
 
 use std::cmp::Ordering;
-use std::fmt;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
-use crate::problem::{Harm, HarmLevel};
+use crate::finding::{Harm, HarmLevel};
+use crate::kind::{Confidence, LockKind, RecipeNames};
 use crate::{Finding, SessionId, Target, Timestamp, ZnodePath, Zxid};
-
-/// The libraries and classes that create a layout, such as `kazoo.Lock`. In JSON a string, or a list if several share one layout.
-#[derive(Clone, PartialEq, Eq, Hash, Default)]
-pub struct RecipeNames(pub Vec<String>);
 
 /// Anything that contenders hold and wait for: a lock, an election, a semaphore.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -59,31 +55,6 @@ pub struct Lock {
     pub findings: Vec<Finding>,
 }
 
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
-)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[derive(strum::Display)]
-#[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
-pub enum LockKind {
-    /// One holder.
-    #[default]
-    Mutex,
-    /// Many readers or one writer.
-    ReadWrite,
-    /// As many holders as there are leases.
-    Semaphore,
-    /// One leader and its candidates.
-    Election,
-    /// One holder until a certain time.
-    Lease,
-    /// Participants wait until it opens, and then count as holders.
-    Barrier,
-    /// Group membership, without holders.
-    Group,
-}
-
 /// The evidence that tells a lock from an election, the strongest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -104,22 +75,6 @@ pub enum KindEvidence {
     HolderWrites,
     /// Locks and elections both create these znodes. It is shown as a mutex, and a long hold is never more than a warning.
     Missing,
-}
-
-/// The confidence that a directory belongs to a recipe.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
-)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum Confidence {
-    /// The configuration declares it.
-    Declared,
-    /// No other program is known to create this layout.
-    Certain,
-    /// Other programs may create the same layout. Actions are disabled unless the configuration declares it.
-    #[default]
-    Likely,
 }
 
 /// One contender of a lock.
@@ -227,53 +182,6 @@ pub enum LockSort {
     /// Those with the longest wait first.
     Waiting,
     Path,
-}
-
-impl RecipeNames {
-    pub fn one(name: &str) -> Self {
-        Self(vec![name.to_owned()])
-    }
-}
-
-impl fmt::Display for RecipeNames {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.join(" or "))
-    }
-}
-
-impl fmt::Debug for RecipeNames {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-impl Serialize for RecipeNames {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.0.as_slice() {
-            [name] if serializer.is_human_readable() => serializer.serialize_str(name),
-            names => names.serialize(serializer),
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for RecipeNames {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        #[derive(Deserialize)]
-        #[serde(untagged)]
-        enum Names {
-            One(String),
-            Several(Vec<String>),
-        }
-
-        if !deserializer.is_human_readable() {
-            return Vec::deserialize(deserializer).map(Self);
-        }
-
-        Ok(match Names::deserialize(deserializer)? {
-            Names::One(name) => Self(vec![name]),
-            Names::Several(names) => Self(names),
-        })
-    }
 }
 
 impl Member {

@@ -5,7 +5,10 @@
 
 use std::fmt;
 
-use crate::{DeadLetterOrigin, PathError, ZnodePath};
+use crate::{PathError, ZnodePath};
+
+/// A pattern that covers a queue also covers the directory that has its name with this suffix.
+pub(crate) const DEAD_LETTER_SUFFIX: &str = "-dead-letter";
 
 /// A pattern of paths, for example `/app/*/locks/**`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -109,7 +112,7 @@ impl PathPattern {
     pub fn covering_step(&self, progress: PatternProgress, name: &str) -> PatternProgress {
         let queues = || {
             std::iter::successors(Some(name), |name: &&str| {
-                name.strip_suffix(DeadLetterOrigin::DIRECTORY_SUFFIX)
+                name.strip_suffix(DEAD_LETTER_SUFFIX)
             })
         };
         self.step_if(progress, |glob| {

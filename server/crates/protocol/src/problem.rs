@@ -5,41 +5,15 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::finding::{Evidence, FindingRole};
+use crate::finding::{CureKind, Evidence, FindingRole, Harm, HarmLevel};
 use crate::history::Incident;
 use crate::redact::{Reader, Redact};
-use crate::{
-    Bytes, Finding, FindingScope, SessionId, Severity, Target, Timestamp, ZnodePath, Zxid,
-};
+use crate::{Bytes, Finding, FindingScope, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProblemKey(pub String);
-
-/// The ranking of problems, locks and queues. The greater one is worse.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Harm {
-    pub level: HarmLevel,
-    /// The number of clients that wait, directly or through other locks.
-    pub blocked: u32,
-}
-
-/// The class of a problem, the mildest first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum HarmLevel {
-    #[default]
-    None,
-    Info,
-    Warn,
-    Critical,
-    Deadlock,
-    /// ZooKeeper serves no client.
-    EnsembleDown,
-}
 
 /// The causes of a revision, the worst first.
 #[derive(Debug, Clone, Copy)]
@@ -148,18 +122,6 @@ pub struct Cure {
     pub path: ZnodePath,
     /// The holder, the blocking znode or the item. `None` for `dismiss`.
     pub target: Option<Target>,
-}
-
-/// The `type` of an action, or `dismiss`: see [`DismissRequest`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum CureKind {
-    Release,
-    Cure,
-    DeadLetter,
-    GiveBack,
-    Dismiss,
 }
 
 /// Body of `POST /clusters/C/problems/dismiss`. It ends the finding `released_holder_alive` for all released holders of a lock.
@@ -281,31 +243,6 @@ impl ProblemKey {
 impl fmt::Display for ProblemKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.0)
-    }
-}
-
-impl Harm {
-    /// Has the same order, for the cursors of lists.
-    pub(crate) fn as_number(self) -> i64 {
-        ((self.level as i64) << u32::BITS) + i64::from(self.blocked)
-    }
-}
-
-impl HarmLevel {
-    /// The level of a problem that a finding causes.
-    pub fn of(finding: &Finding) -> Self {
-        Self::at_severity(finding, finding.severity)
-    }
-
-    /// The same if the symptoms of the finding raise its severity.
-    pub fn at_severity(finding: &Finding, severity: Severity) -> Self {
-        match (finding.profile().role, severity) {
-            (FindingRole::Outage, _) => Self::EnsembleDown,
-            (FindingRole::Deadlock, _) => Self::Deadlock,
-            (_, Severity::Critical) => Self::Critical,
-            (_, Severity::Warn) => Self::Warn,
-            (_, Severity::Info) => Self::Info,
-        }
     }
 }
 

@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
+use crate::kind::QueueKind;
+use crate::path_pattern::DEAD_LETTER_SUFFIX;
 use crate::{
     Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid,
 };
@@ -42,28 +44,6 @@ pub struct Queue {
     #[serde(alias = "hands_off")]
     pub protection: Option<String>,
     pub findings: Vec<Finding>,
-}
-
-/// The order in which consumers take items.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
-)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum QueueKind {
-    /// By creation.
-    #[default]
-    Fifo,
-    /// By priority, then by creation.
-    Priority,
-    /// By time, and not before it.
-    Delay,
-    /// By creation. The items have ids.
-    Id,
-    /// By creation. Consumers lock an item while they process it.
-    Locking,
-    /// Dead letters of this console, which nobody consumes.
-    DeadLetter,
 }
 
 /// One item of a queue.
@@ -162,7 +142,7 @@ impl DeadLetterOrigin {
     /// The name of the znode that stores the origin.
     pub const ZNODE_NAME: &str = "origin";
     /// The dead-letter directory has the queue's name with this suffix.
-    pub const DIRECTORY_SUFFIX: &str = "-dead-letter";
+    pub const DIRECTORY_SUFFIX: &str = DEAD_LETTER_SUFFIX;
 }
 
 impl Item {

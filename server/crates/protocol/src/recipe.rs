@@ -1,10 +1,9 @@
 //! Recipes: built-in ones, and those that the configuration declares.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use crate::fact::{Verbatim, fact};
+use crate::team_note::TeamNote;
 use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
 
 fact!(
@@ -102,25 +101,6 @@ impl Declaration {
             text: self.note.clone(),
             runbook: self.runbook.clone(),
         })
-    }
-}
-
-/// The `note` and the `runbook` of a declaration. At least one of them is set.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct TeamNote {
-    pub text: Option<String>,
-    /// An `http` or `https` URL.
-    pub runbook: Option<String>,
-}
-
-impl fmt::Display for TeamNote {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.text, &self.runbook) {
-            (Some(text), Some(runbook)) => write!(f, "{text} Runbook: {runbook}"),
-            (None, Some(runbook)) => write!(f, "Runbook: {runbook}"),
-            (text, None) => f.write_str(text.as_deref().unwrap_or_default()),
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{RecipeNames, SessionId, SessionSource, Stat, Timestamp, ZnodePath};
+use crate::{RecipeNames, SessionId, SessionSource, Stat, Timestamp, ZnodePath, Zxid};
 
 /// The data of a znode. In JSON base64 (RFC 4648, with padding).
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
@@ -134,6 +134,21 @@ pub struct AclEntry {
     pub id: String,
     /// A sum of ZooKeeper's bits: 1 read, 2 write, 4 create, 8 delete, 16 admin.
     pub permissions: u32,
+}
+
+/// A znode as the operator saw it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Target {
+    pub path: ZnodePath,
+    /// The transaction that created it, which distinguishes it from a later znode of the same name.
+    pub czxid: Zxid,
+    /// Its data version.
+    pub version: i32,
+    /// The session that owns it. Absent for a persistent znode.
+    #[serde(default)]
+    pub session: Option<SessionId>,
 }
 
 impl AclEntry {

@@ -6,8 +6,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use zooscope_model::{Record, Revision, SessionReport, Tree};
+use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::files::{Certainty, FilesInfo};
-use zooscope_protocol::history::{ContenderEnd, RecordingGap};
+use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{
     Capabilities, ClientInfo, ClusterInfo, ClusterStatus, EventKind, SessionId, Timestamp,
     ZnodePath, Zxid,

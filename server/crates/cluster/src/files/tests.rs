@@ -9,8 +9,8 @@ use tokio_util::task::TaskTracker;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::views;
 use zooscope_protocol::SessionId;
+use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::files::Certainty;
-use zooscope_protocol::history::ContenderEnd;
 use zooscope_replay::DirectoryListing;
 
 use super::*;

@@ -3,9 +3,8 @@
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::problem::{
-    Cause, Culprit, Harm, HarmLevel, HoldEnd, ProblemClient, ProblemItem, ProblemKey,
-};
+use zooscope_protocol::finding::{Harm, HarmLevel};
+use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemClient, ProblemItem, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{Finding, SessionId, Severity, Timestamp};
 

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use zooscope_protocol::finding::FindingRole;
+use zooscope_protocol::finding::{FindingRole, HarmLevel};
 use zooscope_protocol::problem::{
-    Cause, Culprit, HarmLevel, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
+    Cause, Culprit, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Finding, Timestamp};

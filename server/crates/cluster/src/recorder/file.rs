@@ -10,7 +10,8 @@ use rusqlite::{Connection, OptionalExtension as _, params};
 use serde::Serialize;
 use zooscope_host::storage::{FileError, open_database, private_file};
 use zooscope_model::{MissedCount, RecordedZnode, ZnodeChange};
-use zooscope_protocol::history::{ContenderEnd, RecordingGap};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
 pub(super) const SCHEMA_VERSION: i64 = 1;

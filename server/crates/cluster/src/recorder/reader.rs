@@ -7,7 +7,8 @@ use std::sync::Arc;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use zooscope_host::storage::open_read_only;
 use zooscope_model::{Declarations, DeclaredRecipe, Record, RecordedMoment, RecordedZnode};
-use zooscope_protocol::history::{ContenderEnd, Direction};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::Direction;
 use zooscope_protocol::{Declaration, Queue, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::file::ENDS;

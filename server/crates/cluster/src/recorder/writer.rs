@@ -14,8 +14,8 @@ use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
 use zooscope_model::{MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
 use zooscope_protocol::audit::{AuditKind, AuditOutcome};
-use zooscope_protocol::event::EventNote;
-use zooscope_protocol::history::{ContenderEnd, RecordingGap};
+use zooscope_protocol::event::{ContenderEnd, EventNote};
+use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
     ClusterStatus, Event, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,

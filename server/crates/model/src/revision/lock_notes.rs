@@ -1,8 +1,7 @@
 //! Describes changes of contenders as steps of their clients, for the list of events and for the recorded past.
 
-use zooscope_protocol::event::{ContenderStep, EventNote};
+use zooscope_protocol::event::{ContenderEnd, ContenderStep, EventNote};
 use zooscope_protocol::fact::Client;
-use zooscope_protocol::history::ContenderEnd;
 use zooscope_protocol::{LockKind, MemberState, ZnodePath};
 
 use super::Revision;

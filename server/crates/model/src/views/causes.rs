@@ -1,9 +1,9 @@
 //! The causes of a revision with their clients and their cures.
 
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
-use zooscope_protocol::finding::FindingRole;
+use zooscope_protocol::finding::{CureKind, FindingRole};
 use zooscope_protocol::problem::{
-    Cause, CausesQuery, Culprit, Cure, CureKind, HoldStart, ProblemClient, ProblemItem, ProblemKey,
+    Cause, CausesQuery, Culprit, Cure, HoldStart, ProblemClient, ProblemItem, ProblemKey,
 };
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{

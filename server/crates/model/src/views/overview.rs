@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use zooscope_protocol::problem::HarmLevel;
+use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{FindingsQuery, Overview, OverviewQuery, StatusQuery};

@@ -3,8 +3,9 @@
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::{CureKind, HarmLevel};
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::problem::{Cause, CausesQuery, CureKind, HarmLevel};
+use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{ReleasedHolder, Revision, SessionReport, views};
+use zooscope_protocol::finding::CureKind;
 use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::problem::{Cause, CausesQuery, CureKind};
+use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{

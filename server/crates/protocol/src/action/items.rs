@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Action, Target};
+use super::Action;
+use crate::znode::Target;
 use crate::{Bytes, Timestamp, ZnodePath};
 
 /// Replace an item by a new one with the same data and ACL.

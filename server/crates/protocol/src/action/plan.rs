@@ -10,10 +10,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, CreateMode, Refusal, Target};
+use super::{Action, CreateMode, Refusal};
 use crate::bulk::{Batches, BulkPlan};
 use crate::compare::ShownData;
 use crate::fact::Statement;
+use crate::znode::Target;
 use crate::{AclEntry, Bytes, SessionId, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use confirmation::{Confirmation, Prompt, PromptCode};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Target;
+use crate::znode::Target;
 use crate::{AclEntry, Bytes, ZnodePath};
 
 /// Create a znode. Its missing parents are created too, without data.

@@ -1,7 +1,8 @@
 //! One table that says how each finding is ranked, when it can appear, and what ends it.
 
+use serde::{Deserialize, Serialize};
+
 use super::FindingCode;
-use crate::problem::CureKind;
 
 /// The row of a finding in [`FindingCode::profile`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +72,18 @@ pub enum Figure {
     TimeHeld,
     LongestWait,
     OldestItem,
+}
+
+/// The `type` of an action, or `dismiss`: see [`DismissRequest`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum CureKind {
+    Release,
+    Cure,
+    DeadLetter,
+    GiveBack,
+    Dismiss,
 }
 
 impl FindingCode {

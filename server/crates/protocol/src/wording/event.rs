@@ -3,9 +3,8 @@
 use super::Wording;
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::duration::format_duration;
-use crate::event::{ContenderStep, EventNote, ZxidRollback};
+use crate::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
 use crate::fact::{Statement, Verbatim};
-use crate::history::ContenderEnd;
 use crate::{ClusterStatus, LockKind};
 
 impl Wording for EventNote {

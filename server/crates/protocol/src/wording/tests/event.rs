@@ -2,9 +2,8 @@ use strum::IntoEnumIterator as _;
 
 use super::assert_sentences;
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
-use crate::event::{ContenderStep, EventNote, ZxidRollback};
+use crate::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
 use crate::fact::{Client, Verbatim};
-use crate::history::ContenderEnd;
 use crate::{ActionKind, ClusterStatus, LockKind, SessionId, ZnodePath, Zxid};
 
 fn gaps_and_statuses() -> Vec<EventNote> {

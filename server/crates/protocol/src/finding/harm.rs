@@ -1,0 +1,55 @@
+//! How much harm a finding does. Problems, locks and queues are ranked by it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::finding::FindingRole;
+use crate::{Finding, Severity};
+
+/// The ranking of problems, locks and queues. The greater one is worse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Harm {
+    pub level: HarmLevel,
+    /// The number of clients that wait, directly or through other locks.
+    pub blocked: u32,
+}
+
+/// The class of a problem, the mildest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum HarmLevel {
+    #[default]
+    None,
+    Info,
+    Warn,
+    Critical,
+    Deadlock,
+    /// ZooKeeper serves no client.
+    EnsembleDown,
+}
+
+impl Harm {
+    /// Has the same order, for the cursors of lists.
+    pub(crate) fn as_number(self) -> i64 {
+        ((self.level as i64) << u32::BITS) + i64::from(self.blocked)
+    }
+}
+
+impl HarmLevel {
+    /// The level of a problem that a finding causes.
+    pub fn of(finding: &Finding) -> Self {
+        Self::at_severity(finding, finding.severity)
+    }
+
+    /// The same if the symptoms of the finding raise its severity.
+    pub fn at_severity(finding: &Finding, severity: Severity) -> Self {
+        match (finding.profile().role, severity) {
+            (FindingRole::Outage, _) => Self::EnsembleDown,
+            (FindingRole::Deadlock, _) => Self::Deadlock,
+            (_, Severity::Critical) => Self::Critical,
+            (_, Severity::Warn) => Self::Warn,
+            (_, Severity::Info) => Self::Info,
+        }
+    }
+}
