@@ -8,6 +8,7 @@ mod znodes;
 
 use serde::{Deserialize, Serialize};
 
+use crate::redact::nothing_to_redact;
 use crate::{AclEntry, RevisionId, SessionId, Target, ZnodePath};
 
 pub use items::{
@@ -204,6 +205,8 @@ impl Action {
         }
     }
 }
+
+nothing_to_redact!(ActionKind);
 
 #[cfg(test)]
 mod tests {

@@ -5,6 +5,8 @@ mod permission;
 use serde::{Deserialize, Serialize};
 use strum::{Display, EnumIter, EnumString, IntoStaticStr};
 
+use crate::redact::nothing_to_redact;
+
 pub use permission::Permission;
 
 /// The permissions of a user. Each role includes the previous one.
@@ -64,6 +66,8 @@ pub enum SignInError {
     /// The session ended before the user signed in again.
     Ended,
 }
+
+nothing_to_redact!(AuthMode, Permission, Role);
 
 #[cfg(test)]
 mod tests {

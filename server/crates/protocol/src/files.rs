@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::redact::nothing_to_redact;
 use crate::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
 /// The moment that a revision of a data directory shows.
@@ -220,3 +221,5 @@ impl LoggedChange {
     /// The maximum length of `before` and `after`.
     pub const DATA_BYTES: usize = 4096;
 }
+
+nothing_to_redact!(Certainty);

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fact::Statement;
-use crate::redact::{Reader, Redact};
+use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{SessionId, TeamNote, ZnodePath};
 
 mod facts;
@@ -232,6 +232,8 @@ pub enum Severity {
     /// A client waits for ever, or work is lost.
     Critical,
 }
+
+nothing_to_redact!(Severity);
 
 #[cfg(test)]
 mod tests {

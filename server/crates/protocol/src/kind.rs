@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::redact::nothing_to_redact;
+
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
@@ -117,3 +119,5 @@ impl<'de> Deserialize<'de> for RecipeNames {
         })
     }
 }
+
+nothing_to_redact!(LockKind, QueueKind);

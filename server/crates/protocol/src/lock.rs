@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::{Harm, HarmLevel};
 use crate::kind::{Confidence, LockKind, RecipeNames};
+use crate::redact::nothing_to_redact;
 use crate::{Finding, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
 /// Anything that contenders hold and wait for: a lock, an election, a semaphore.
@@ -247,3 +248,5 @@ impl Lock {
         }
     }
 }
+
+nothing_to_redact!(LockMode);

@@ -2,11 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::action::{CreateMode, ReturnPosition};
-use crate::{ActionKind, AuthMode, Permission, RefusalCode, Role};
-use crate::{
-    LockKind, LockMode, PathPattern, QueueKind, SessionId, Severity, Timestamp, ZnodePath, Zxid,
-};
+use crate::{PathPattern, SessionId, Timestamp, ZnodePath, Zxid};
 
 /// The znodes that a user, or a receiver of alerts, may see.
 pub trait Reader {
@@ -109,8 +105,4 @@ pub(crate) use nothing_to_redact;
 pub(crate) use nothing_to_redact as already_restricted;
 
 nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);
-nothing_to_redact!(ActionKind, AuthMode, Permission, RefusalCode, Role);
-nothing_to_redact!(crate::files::Certainty);
 nothing_to_redact!(SessionId, Timestamp, Zxid);
-nothing_to_redact!(CreateMode, ReturnPosition);
-nothing_to_redact!(LockKind, LockMode, QueueKind, Severity);

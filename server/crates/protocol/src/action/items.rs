@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Action;
+use crate::redact::nothing_to_redact;
 use crate::znode::Target;
 use crate::{Bytes, Timestamp, ZnodePath};
 
@@ -185,6 +186,8 @@ impl<'de> Deserialize<'de> for Due {
         text.parse().map(Self::At).map_err(serde::de::Error::custom)
     }
 }
+
+nothing_to_redact!(ReturnPosition);
 
 #[cfg(test)]
 mod tests {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::redact::nothing_to_redact;
 use crate::znode::Target;
 use crate::{AclEntry, Bytes, ZnodePath};
 
@@ -89,6 +90,8 @@ impl SetData {
     /// Larger data needs servers with a raised `jute.maxbuffer`. By default they accept requests of 1,048,575 bytes.
     pub const DEFAULT_MAX_DATA: usize = 1_000_000;
 }
+
+nothing_to_redact!(CreateMode);
 
 #[cfg(test)]
 mod tests {

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::redact::nothing_to_redact;
+
 /// The `code` of every problem and of every refused frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -125,3 +127,5 @@ pub enum RefusalCode {
     /// ZooKeeper requires credentials, or has refused those of the console.
     ZookeeperLogin,
 }
+
+nothing_to_redact!(RefusalCode);
