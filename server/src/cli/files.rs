@@ -7,8 +7,8 @@ use anyhow::Context as _;
 use clap::Args;
 use zooscope_cluster::Files;
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::fact::Wording as _;
 use zooscope_protocol::files::{Certainty, FilesSummary};
-use zooscope_protocol::wording::Wording as _;
 use zooscope_replay::{DataDirectory, Position};
 
 use super::moment::Moment;

@@ -7,13 +7,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::redact::Redact;
-use crate::wording::Wording;
 
 mod statement;
+mod values;
 
 pub use statement::Statement;
-
-pub use crate::wording::values::{Client, Excerpt, FactPath, Verbatim};
+pub use values::{Client, Excerpt, FactPath, Verbatim};
 
 /// One kind of fact, such as the warnings of plans.
 pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeOwned {
@@ -21,6 +20,11 @@ pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeO
     type Code: Debug + Display + Copy + Eq + Hash + Serialize + DeserializeOwned;
 
     fn code(&self) -> Self::Code;
+}
+
+/// The sentence for a fact. Callers display a [`Statement`] instead. The module `wording` implements it.
+pub trait Wording {
+    fn sentence(&self) -> String;
 }
 
 /// Declares a fact, or a part of one, and redacts each of its fields, so that a new field cannot be forgotten.

@@ -40,7 +40,7 @@ pub mod session;
 pub mod stat;
 pub mod team_note;
 pub mod view;
-pub mod wording;
+mod wording;
 pub mod znode;
 
 pub use action::{Action, ActionKind, Outcome, Plan, Refusal, RefusalCode, Step};

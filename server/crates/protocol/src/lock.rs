@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::Client;
 use crate::finding::{Harm, HarmLevel};
 use crate::kind::{Confidence, LockKind, RecipeNames};
 use crate::redact::nothing_to_redact;
@@ -210,6 +211,13 @@ impl Member {
     /// False if ZooKeeper withholds the stat of its znode; see [`Stat`](crate::Stat).
     pub fn has_stat(&self) -> bool {
         self.version != crate::Stat::UNKNOWN_VERSION
+    }
+}
+
+impl Client {
+    /// The client that has created a member of a lock.
+    pub fn of(member: &Member) -> Self {
+        Self::new(&member.path, member.identity.as_deref(), member.session)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The English sentences for all facts. Only this module can turn a client, a path or data of a fact into text.
+//! The English sentences for all facts. Only this module turns a client, a path or data of a fact into text.
 //!
 //! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
 //! sentence stays the same.
@@ -18,17 +18,9 @@ mod stop_reason;
 mod system;
 #[cfg(all(test, feature = "facts"))]
 mod tests;
-pub(crate) mod values;
 mod warning;
 
-/// Restricted readers get this instead of a sentence that has no fact to redact.
-pub(crate) const OMITTED: &str =
-    "Details are omitted, because they may contain data that you may not see.";
-
-/// The sentence for a fact. Callers display a [`Statement`](crate::fact::Statement) instead.
-pub trait Wording {
-    fn sentence(&self) -> String;
-}
+use crate::fact::Wording;
 
 /// A number with a noun whose plural ends in `s`.
 fn counted(count: impl Into<u64>, noun: &str) -> String {

@@ -3,8 +3,8 @@
 use std::io;
 
 use anyhow::Context as _;
+use zooscope_protocol::fact::Wording as _;
 use zooscope_protocol::files::{ClockStep, LogMoment};
-use zooscope_protocol::wording::Wording as _;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{DirectoryListing, Entry, Operation, Transaction, TransactionStream};
 

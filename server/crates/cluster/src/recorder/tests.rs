@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query;
 use zooscope_model::{MissedCount, Record, RecordedChanges, Revision, Tree, views};
+use zooscope_protocol::fact::Wording as _;
 use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::wording::Wording as _;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, Queue, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
 };

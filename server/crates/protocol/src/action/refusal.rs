@@ -4,9 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::fact::{Fact, Statement};
+use crate::fact::{Fact, Statement, Wording};
 use crate::redact::{Reader, Redact};
-use crate::wording::Wording;
 
 /// Declares a fact whose variants are reasons for refusals, each followed by its [`RefusalCode`].
 macro_rules! reasons {

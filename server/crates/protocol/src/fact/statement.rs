@@ -9,7 +9,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Fact;
 use crate::redact::{Reader, Redact};
-use crate::wording;
+
+/// Restricted readers get this instead of a sentence that has no fact to redact.
+pub(crate) const OMITTED: &str =
+    "Details are omitted, because they may contain data that you may not see.";
 
 /// A fact with its code. Its sentence is made when it is displayed or serialized, from the fields that redaction has left.
 ///
@@ -86,7 +89,7 @@ impl<F: Fact> Redact for Statement<F> {
         match &mut self.body {
             #[cfg(feature = "facts")]
             Body::Fact(fact) => fact.redact(reader),
-            Body::Sentence(sentence, _) => wording::OMITTED.clone_into(sentence),
+            Body::Sentence(sentence, _) => OMITTED.clone_into(sentence),
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The remedies for a lock.
 
 use super::Wording;
-use super::values::Verbatim;
 use crate::SessionId;
 use crate::action::{Effect, Warning};
+use crate::fact::Verbatim;
 use crate::remedy::Advice;
 
 impl Wording for Advice {

@@ -1,8 +1,8 @@
 //! The details of audit entries. Like refusals, they are clauses in lower case without a full stop.
 
 use super::Wording;
-use super::values::Verbatim;
 use crate::audit::AuditDetail;
+use crate::fact::Verbatim;
 
 impl Wording for AuditDetail {
     fn sentence(&self) -> String {

@@ -1,12 +1,12 @@
 //! The risks of plans. The site emphasises the first sentence of each.
 
-use super::values::{FactPath, Verbatim};
 use super::{Wording, counted};
 use crate::LockKind;
 use crate::action::{
     Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
     Protection, RecipeDirectory, ReturnPosition, SubtreeChange, Warning,
 };
+use crate::fact::{FactPath, Verbatim};
 use crate::finding::QuotaUnit;
 
 impl Wording for Warning {

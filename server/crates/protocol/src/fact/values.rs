@@ -1,9 +1,9 @@
-//! The values in facts that a reader may not be allowed to see. They have no `Display`, and only the wording can read them.
+//! The values in facts that a reader may not be allowed to see. They have no `Display`, and no other crate can read them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::redact::{Reader, Redact, nothing_to_redact};
-use crate::{Member, SessionId, ZnodePath};
+use crate::{SessionId, ZnodePath};
 
 const HIDDEN: &str = "(hidden)";
 const MASKED: &str = "(masked)";
@@ -45,12 +45,12 @@ impl FactPath {
         self.0.is_none()
     }
 
-    pub(super) fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         self.0.as_ref().map_or(HIDDEN, ZnodePath::as_str)
     }
 
     /// The last segment.
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         self.0.as_ref().map_or(HIDDEN, ZnodePath::name)
     }
 }
@@ -81,7 +81,7 @@ impl Excerpt {
         }
     }
 
-    pub(super) fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         self.text.as_deref().unwrap_or(MASKED)
     }
 }
@@ -106,13 +106,8 @@ impl Client {
         }
     }
 
-    /// The client that has created a member of a lock.
-    pub fn of(member: &Member) -> Self {
-        Self::new(&member.path, member.identity.as_deref(), member.session)
-    }
-
     /// For the start of a sentence.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         match (&self.name, self.session) {
             (Some(name), Some(session)) => format!("{} (session {session})", name.text()),
             (None, Some(session)) => format!("Session {session}"),
@@ -122,7 +117,7 @@ impl Client {
     }
 
     /// For the start of a line in a list of changes. It has the session only if there is no name.
-    pub(super) fn subject(&self) -> String {
+    pub(crate) fn subject(&self) -> String {
         match &self.name {
             Some(name) => name.text().to_owned(),
             None => self.text(),
@@ -137,12 +132,12 @@ impl Client {
     }
 
     /// For the start of a sentence of a finding that names no other client.
-    pub(super) fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         self.label_among(&[])
     }
 
     /// Its name alone, unless that is unknown or masked, or another session in the sentence has it, too.
-    pub(super) fn label_among(&self, clients: &[&Self]) -> String {
+    pub(crate) fn label_among(&self, clients: &[&Self]) -> String {
         let is_namesake = |other: &&Self| {
             other.session != self.session && other.visible_name() == self.visible_name()
         };
@@ -154,7 +149,7 @@ impl Client {
     }
 
     /// The same for the middle of a sentence.
-    pub(super) fn label_in_sentence(&self, clients: &[&Self]) -> String {
+    pub(crate) fn label_in_sentence(&self, clients: &[&Self]) -> String {
         match (&self.name, self.session) {
             (None, Some(session)) => format!("session {session}"),
             _ => self.label_among(clients),
@@ -184,7 +179,7 @@ impl Verbatim {
         Self(text.into())
     }
 
-    pub(super) fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         &self.0
     }
 }
