@@ -45,7 +45,7 @@ pub use digest_key::load_digest_key;
 pub use executor::resolve_open_actions;
 pub use state::Verdict;
 
-use crate::access::permission::{self, Permission};
+use crate::access::permission;
 use crate::access::policy::Requirements;
 use crate::access::{Justification, Permit, Principal, Visibility};
 use crate::app::{App, MirroredCluster};
@@ -360,7 +360,7 @@ impl ActionContext {
 
     /// Checks the permission for the paths that an action names.
     fn check_action(&self, action: &Action) -> Result<(), Refusal> {
-        let permissions = Permission::for_action(action);
+        let permissions = action.permissions();
         let paths = permission::named_paths(action);
         let authorizer = &self.app.authorizer;
         if paths.is_empty() {
@@ -382,7 +382,7 @@ impl ActionContext {
 
     /// Checks the permission for all affected paths, and returns the requirements of the policy.
     fn check_plan(&self, plan: &Plan) -> Result<Requirements, Refusal> {
-        let permissions = Permission::for_action(&plan.work.action);
+        let permissions = plan.work.action.permissions();
         let paths = permission::affected_paths(plan);
         let authorizer = &self.app.authorizer;
         let requirements = authorizer.check(&self.principal, &permissions, &paths, self.name())?;

@@ -276,7 +276,7 @@ impl Authorizer {
         self.check_dead_letter_exposure(plan, cluster)?;
         self.check_unmasking(principal, plan, cluster)?;
 
-        let permissions = Permission::for_action(&plan.work.action);
+        let permissions = plan.work.action.permissions();
         self.check_protection(
             principal,
             &permissions,

@@ -195,27 +195,21 @@ mod tests {
     #[test]
     fn action_needs_permission_of_its_type() {
         let release = Action::Release(target("/a/b"));
-        assert_eq!(
-            Permission::for_action(&release),
-            BTreeSet::from([Permission::Release])
-        );
+        assert_eq!(release.permissions(), BTreeSet::from([Permission::Release]));
 
         let evict = Action::Evict(SessionTarget {
             session: SessionId(1),
         });
         let both = BTreeSet::from([Permission::Evict, Permission::Release]);
-        assert_eq!(Permission::for_action(&evict), both);
+        assert_eq!(evict.permissions(), both);
 
         let batch = |actions| Action::Batch(Batch { actions });
         let delete = Action::Delete(target("/a/c"));
         let expected = BTreeSet::from([Permission::Delete, Permission::Release]);
-        assert_eq!(
-            Permission::for_action(&batch(vec![release, delete])),
-            expected
-        );
+        assert_eq!(batch(vec![release, delete]).permissions(), expected);
 
         assert_eq!(
-            Permission::for_action(&batch(Vec::new())),
+            batch(Vec::new()).permissions(),
             BTreeSet::from([Permission::Other])
         );
     }

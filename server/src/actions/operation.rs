@@ -11,7 +11,7 @@ use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
 
 use super::job::{BulkJob, JobResults};
 use super::state::State;
-use crate::access::{Need, Permission, Principal, permission};
+use crate::access::{Need, Principal, permission};
 use crate::clock;
 
 const ACTION_LIFETIME: Duration = Duration::from_secs(120);
@@ -130,7 +130,7 @@ impl ReviewedPlan {
         match self {
             Self::Action(plan, _) => Cow::Owned(vec![Need {
                 cluster: cluster.to_owned(),
-                permissions: Permission::for_action(&plan.work.action),
+                permissions: plan.work.action.permissions(),
                 paths: permission::affected_paths(plan),
             }]),
             Self::Job(job) => Cow::Borrowed(&job.needs),

@@ -1,28 +1,39 @@
 //! Actions, their plans and their results.
 
+mod bulk;
+mod confirmation;
 mod items;
 mod plan;
 pub mod refusal;
 mod transfer;
+mod warning;
 mod znodes;
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use crate::redact::nothing_to_redact;
-use crate::{AclEntry, RevisionId, SessionId, Target, ZnodePath};
+use crate::{AclEntry, Permission, RevisionId, SessionId, Target, ZnodePath};
 
+pub use bulk::{
+    BulkAction, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree, Selection,
+};
+pub use confirmation::{Confirmation, Prompt, PromptCode};
 pub use items::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition,
 };
 pub use plan::{
-    AclGrant, Blockage, ComparedVersion, Confirmation, ConsumerLibrary, CurableFinding,
-    DirectoryKind, Effect, EffectCode, EphemeralOwner, ExcludedZnode, ExpectedZnode, Guard,
-    GuardCode, IrreversibleChange, JobUnit, MissingWatches, NamedLock, OperationPlan, Plan,
-    Preview, Prompt, PromptCode, Protection, RecipeDirectory, SavedContent, Step, SubtreeChange,
-    TailPosition, TouchedZnode, Transaction, Warning, WarningCode, Work,
+    AclGrant, Batches, BulkPlan, ComparedVersion, CurableFinding, Effect, EffectCode,
+    ExcludedZnode, ExpectedZnode, Guard, GuardCode, JobUnit, NamedLock, OperationPlan, Plan,
+    Preview, SavedContent, Step, TailPosition, TouchedZnode, Transaction, TransferPlan, Work,
 };
 pub use refusal::{Refusal, RefusalCode};
 pub use transfer::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
+pub use warning::{
+    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, SubtreeChange,
+    Warning, WarningCode,
+};
 pub use znodes::{Create, CreateMode, SetAcl, SetData};
 
 /// An operator's request to change znodes.
@@ -162,6 +173,32 @@ impl Action {
 
     pub fn kind(&self) -> ActionKind {
         self.into()
+    }
+
+    /// The permissions that it needs.
+    pub fn permissions(&self) -> BTreeSet<Permission> {
+        BTreeSet::from([match self {
+            Self::Release(_) => Permission::Release,
+            Self::Revoke(_) => Permission::Revoke,
+            // Evicting a session releases its locks.
+            Self::Evict(_) => return BTreeSet::from([Permission::Evict, Permission::Release]),
+            Self::Cure(_) => Permission::Cure,
+            Self::Requeue(_) => Permission::Requeue,
+            Self::GiveBack(_) => Permission::GiveBack,
+            Self::DeadLetter(_) => Permission::DeadLetter,
+            Self::Replay(_) => Permission::Replay,
+            Self::Delete(_) | Self::DeleteTree(_) => Permission::Delete,
+            // The plan of a transfer shows which other permissions it needs.
+            Self::Create(_) | Self::Import(_) | Self::Copy(_) | Self::Move(_) => Permission::Create,
+            Self::SetData(_) => Permission::SetData,
+            Self::SetAcl(_) => Permission::SetAcl,
+            Self::Put(_) => Permission::Put,
+            Self::Restore(_) => Permission::Restore,
+            Self::Batch(batch) if batch.actions.is_empty() => Permission::Other,
+            Self::Batch(batch) => {
+                return batch.actions.iter().flat_map(Self::permissions).collect();
+            }
+        }])
     }
 
     fn truncate_data(&mut self, length: usize) {

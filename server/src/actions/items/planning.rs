@@ -75,7 +75,7 @@ impl ActionContext {
         });
 
         // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
-        self.check_selection(&Permission::for_action(&sample), &request.select)?;
+        self.check_selection(&sample.permissions(), &request.select)?;
 
         let reread = match &request.select {
             Selection::Queue(filter) => Reread::Subtree(&filter.queue),
@@ -103,7 +103,7 @@ impl ActionContext {
             draft.warnings.splice(0..0, Statement::all(warnings));
             draft.effects.extend(effects);
         }
-        Ok(self.new_job(draft, Permission::for_action(&sample)))
+        Ok(self.new_job(draft, sample.permissions()))
     }
 
     fn plan_items(&self, revision: &Revision, request: &BulkRequest) -> Result<JobDraft, Refusal> {

@@ -1,29 +1,24 @@
 //! Plans: the exact steps of an action, and their preconditions.
 
-mod confirmation;
 mod effect;
 mod guard;
 mod redact;
-mod warning;
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, CreateMode, Refusal};
-use crate::bulk::{Batches, BulkPlan};
-use crate::compare::ShownData;
-use crate::fact::Statement;
+use super::refusal::RefusedZnode;
+use super::{Action, Confirmation, CreateMode, Prompt, Refusal, Warning, WarningCode};
+use crate::action::Transfer;
+use crate::action::bulk::BulkAction;
+use crate::compare::{Comparison, ShownData};
+use crate::fact::{FactPath, Statement};
 use crate::znode::Target;
 use crate::{AclEntry, Bytes, SessionId, TeamNote, Timestamp, ZnodePath, Zxid};
 
-pub use confirmation::{Confirmation, Prompt, PromptCode};
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
 pub use guard::{ComparedVersion, CurableFinding, Guard, GuardCode, TouchedZnode};
-pub use warning::{
-    Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
-    Protection, RecipeDirectory, SubtreeChange, Warning, WarningCode,
-};
 
 /// What an action or a job will do, as its reviewer reads it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +79,36 @@ pub struct Transaction {
     /// The data that it changes, moves or deletes. `None` for other plans, and if the data is masked for the reader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<Box<Preview>>,
+}
+
+/// The plan of a job.
+pub type BulkPlan = OperationPlan<Batches>;
+
+/// The items or znodes of a job, which it changes in several transactions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Batches {
+    /// The action on each item.
+    pub action: BulkAction,
+    /// The number of items or znodes. A moved znode counts twice: it is created and deleted.
+    pub count: u32,
+    /// The number of transactions.
+    pub batches: u32,
+    /// The first hundred items, in the order of their processing.
+    pub selected: Vec<ZnodePath>,
+    /// The number of items that are left out.
+    pub excluded_count: u32,
+    /// Only for `import`, `copy` and `move`.
+    pub transfer: Option<Box<TransferPlan>>,
+}
+
+/// The comparison from which an import, a copy or a move was planned.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TransferPlan {
+    pub request: Transfer,
+    /// Lists the first 100 differences. `None` unless the reader has the same visibility as the owner of the plan.
+    pub comparison: Option<Comparison>,
 }
 
 /// The data of a znode before and after an action. The audit log does not contain it.
@@ -291,6 +316,16 @@ impl OperationPlan {
     pub fn always_needs_confirmation(&self) -> bool {
         let action = self.transaction().map(|work| &work.action);
         !action.is_some_and(Action::loses_no_data) || self.rules_out_undo()
+    }
+}
+
+impl From<&ExcludedZnode> for RefusedZnode {
+    fn from(excluded: &ExcludedZnode) -> Self {
+        Self {
+            path: FactPath::from(&excluded.path),
+            code: excluded.refusal.code,
+            refusal: Some(excluded.refusal.clone()),
+        }
     }
 }
 

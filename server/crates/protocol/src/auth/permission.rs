@@ -1,11 +1,9 @@
 //! Permissions and their default roles.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 use strum::{Display, EnumIter, EnumString};
 
-use crate::{Action, Role};
+use crate::Role;
 
 /// A right that the policy can allow or deny. JSON has the same names as the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -104,33 +102,5 @@ impl Permission {
             | Self::ReadAudit
             | Self::Mute => false,
         }
-    }
-
-    /// The permissions that an action needs.
-    pub fn for_action(action: &Action) -> BTreeSet<Self> {
-        BTreeSet::from([match action {
-            Action::Release(_) => Self::Release,
-            Action::Revoke(_) => Self::Revoke,
-            // Evicting a session releases its locks.
-            Action::Evict(_) => return BTreeSet::from([Self::Evict, Self::Release]),
-            Action::Cure(_) => Self::Cure,
-            Action::Requeue(_) => Self::Requeue,
-            Action::GiveBack(_) => Self::GiveBack,
-            Action::DeadLetter(_) => Self::DeadLetter,
-            Action::Replay(_) => Self::Replay,
-            Action::Delete(_) | Action::DeleteTree(_) => Self::Delete,
-            // The plan of a transfer shows which other permissions it needs.
-            Action::Create(_) | Action::Import(_) | Action::Copy(_) | Action::Move(_) => {
-                Self::Create
-            }
-            Action::SetData(_) => Self::SetData,
-            Action::SetAcl(_) => Self::SetAcl,
-            Action::Put(_) => Self::Put,
-            Action::Restore(_) => Self::Restore,
-            Action::Batch(batch) if batch.actions.is_empty() => Self::Other,
-            Action::Batch(batch) => {
-                return batch.actions.iter().flat_map(Self::for_action).collect();
-            }
-        }])
     }
 }

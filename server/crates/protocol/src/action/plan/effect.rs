@@ -1,7 +1,6 @@
 //! The expected consequences of plans.
 
-use crate::action::{CreateMode, ReturnPosition};
-use crate::bulk::BulkAction;
+use crate::action::{BulkAction, CreateMode, ReturnPosition};
 use crate::fact::{Client, FactPath, Verbatim, fact};
 use crate::{AclEntry, Timestamp};
 

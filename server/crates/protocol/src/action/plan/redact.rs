@@ -1,7 +1,7 @@
 //! Removes hidden paths and masked data from plans.
 
 use super::{ExcludedZnode, ExpectedZnode, OperationPlan, Step, Transaction};
-use crate::bulk::{Batches, TransferPlan};
+use crate::action::{Batches, TransferPlan};
 use crate::redact::{Reader, Redact};
 
 // The patterns name every field, so that a new one is not forgotten.

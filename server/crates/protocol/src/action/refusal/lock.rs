@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::ExcludedZnode;
 use crate::fact::{Client, Excerpt, FactPath, Verbatim};
 use crate::redact::{Reader, Redact};
 use crate::{Refusal, RefusalCode, SessionId};
@@ -57,16 +56,6 @@ pub struct RefusedZnode {
     pub code: RefusalCode,
     /// `null` if the znode is hidden from the reader, because the reason describes it.
     pub refusal: Option<Refusal>,
-}
-
-impl From<&ExcludedZnode> for RefusedZnode {
-    fn from(excluded: &ExcludedZnode) -> Self {
-        Self {
-            path: FactPath::from(&excluded.path),
-            code: excluded.refusal.code,
-            refusal: Some(excluded.refusal.clone()),
-        }
-    }
 }
 
 impl Redact for RefusedZnode {
