@@ -7,14 +7,16 @@ use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
     CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginMethod, LoginRequest,
-    PermissionsBody, Requirements, SignInSession, StepUpRequest, UserBody, ZnodeValue,
+    PermissionsBody, SignInSession, StepUpRequest, UserBody, ZnodeValue,
 };
 use zooscope_protocol::audit::{AuditAction, AuditPage};
 use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
 use zooscope_protocol::files::ChangePage;
 use zooscope_protocol::history::{IncidentPage, MuteRequest, RecordedPeriod};
-use zooscope_protocol::operation::{ApprovalDecision, Operation, OperationPlanBody, PlanRequest};
+use zooscope_protocol::operation::{
+    ApprovalDecision, Operation, OperationPlanBody, PlanRequest, Requirements,
+};
 use zooscope_protocol::problem::{DismissRequest, ProblemDetail};
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::request::{ClustersRequest, Download, Request};

@@ -11,7 +11,7 @@ use strum::IntoEnumIterator as _;
 use zooscope_protocol::action::refusal::AccessRefusal;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
-use zooscope_protocol::{PathPattern, Role, ZnodePath, api};
+use zooscope_protocol::{PathPattern, Role, ZnodePath, operation};
 
 use super::permission::Permission;
 use super::visibility::Visibility;
@@ -98,7 +98,7 @@ impl Requirements {
     }
 }
 
-impl From<Requirements> for api::Requirements {
+impl From<Requirements> for operation::Requirements {
     fn from(requirements: Requirements) -> Self {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Self {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::{Confirmation, WarningCode};
-use zooscope_protocol::api::Requirements;
+use zooscope_protocol::operation::Requirements;
 use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
 
 use super::job::{BulkJob, JobResults};

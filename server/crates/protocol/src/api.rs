@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
+use crate::operation::{PlanWithRequirements, Requirements};
 use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::redact::{Reader, Redact};
 use crate::remedy::{HolderRemedies, Remedy};
@@ -246,37 +247,6 @@ pub struct ExecuteRequest {
 
 /// The answer to `POST /clusters/C/plans` for a single action.
 pub type PlanBody = PlanWithRequirements<Plan>;
-
-/// A plan with the requirements of the policy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(
-    feature = "schema",
-    derive(schemars::JsonSchema),
-    schemars(rename = "{P}WithRequirements")
-)]
-pub struct PlanWithRequirements<P> {
-    #[serde(flatten)]
-    pub plan: P,
-    /// The requirements for its execution.
-    #[serde(default)]
-    pub requirements: Requirements,
-}
-
-/// The requirements for an action at a path.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Requirements {
-    /// Whether a reason is required.
-    pub reason: bool,
-    /// The ticket must match each of these patterns, in which `*` matches anything.
-    pub tickets: Vec<String>,
-    /// How many other people must approve.
-    pub approvals: u8,
-    /// Whether the confirmation of the plan must be typed.
-    pub typed: bool,
-    /// The maximum time since the user last entered the password, in milliseconds.
-    pub step_up_ms: Option<u64>,
-}
 
 /// The answer to `GET /clusters/C/may?path=`: the user's permissions at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

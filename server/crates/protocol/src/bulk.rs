@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::SetAcl;
 use crate::audit::AuditDetail;
 use crate::compare::ZnodeContent;
 use crate::fact::{Statement, fact};

@@ -6,7 +6,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use crate::action::{Confirmation, ExecutionResult, OperationPlan};
-use crate::api::{PlanWithRequirements, Requirements};
 use crate::bulk::{BulkProgress, BulkRequest};
 use crate::{Action, ActionKind, Timestamp, ZnodePath};
 
@@ -119,6 +118,37 @@ pub struct ApprovalDecision {
     /// At most 500 characters. May be empty.
     #[serde(default)]
     pub reason: String,
+}
+
+/// The requirements for an action at a path.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Requirements {
+    /// Whether a reason is required.
+    pub reason: bool,
+    /// The ticket must match each of these patterns, in which `*` matches anything.
+    pub tickets: Vec<String>,
+    /// How many other people must approve.
+    pub approvals: u8,
+    /// Whether the confirmation of the plan must be typed.
+    pub typed: bool,
+    /// The maximum time since the user last entered the password, in milliseconds.
+    pub step_up_ms: Option<u64>,
+}
+
+/// A plan with the requirements of the policy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "schema",
+    derive(schemars::JsonSchema),
+    schemars(rename = "{P}WithRequirements")
+)]
+pub struct PlanWithRequirements<P> {
+    #[serde(flatten)]
+    pub plan: P,
+    /// The requirements for its execution.
+    #[serde(default)]
+    pub requirements: Requirements,
 }
 
 impl Operation {

@@ -9,13 +9,12 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::refusal::RefusedZnode;
-use super::{Action, Confirmation, CreateMode, Prompt, Refusal, Warning, WarningCode};
-use crate::action::Transfer;
-use crate::action::bulk::BulkAction;
+use super::{
+    Action, BulkAction, Confirmation, CreateMode, Refusal, Transfer, Warning, WarningCode,
+};
 use crate::compare::{Comparison, ShownData};
 use crate::fact::{FactPath, Statement};
-use crate::znode::Target;
-use crate::{AclEntry, Bytes, SessionId, TeamNote, Timestamp, ZnodePath, Zxid};
+use crate::{AclEntry, Bytes, SessionId, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
 pub use guard::{ComparedVersion, CurableFinding, Guard, GuardCode, TouchedZnode};
@@ -351,7 +350,7 @@ impl Plan {
             warnings: Vec::new(),
             notes: Vec::new(),
             effects: Vec::new(),
-            confirm: Confirmation::by_count(Prompt::ZnodeCount, work.steps.len()),
+            confirm: Confirmation::by_count(super::Prompt::ZnodeCount, work.steps.len()),
             excluded: Vec::new(),
             work,
         }
