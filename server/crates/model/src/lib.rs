@@ -1,7 +1,6 @@
 #![doc = include_str!("../README.md")]
 
 mod catalog;
-mod causes;
 mod compare;
 mod directory_findings;
 mod findings;
@@ -10,6 +9,7 @@ mod lock_candidates;
 mod members;
 mod observations;
 mod plan;
+mod private_znodes;
 mod queue_items;
 mod recipes;
 mod released_holders;
@@ -17,6 +17,7 @@ mod revision;
 mod search;
 mod session_report;
 mod state;
+mod thresholds;
 mod tree;
 mod usual_holds;
 pub mod views;
@@ -24,7 +25,6 @@ mod wait_graph;
 mod watch_analysis;
 
 pub use catalog::Catalog;
-pub use causes::ensemble_causes;
 pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
@@ -33,18 +33,20 @@ pub use plan::{
     new_children, plan, plan_following, recipe_directory, size_warning, system_warning, target,
     unchecked_locks,
 };
+pub use private_znodes::has_unique_name;
 pub use recipes::{RecipeAction, Software, built_in_recipes, known_software};
 pub use released_holders::ReleasedHolder;
 pub use revision::{
     LockRecipe, MissedContenders, MissedCount, RecordedChanges, RecordedMoment, RecordedZnode,
-    Revision, ZnodeChange,
+    Revision, ZnodeChange, ensemble_causes,
 };
 pub use search::{SearchQuery, SearchQueryError, search};
 pub use session_report::{LockWatches, SessionReport, ZnodeWatches};
-pub use state::{ClusterState, SeverityLevels, Thresholds};
+pub use state::ClusterState;
+pub use thresholds::{SeverityLevels, Thresholds};
 pub use tree::{
     Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules,
-    TreeSlot, Znode, diff, has_unique_name,
+    TreeSlot, Znode, diff,
 };
 pub use usual_holds::{RecentHolds, UsualHolds};
 

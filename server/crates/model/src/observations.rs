@@ -11,7 +11,7 @@ use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom, SymptomKind};
-use crate::state::Thresholds;
+use crate::thresholds::Thresholds;
 use crate::tree::{Difference, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
 use crate::{saturating_u32, set_entry};
@@ -26,7 +26,7 @@ pub(crate) use failed_attempts::FailedAttempts;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
 use queue_growth::QueueGrowth;
-pub(crate) use returning_items::{RETURN_WINDOW_MS, ReturningItem, ReturningItems, ZnodeId};
+pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]

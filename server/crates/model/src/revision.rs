@@ -12,7 +12,6 @@ use zooscope_protocol::{
 };
 
 use crate::catalog::Catalog;
-use crate::causes::Causes;
 use crate::findings::Findings;
 use crate::holders::HolderRule;
 use crate::lock_candidates::new_evidence;
@@ -22,15 +21,20 @@ use crate::recipes::{DetectedLock, symptoms};
 use crate::released_holders::ReleasedHolder;
 use crate::saturating_u32;
 use crate::session_report::SessionReport;
-use crate::state::{ClusterState, Thresholds};
+use crate::state::ClusterState;
+use crate::thresholds::Thresholds;
 use crate::tree::{Difference, Tree, TreeRules, Znode, diff};
 use crate::usual_holds::UsualHolds;
 use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 
+mod causes;
 mod lock_notes;
 mod missed;
 mod recorded;
 
+use causes::Causes;
+pub(crate) use causes::Group;
+pub use causes::ensemble_causes;
 pub use missed::{MissedContenders, MissedCount};
 pub use recorded::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, ZnodeChange};
 

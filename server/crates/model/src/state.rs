@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use imbl::OrdMap;
-use zooscope_protocol::finding::Threshold;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{
-    ClientInfo, ClusterInfo, LockKind, Member, MemberState, Queue, RevisionId, SessionId, Severity,
+    ClientInfo, ClusterInfo, LockKind, Member, MemberState, Queue, RevisionId, SessionId,
     Timestamp, ZnodePath, Zxid,
 };
 
@@ -16,13 +14,12 @@ use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
-use crate::observations::{
-    Observations, RETURN_WINDOW_MS, ReturningItem, ShortTerms, StalledWaiter, ZnodeId,
-};
+use crate::observations::{Observations, ReturningItem, StalledWaiter, ZnodeId};
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
 use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
+use crate::thresholds::Thresholds;
 use crate::tree::Tree;
 use crate::usual_holds::UsualHolds;
 use crate::watch_analysis::{WatchAnalysis, WatchedLock};
@@ -43,109 +40,6 @@ pub struct ClusterState {
     pub released_holders: Arc<Vec<ReleasedHolder>>,
     /// The queues of a recorded revision, whose items are unknown. Empty in a live one.
     pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
-}
-
-/// The thresholds of findings, in seconds unless stated otherwise.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Thresholds {
-    /// How long a lock is held while others wait for it.
-    pub held: SeverityLevels,
-    /// How long a contender waits.
-    pub waiting: SeverityLevels,
-    /// How long no item leaves a queue, or its first item stays while others leave.
-    pub queue: u64,
-    /// How long a queue grows steadily although items leave it.
-    pub growing: u64,
-    /// How long a consumer has an item.
-    pub taken: u64,
-    /// How many times an item comes back within ten minutes.
-    pub returns: u32,
-    /// How many leaders in a row each stay for less than a minute.
-    pub leader_changes: u32,
-    /// How long the first waiter of a semaphore gets no lease although it is its turn.
-    pub wedged: u64,
-    /// The age of an empty directory that is considered left over.
-    pub left_over: u64,
-    /// The age of a persistent lease whose client may be gone.
-    pub abandoned: u64,
-}
-
-/// The number of seconds after which a finding has each severity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SeverityLevels {
-    /// [`Severity::Info`].
-    pub info: u64,
-    pub warn: u64,
-    pub critical: u64,
-}
-
-impl Default for Thresholds {
-    fn default() -> Self {
-        Self {
-            held: SeverityLevels {
-                info: 60,
-                warn: 300,
-                critical: 600,
-            },
-            waiting: SeverityLevels {
-                info: 10,
-                warn: 30,
-                critical: 60,
-            },
-            queue: 300,
-            growing: 600,
-            taken: 300,
-            returns: 5,
-            leader_changes: 10,
-            wedged: 120,
-            left_over: 86_400,
-            abandoned: 600,
-        }
-    }
-}
-
-impl Thresholds {
-    /// How long a console that has just started may need to warn about a fault that goes on.
-    pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
-        /// Covers the wait for a first failed attempt, and for Solr's own recovery of a leader.
-        const LEAD_IN_S: u64 = 180;
-        const MAX_S: u64 = 7 * 24 * 3_600;
-
-        let seconds = match threshold {
-            Threshold::Abandoned => self.abandoned,
-            // The first period only gives the low to compare with, and some others may show no rise.
-            Threshold::Growing => self.growing.saturating_mul(2),
-            Threshold::Held => self.held.warn.saturating_add(LEAD_IN_S),
-            Threshold::LeaderChanges => {
-                (u64::from(self.leader_changes) + 1) * ShortTerms::MAX_TERM_MS / 1_000
-            }
-            Threshold::Queue => self.queue,
-            Threshold::Returns => RETURN_WINDOW_MS / 1_000,
-            Threshold::Waiting => self.waiting.warn.max(LEAD_IN_S),
-            Threshold::Wedged => self.wedged,
-        };
-        Duration::from_secs(seconds.min(MAX_S))
-    }
-
-    /// A hold is short if it ends before it is worth an info.
-    pub(crate) fn short_hold_ms(&self) -> u64 {
-        self.held.info.saturating_mul(1_000)
-    }
-}
-
-impl SeverityLevels {
-    pub(crate) fn severity(self, seconds: u64) -> Option<Severity> {
-        let levels = [
-            (self.critical, Severity::Critical),
-            (self.warn, Severity::Warn),
-            (self.info, Severity::Info),
-        ];
-
-        levels
-            .into_iter()
-            .find(|(threshold, _)| seconds >= *threshold)
-            .map(|(_, severity)| severity)
-    }
 }
 
 impl ClusterState {

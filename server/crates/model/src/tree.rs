@@ -9,11 +9,9 @@ use imbl::ordmap::DiffItem;
 use zooscope_protocol::{Stat, ZnodePath};
 
 mod builder;
-mod private;
 mod restricted;
 
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
-pub use private::has_unique_name;
 pub use restricted::TreeRules;
 
 /// The name of a znode among its siblings. Shared by the tree and the indexes of it.

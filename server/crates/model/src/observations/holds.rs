@@ -4,6 +4,7 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
 
 use super::{Change, Observations};
+use crate::thresholds::SHORT_TERM_MS;
 use crate::tree::{Difference, DifferenceKind, Znode};
 
 /// The tenure of the first holder of a lock.
@@ -30,13 +31,12 @@ pub(crate) struct ShortTerms {
 }
 
 impl ShortTerms {
-    pub(crate) const MAX_TERM_MS: u64 = 60_000;
     /// Limits the memory if a program holds an election for each piece of work.
     const MAX_ELECTIONS: usize = 10_000;
 
     /// Whether the next term can no longer be short.
     pub(super) fn have_ended(self, now: Timestamp) -> bool {
-        self.until.millis_until(now) >= Self::MAX_TERM_MS
+        self.until.millis_until(now) >= SHORT_TERM_MS
     }
 }
 
@@ -127,7 +127,7 @@ impl Observations {
                 lock.recipe.system.is_none() || lock.kind_evidence == KindEvidence::System;
             lock.kind == LockKind::Election && is_described
         });
-        if !is_election || ended.since.millis_until(change.at) >= ShortTerms::MAX_TERM_MS {
+        if !is_election || ended.since.millis_until(change.at) >= SHORT_TERM_MS {
             return;
         }
 

@@ -13,6 +13,7 @@ use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 use crate::members::MemberKind;
 use crate::queue_items::item_data;
 use crate::recipes::DetectedQueue;
+use crate::thresholds::RETURN_WINDOW_MS;
 use crate::tree::{Name, Tree, Znode};
 
 /// The items of one queue that came back, and the data of those that left recently. A clone costs a few pointers.
@@ -57,8 +58,6 @@ pub(crate) struct ReturningItem {
     last: Timestamp,
 }
 
-/// The threshold for returns applies within this window.
-pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
 /// Distinguishes a requeue from a producer that repeats the same data.
 const QUICK_RETURN_MS: u64 = 250;
 /// Shorter data does not identify an item.

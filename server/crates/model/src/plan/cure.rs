@@ -16,8 +16,8 @@ use zooscope_protocol::{Refusal, Target, ZnodePath};
 
 use super::checks::{check_actions_on, check_unprotected, current_znode, target};
 use super::draft::Draft;
+use super::handover::lock_effects;
 use super::holder::LockMember;
-use super::release::lock_effects;
 use crate::state::ClusterState;
 
 struct LockCure {

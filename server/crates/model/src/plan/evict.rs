@@ -10,8 +10,9 @@ use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{MemberState, Refusal, SessionId, Step, ZnodePath};
 
 use super::draft::Draft;
+use super::handover::lock_effects;
 use super::holder::LockMember;
-use super::release::{lock_effects, program_warnings, warnings};
+use super::release::{program_warnings, warnings};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 

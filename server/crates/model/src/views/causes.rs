@@ -11,11 +11,10 @@ use zooscope_protocol::{
 };
 
 use super::{Query, deadlocks, protection};
-use crate::causes::Group;
 use crate::plan::{assess, cures, is_item_away, plan_following, target};
 use crate::queue_items::item_data;
 use crate::released_holders::ReleasedHolder;
-use crate::revision::Revision;
+use crate::revision::{Group, Revision};
 
 const MAX_HOLDERS: usize = 8;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use zooscope_protocol::{Stat, Timestamp, ZnodePath};
 
-use super::Record;
 use crate::members::{is_claim_directory, sequence};
+use crate::tree::Record;
 
 impl Record {
     /// The record of a znode that the console may not read. `earlier` is the record at this path until now.

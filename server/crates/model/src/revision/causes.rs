@@ -10,8 +10,8 @@ use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
 use zooscope_protocol::problem::{Cause, ProblemKey};
 use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
+use super::Revision;
 use crate::findings::changes_hands;
-use crate::revision::Revision;
 
 #[derive(Debug, Default)]
 pub(crate) struct Causes {

@@ -1,0 +1,105 @@
+//! Who gets a lock when some of its holders are deleted.
+
+use zooscope_protocol::action::{Effect, NamedLock};
+use zooscope_protocol::fact::{Client, Verbatim};
+use zooscope_protocol::{LockKind, LockMode, Member};
+
+use crate::plan::holder::LockMember;
+use crate::recipes::DetectedLock;
+use crate::saturating_u32;
+use crate::state::ClusterState;
+
+/// The effects of releasing exactly these holders of a lock at once.
+pub(super) fn lock_effects(
+    state: &ClusterState,
+    released: &[&LockMember<'_>],
+    at: Option<NamedLock>,
+) -> Vec<Effect> {
+    const MAX_WAITERS: usize = 100;
+
+    let Some(LockMember {
+        lock_path, lock, ..
+    }) = released.first()
+    else {
+        return Vec::new();
+    };
+    let Some(directory) = state.directory(lock_path) else {
+        return Vec::new();
+    };
+
+    let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
+    let mut effects = next_holders(lock, &waiters, released.len(), at.as_ref());
+
+    let has_session = released
+        .iter()
+        .any(|holder| holder.member.session.is_some());
+    if has_session && !lock.release.late_release.is_empty() {
+        let description = Verbatim::new(lock.release.late_release);
+        effects.push(Effect::OldRelease { at, description });
+    }
+
+    effects
+}
+
+/// The next holders and the remaining waiters.
+fn next_holders(
+    lock: &DetectedLock,
+    waiters: &[Member],
+    released: usize,
+    at: Option<&NamedLock>,
+) -> Vec<Effect> {
+    const MAX_NAMED: usize = 3;
+
+    let Some(first) = waiters.first() else {
+        return vec![Effect::NobodyWaits { at: at.cloned() }];
+    };
+
+    let others = lock.counts.held_by.saturating_sub(saturating_u32(released));
+    let next_count = match lock.kind {
+        // A reader can hold beside the remaining readers, a writer cannot.
+        LockKind::ReadWrite if others > 0 && first.mode != LockMode::Read => 0,
+        LockKind::ReadWrite if first.mode == LockMode::Read => waiters
+            .iter()
+            .take_while(|waiter| waiter.mode == LockMode::Read)
+            .count(),
+        LockKind::Semaphore => released.min(waiters.len()),
+        _ => 1,
+    };
+    let mut still_waiting = lock
+        .counts
+        .waiter_count
+        .saturating_sub(saturating_u32(next_count));
+
+    let mut effects = Vec::new();
+    if next_count == 0 {
+        effects.push(Effect::NextStillWaits {
+            at: at.cloned(),
+            client: Client::of(first),
+            readers: others,
+        });
+        still_waiting = still_waiting.saturating_sub(1);
+    }
+
+    for next in waiters.iter().take(next_count.min(MAX_NAMED)) {
+        effects.push(Effect::NextHolder {
+            at: at.cloned(),
+            client: Client::of(next),
+        });
+    }
+
+    if next_count > MAX_NAMED {
+        effects.push(Effect::MoreNextHolders {
+            at: at.cloned(),
+            count: saturating_u32(next_count - MAX_NAMED),
+        });
+    }
+
+    if still_waiting > 0 {
+        effects.push(Effect::StillWaiting {
+            at: at.cloned(),
+            count: still_waiting,
+        });
+    }
+
+    effects
+}

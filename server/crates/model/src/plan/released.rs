@@ -1,0 +1,36 @@
+//! The holders that a plan releases.
+
+use zooscope_protocol::{Action, LockKind, MemberState, Plan, Timestamp};
+
+use crate::released_holders::ReleasedHolder;
+use crate::state::ClusterState;
+
+impl ReleasedHolder {
+    /// The first 20 holders that a plan deletes. `state` is from before its execution. A cure deletes only znodes that no client uses.
+    pub fn of_plan(state: &ClusterState, plan: &Plan, released: Timestamp) -> Vec<Self> {
+        const MAX_HOLDERS: usize = 20;
+
+        if matches!(plan.work.action, Action::Cure(_)) {
+            return Vec::new();
+        }
+
+        let holders = plan.work.deleted_znodes().filter_map(|znode| {
+            let session = znode.session?;
+            let (path, lock, member) = state.contender(&znode.path)?;
+            let (kind, _) = state.kind_of(&path, lock);
+            let address = state.session_report.client_address(session);
+
+            (member.state == MemberState::Holding && kind != LockKind::Barrier).then(|| Self {
+                lock: path,
+                kind,
+                znode: member.path,
+                session,
+                name: member.identity,
+                address: address.map(str::to_owned),
+                released,
+                is_listed: address.is_some(),
+            })
+        });
+        holders.take(MAX_HOLDERS).collect()
+    }
+}

@@ -1,0 +1,115 @@
+//! When a wait, a hold or a fault becomes a finding.
+
+use std::time::Duration;
+
+use zooscope_protocol::Severity;
+use zooscope_protocol::finding::Threshold;
+
+/// The threshold for returns applies within this window.
+pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
+
+/// A leader that stays for less than this counts towards the threshold for leader changes.
+pub(crate) const SHORT_TERM_MS: u64 = 60_000;
+
+/// The thresholds of findings, in seconds unless stated otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Thresholds {
+    /// How long a lock is held while others wait for it.
+    pub held: SeverityLevels,
+    /// How long a contender waits.
+    pub waiting: SeverityLevels,
+    /// How long no item leaves a queue, or its first item stays while others leave.
+    pub queue: u64,
+    /// How long a queue grows steadily although items leave it.
+    pub growing: u64,
+    /// How long a consumer has an item.
+    pub taken: u64,
+    /// How many times an item comes back within ten minutes.
+    pub returns: u32,
+    /// How many leaders in a row each stay for less than a minute.
+    pub leader_changes: u32,
+    /// How long the first waiter of a semaphore gets no lease although it is its turn.
+    pub wedged: u64,
+    /// The age of an empty directory that is considered left over.
+    pub left_over: u64,
+    /// The age of a persistent lease whose client may be gone.
+    pub abandoned: u64,
+}
+
+/// The number of seconds after which a finding has each severity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SeverityLevels {
+    /// [`Severity::Info`].
+    pub info: u64,
+    pub warn: u64,
+    pub critical: u64,
+}
+
+impl Default for Thresholds {
+    fn default() -> Self {
+        Self {
+            held: SeverityLevels {
+                info: 60,
+                warn: 300,
+                critical: 600,
+            },
+            waiting: SeverityLevels {
+                info: 10,
+                warn: 30,
+                critical: 60,
+            },
+            queue: 300,
+            growing: 600,
+            taken: 300,
+            returns: 5,
+            leader_changes: 10,
+            wedged: 120,
+            left_over: 86_400,
+            abandoned: 600,
+        }
+    }
+}
+
+impl Thresholds {
+    /// How long a console that has just started may need to warn about a fault that goes on.
+    pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
+        /// Covers the wait for a first failed attempt, and for Solr's own recovery of a leader.
+        const LEAD_IN_S: u64 = 180;
+        const MAX_S: u64 = 7 * 24 * 3_600;
+
+        let seconds = match threshold {
+            Threshold::Abandoned => self.abandoned,
+            // The first period only gives the low to compare with, and some others may show no rise.
+            Threshold::Growing => self.growing.saturating_mul(2),
+            Threshold::Held => self.held.warn.saturating_add(LEAD_IN_S),
+            Threshold::LeaderChanges => {
+                (u64::from(self.leader_changes) + 1) * SHORT_TERM_MS / 1_000
+            }
+            Threshold::Queue => self.queue,
+            Threshold::Returns => RETURN_WINDOW_MS / 1_000,
+            Threshold::Waiting => self.waiting.warn.max(LEAD_IN_S),
+            Threshold::Wedged => self.wedged,
+        };
+        Duration::from_secs(seconds.min(MAX_S))
+    }
+
+    /// A hold is short if it ends before it is worth an info.
+    pub(crate) fn short_hold_ms(&self) -> u64 {
+        self.held.info.saturating_mul(1_000)
+    }
+}
+
+impl SeverityLevels {
+    pub(crate) fn severity(self, seconds: u64) -> Option<Severity> {
+        let levels = [
+            (self.critical, Severity::Critical),
+            (self.warn, Severity::Warn),
+            (self.info, Severity::Info),
+        ];
+
+        levels
+            .into_iter()
+            .find(|(threshold, _)| seconds >= *threshold)
+            .map(|(_, severity)| severity)
+    }
+}
