@@ -13,9 +13,9 @@ use crate::members::{
     classify_child,
 };
 use crate::recipes::{
-    DetectedLock, DetectedQueue, Detection, SystemRoots, dependent_directories, detect,
+    DetectedLock, DetectedQueue, Detection, Symptom, SystemRoots, dependent_directories, detect,
     is_lease_directory, is_lease_name, is_single_lock_name, lock_by_recipe, may_be_single_lock,
-    within,
+    symptoms, within,
 };
 use crate::set_entry;
 use crate::tree::{Difference, Name, Tree, Znode, names_by_parent};
@@ -262,6 +262,16 @@ impl Catalog {
         path: &'a ZnodePath,
     ) -> Option<Directory<'a>> {
         Directory::at(tree, &self.member_indexes, path)
+    }
+
+    pub(crate) fn symptoms(&self, tree: &Tree) -> Vec<Symptom> {
+        let leader_session = |election: &ZnodePath| {
+            let lock = self.locks.get(election)?;
+            let directory = self.directory(tree, election)?;
+            lock.rule.holders(&directory, 1).pop()?.session
+        };
+
+        symptoms(tree, &self.systems, &self.member_indexes, leader_session)
     }
 
     /// Updates a directory's index for the given children.

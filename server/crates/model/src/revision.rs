@@ -17,7 +17,7 @@ use crate::holders::HolderRule;
 use crate::lock_candidates::new_evidence;
 use crate::members::Declarations;
 use crate::observations::Change;
-use crate::recipes::{DetectedLock, symptoms};
+use crate::recipes::DetectedLock;
 use crate::released_holders::ReleasedHolder;
 use crate::saturating_u32;
 use crate::session_report::SessionReport;
@@ -118,7 +118,7 @@ impl Revision {
             return None;
         }
 
-        let symptoms = symptoms(&self.tree, &self.catalog);
+        let symptoms = self.catalog.symptoms(&self.tree);
         let has_symptoms = !symptoms.is_empty() || !self.observations.symptoms.is_empty();
 
         // The leases of a semaphore may be persistent, which matters once they are old.

@@ -2,8 +2,7 @@
 
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
-use super::{Leadership, Publication, System, pattern};
-use crate::catalog::Catalog;
+use super::{Leadership, Publication, System, SystemRoots, pattern};
 use crate::members::{MemberIndexes, MemberKind};
 use crate::saturating_u32;
 use crate::tree::{Tree, Znode};
@@ -52,11 +51,16 @@ pub(super) struct SystemRoot<'a> {
     system: &'static System,
 }
 
-/// Linear in the number of roots and of their elections.
-pub(crate) fn symptoms(tree: &Tree, catalog: &Catalog) -> Vec<Symptom> {
+/// Linear in the number of roots and of their elections. `leader_session` gives the owner of the first candidate of an election.
+pub(crate) fn symptoms(
+    tree: &Tree,
+    systems: &SystemRoots,
+    member_indexes: &MemberIndexes,
+    leader_session: impl Fn(&ZnodePath) -> Option<SessionId> + Copy,
+) -> Vec<Symptom> {
     let top = ZnodePath::root();
     let mut found = Vec::new();
-    for (path, system) in catalog.systems.within(&top) {
+    for (path, system) in systems.within(&top) {
         let Some(znode) = tree.get(path) else {
             continue;
         };
@@ -70,10 +74,10 @@ pub(crate) fn symptoms(tree: &Tree, catalog: &Catalog) -> Vec<Symptom> {
             root.missing_leaders(leadership, &mut found);
         }
         for publication in system.publications {
-            root.other_leaders(publication, tree, catalog, &mut found);
+            root.other_leaders(publication, leader_session, &mut found);
         }
         for registry in system.registries {
-            root.persistent_members(registry, &catalog.member_indexes, &mut found);
+            root.persistent_members(registry, member_indexes, &mut found);
         }
         for check in system.checks {
             check(&root, &mut found);
@@ -135,19 +139,13 @@ impl<'a> SystemRoot<'a> {
     fn other_leaders(
         &self,
         publication: &Publication,
-        tree: &Tree,
-        catalog: &Catalog,
+        leader_session: impl Fn(&ZnodePath) -> Option<SessionId>,
         found: &mut Vec<Symptom>,
     ) {
         let &Publication { role, cure, .. } = publication;
 
         for (election, znode) in self.find(publication.election) {
-            let lock = catalog
-                .locks
-                .get(&election)
-                .zip(catalog.directory(tree, &election));
-            let first = lock.and_then(|(lock, directory)| lock.rule.holders(&directory, 1).pop());
-            let first_session = first.and_then(|first| first.session);
+            let first_session = leader_session(&election);
             if first_session.is_none() && (znode.child_count() > 0 || !znode.readable()) {
                 continue;
             }
