@@ -3,6 +3,7 @@
 mod apply;
 mod damage;
 mod data_directory;
+mod data_file;
 mod jute;
 mod listing;
 mod load;
@@ -15,7 +16,8 @@ mod tree;
 
 pub use damage::{Damage, DamageKind};
 pub use data_directory::{Change, DataDirectory, DeleteCause, Effect, Step, StepKind};
-pub use listing::{DataFile, DirectoryListing, FindError, LogFile, SnapshotFile};
+pub use data_file::{DataFile, LogFile, SnapshotFile};
+pub use listing::{DirectoryListing, FindError};
 pub use load::LoadError;
 pub use query::{ChangeFilter, GroupBy, SubtreeDeletion, Sum};
 pub use snapshot::{Snapshot, SnapshotZnode, StoredStat};

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use zooscope_protocol::Zxid;
 
+use crate::data_file::{DataFile, LogFile, SnapshotFile};
 use crate::snapshot;
 
 const VERSION_FOLDER: &str = "version-2";
@@ -22,23 +23,6 @@ pub struct DirectoryListing {
     snapshots: Arc<[SnapshotFile]>,
     logs: Arc<[LogFile]>,
 }
-
-/// A file that is named after a transaction.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DataFile {
-    pub path: PathBuf,
-    /// From the name. 0 for a snapshot with another name, such as a download from the AdminServer.
-    pub zxid: Zxid,
-    /// The same number for the files of one server.
-    pub member: usize,
-    /// Its size when it was listed.
-    pub bytes: u64,
-}
-
-/// Named after the last transaction before the snapshot began.
-pub type SnapshotFile = DataFile;
-/// Named after its first transaction.
-pub type LogFile = DataFile;
 
 /// Why a path gives no files.
 #[derive(Debug, thiserror::Error)]

@@ -10,8 +10,8 @@ use flate2::bufread::MultiGzDecoder;
 use zooscope_protocol::{AclEntry, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::damage::{Damage, DamageKind};
+use crate::data_file::SnapshotFile;
 use crate::jute::{self, Jute};
-use crate::listing::SnapshotFile;
 use crate::transaction::{DIGEST_VERSION, acl_entry};
 
 /// The magic and version 2. A database id follows.
