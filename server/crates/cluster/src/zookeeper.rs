@@ -5,14 +5,18 @@ mod error;
 mod kerberos;
 mod limit;
 mod relay;
+mod server;
 mod session;
 mod srvr;
+mod write;
 
-pub use connect::{ConnectOptions, ConnectString, Credentials, Server, TlsFiles};
+pub use connect::{ConnectOptions, ConnectString, Credentials, TlsFiles};
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;
 pub use limit::RequestLimit;
-pub use session::{CommitError, SessionHandle, Write};
+pub use server::Server;
+pub use session::{CommitError, SessionHandle};
+pub use write::Write;
 
 pub(crate) use session::{ChildWatch, ConnectionState, Read, ReadResult, Watch, WatchEvent};
 pub(crate) use srvr::{ServerKind, ServerSoftware, short_version};

@@ -14,7 +14,7 @@ use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePa
 use super::connect::{ConnectOptions, Credentials};
 use super::relay::{NULL_DATA, Relay, RelayState};
 use super::srvr::{count_requests, identify};
-use super::{Error, Reaction, RequestLimit, Server, ServerKind, ServerSoftware};
+use super::{Error, Reaction, RequestLimit, Server, ServerKind, ServerSoftware, Write};
 
 /// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -134,21 +134,6 @@ pub(crate) enum ReadResult {
     Failed(Error),
 }
 
-/// An operation in a transaction. The numbers are data versions. Data that is `None` is written as `null`.
-#[derive(Debug, Clone)]
-pub enum Write {
-    Check(ZnodePath, i32),
-    Delete(ZnodePath, i32),
-    Data(ZnodePath, i32, Option<Vec<u8>>),
-    Create {
-        path: ZnodePath,
-        data: Option<Vec<u8>>,
-        /// `None` for the ACL of the console's own znodes.
-        acl: Option<Vec<AclEntry>>,
-        mode: CreateMode,
-    },
-}
-
 /// Why a transaction failed. After `Failed`, [`Error::is_refusal`] tells whether it certainly changed nothing.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum CommitError {
@@ -161,18 +146,6 @@ pub enum CommitError {
     },
     #[error("the transaction failed")]
     Failed(#[source] Error),
-}
-
-impl Write {
-    fn needs_3_5(&self) -> bool {
-        matches!(
-            self,
-            Self::Create {
-                mode: CreateMode::Container | CreateMode::Ttl(_),
-                ..
-            }
-        )
-    }
 }
 
 impl SessionHandle {

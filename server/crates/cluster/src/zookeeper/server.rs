@@ -1,0 +1,86 @@
+//! The address of one server.
+
+use std::{fmt, io};
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Take};
+use tokio::net::TcpStream;
+
+/// The client port of one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Server {
+    /// A name or an address, without brackets.
+    pub host: String,
+    pub port: u16,
+    pub tls: bool,
+}
+
+impl Server {
+    /// The host, with brackets if it is an IPv6 address.
+    pub(crate) fn bracketed(&self) -> String {
+        if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            self.host.clone()
+        }
+    }
+
+    pub(crate) fn is_host_character(c: char) -> bool {
+        c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%')
+    }
+
+    /// Sends a four-letter word to the client port. The server answers and closes the connection.
+    pub(crate) async fn send_word(
+        &self,
+        word: &str,
+        max_answer_bytes: u64,
+    ) -> io::Result<Take<TcpStream>> {
+        let mut stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
+        stream.write_all(word.as_bytes()).await?;
+        Ok(stream.take(max_answer_bytes))
+    }
+
+    pub(super) fn parse(text: &str, default_port: u16) -> Result<Self, String> {
+        let text = text.trim();
+        let (tls, address) = match text.split_once("://") {
+            Some(("tcp+tls", rest)) => (true, rest),
+            Some(("tcp", rest)) => (false, rest),
+            Some(_) => return Err(format!("`{text}` is not a host name")),
+            None => (false, text),
+        };
+        let (name, port) = match address
+            .strip_prefix('[')
+            .and_then(|rest| rest.split_once(']'))
+        {
+            Some((name, "")) => (name, None),
+            Some((name, port)) => (name, Some(port.strip_prefix(':').unwrap_or_default())),
+            None => address
+                .split_once(':')
+                .map_or((address, None), |(name, port)| (name, Some(port))),
+        };
+        if name.is_empty() {
+            return Err(format!(
+                "`{text}` has no host; write HOST:PORT, such as 10.0.0.1:2181"
+            ));
+        }
+
+        if !name.chars().all(Self::is_host_character) {
+            return Err(format!("`{text}` is not a host name"));
+        }
+
+        match port.map_or(Ok(default_port), str::parse) {
+            Ok(port @ 1..) => Ok(Self {
+                host: name.to_owned(),
+                port,
+                tls,
+            }),
+            _ => Err(format!("`{text}` has no port from 1 to 65535")),
+        }
+    }
+}
+
+impl fmt::Display for Server {
+    /// `HOST:PORT`, also for TLS.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.bracketed(), self.port)
+    }
+}
