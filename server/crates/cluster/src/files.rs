@@ -18,9 +18,8 @@ use zooscope_protocol::{Bytes, ClusterStatus, Node, Refusal, Timestamp, ZnodePat
 use zooscope_replay::{DataDirectory, Position};
 
 use self::replay::{Checkpoints, Replay, Timeline, to_record};
-use crate::replay_recorder::ReplayRecorder;
 
-pub(crate) use replay::Observer;
+pub(crate) use replay::{Ends, Observer};
 
 /// The part of a data directory that a cluster shows.
 #[derive(Debug, Clone)]
@@ -188,7 +187,7 @@ impl FilesReader {
     pub(crate) fn replay(
         &self,
         empty: &Arc<Revision>,
-        mut recorder: ReplayRecorder,
+        mut recorder: impl Observer<Error = OpenFilesError>,
         stop: &CancellationToken,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<Revision, OpenFilesError> {

@@ -19,7 +19,7 @@ mod timeline;
 pub(crate) mod usual_holds;
 mod writer;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
@@ -34,7 +34,6 @@ use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
 
@@ -49,9 +48,6 @@ pub use changes::ChangesQuery;
 pub use contention::ContentionQuery;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
-
-/// Why znodes were deleted.
-pub(crate) type Ends = HashMap<ZnodePath, ContenderEnd>;
 
 /// Revisions that wait to be recorded. If there are more, they are dropped and leave a gap.
 const MAX_QUEUED_REVISIONS: usize = 1_024;

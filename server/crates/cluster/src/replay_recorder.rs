@@ -8,12 +8,12 @@ use zooscope_model::Revision;
 use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
 
 use crate::demand::Demand;
-use crate::files::{Observer, OpenFilesError, ReplayClock};
+use crate::files::{Ends, Observer, OpenFilesError, ReplayClock};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::problems::Monitor;
 use crate::recorder::summary::KEEP_MS;
-use crate::recorder::{Ends, Recorder, RecordingThread};
+use crate::recorder::{Recorder, RecordingThread};
 
 const REVISIONS_PER_COMMIT: u32 = 10_000;
 const QUEUE_SAMPLE_MS: u64 = 10_000;
@@ -63,14 +63,6 @@ impl ReplayRecorder {
             queues_sampled_at: start.time,
             uncommitted: 0,
         }
-    }
-
-    /// Saves what is still in memory.
-    pub(crate) fn finish(mut self) -> Result<(), OpenFilesError> {
-        self.clock.set(self.end);
-        self.monitor
-            .save_waits(&self.newest, self.recorder.retention_time());
-        self.commit()
     }
 
     fn commit(&mut self) -> Result<(), OpenFilesError> {
@@ -138,5 +130,13 @@ impl Observer for ReplayRecorder {
         self.writer
             .sample_all_queues()
             .map_err(OpenFilesError::recording)
+    }
+
+    /// Saves what is still in memory.
+    fn finish(mut self) -> Result<(), OpenFilesError> {
+        self.clock.set(self.end);
+        self.monitor
+            .save_waits(&self.newest, self.recorder.retention_time());
+        self.commit()
     }
 }

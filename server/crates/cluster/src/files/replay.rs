@@ -2,6 +2,7 @@
 //!
 //! The result depends only on the files, so a replay from a checkpoint repeats the first one.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -16,7 +17,6 @@ use zooscope_protocol::{
 use zooscope_replay::{DataDirectory, DeleteCause, Effect, Position, State, StepKind, Znode};
 
 use super::Files;
-use crate::recorder::Ends;
 
 /// Ticks are a second apart, unless the files would have more than this.
 const MAX_TICKS: u64 = 50_000;
@@ -24,6 +24,9 @@ const MAX_TICKS: u64 = 50_000;
 const IDLE_TICK_DIVISOR: u64 = 4;
 /// The cost of a revision, as a multiple of the cost of changing a znode.
 const REVISION_WORK: u64 = 10;
+
+/// Why znodes were deleted.
+pub(crate) type Ends = HashMap<ZnodePath, ContenderEnd>;
 
 /// Follows a replay.
 pub(crate) trait Observer {
@@ -37,6 +40,9 @@ pub(crate) trait Observer {
 
     /// Called after [`Self::revision`], if the revision is that of a tick.
     fn tick(&mut self, revision: &Revision) -> Result<(), Self::Error>;
+
+    /// Called at the end of the first replay.
+    fn finish(self) -> Result<(), Self::Error>;
 }
 
 impl Observer for () {
@@ -49,6 +55,10 @@ impl Observer for () {
     }
 
     fn tick(&mut self, _: &Revision) -> Result<(), Infallible> {
+        Ok(())
+    }
+
+    fn finish(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

@@ -21,10 +21,11 @@ use zooscope_protocol::{
     ClusterStatus, Event, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
+use super::Recorder;
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{DAMAGED_CAUSE, RecordedFile, remove_file};
-use super::{Ends, Recorder};
 use crate::demand::Demand;
+use crate::files::Ends;
 use crate::mirror::Mirror;
 
 const FILES_GAP_CAUSE: &str = "The files do not show the exact tree of this time.";
