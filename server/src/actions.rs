@@ -8,12 +8,14 @@
 
 mod acl;
 mod approvals;
+mod change;
 mod commit_marker;
 mod digest_key;
 mod executor;
 mod failpoint;
 mod items;
 mod job;
+mod job_run;
 mod operation;
 mod planner;
 mod preview;

@@ -12,9 +12,9 @@ use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::ActionContext;
+use super::change::acl_hash;
 use super::failpoint::reach;
 use super::transaction::{Commit, Failure, Verdict, pipelined};
-use super::tree::acl_hash;
 use crate::audit::{SavedChange, ZnodeSnapshot};
 
 #[derive(Debug)]
@@ -260,12 +260,6 @@ fn without_hashes(acl: &[AclEntry]) -> Vec<AclEntry> {
     let mut acl = acl.to_vec();
     acl.iter_mut().for_each(AclEntry::remove_password_hash);
     acl
-}
-
-/// ZooKeeper shows `x` instead of password hashes to clients without ADMIN permission (`FinalRequestProcessor`). A new znode with
-/// such an ACL would be inaccessible.
-pub(super) fn is_complete(acl: &[AclEntry]) -> bool {
-    !acl.is_empty() && !acl.iter().any(AclEntry::lacks_password_hash)
 }
 
 /// ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use zooscope_host::error_chain;
-use zooscope_host::secret::{Secret, random_id};
+use zooscope_host::secret::{Secret, random_id, sha256_hex};
 use zooscope_host::storage::write_atomic;
 
 use super::ActionContext;
@@ -32,6 +32,11 @@ impl ActionContext {
     pub(super) fn digest_salt(&self) -> String {
         format!("{}/{}", self.app.digest_key.expose(), self.name())
     }
+}
+
+/// The digest of a plan that cannot be undone.
+pub(super) fn without_undo(digest: &str) -> String {
+    sha256_hex(format!("{digest} without undo").as_bytes())
 }
 
 #[cfg(test)]

@@ -17,11 +17,12 @@ use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId,
 
 use super::ActionContext;
 use super::acl::{AclChange, replace_acls, resolve_acls};
+use super::change::{Payloads, Saving};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
+use super::digest_key::without_undo;
 use super::failpoint::reach;
 use super::snapshots::snapshots;
 use super::transaction::{Commit, Failure, Transaction, Verdict, VerifiedZnodes, read_znodes};
-use super::tree::{Payloads, Saving, without_undo};
 use crate::access::Permit;
 use crate::access::permission::affected_paths;
 use crate::app::{App, MirroredCluster};

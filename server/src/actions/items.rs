@@ -2,12 +2,3 @@
 
 mod planning;
 mod runner;
-
-use zooscope_protocol::Action;
-
-#[derive(Debug, Clone)]
-pub(super) struct BulkItem {
-    pub(super) action: Action,
-    /// About how many bytes it adds to a transaction.
-    pub(super) bytes: usize,
-}

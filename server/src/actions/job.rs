@@ -4,30 +4,20 @@
 
 mod region;
 mod results;
-mod run;
+mod tree_job;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use zooscope_protocol::action::ExcludedZnode;
-use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal};
-use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::bulk::BulkPlan;
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::operation::Operation;
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::{Refusal, Role, ZnodePath};
+use zooscope_protocol::{Action, ZnodePath};
 
 pub(super) use self::region::Region;
 pub(super) use self::results::{JobResults, ResultSelection};
-pub(super) use self::run::{BulkRun, RunState};
+pub(super) use self::tree_job::{Part, TreeJob};
 
-use super::items::BulkItem;
-use super::state::Event;
-use super::store::Attempt;
-use super::tree::TreeJob;
-use super::{ActionContext, ExecuteError, check_live};
 use crate::access::policy::Requirements;
 use crate::access::{Need, Principal, Visibility};
 use crate::app::App;
@@ -39,7 +29,7 @@ const MAX_EXCLUDED_LISTED: usize = 1_000;
 pub(super) struct BulkJob {
     /// Not redacted, and with all refused items.
     pub(super) plan: BulkPlan,
-    work: JobWork,
+    pub(super) work: JobWork,
     pub(super) needs: Vec<Need>,
     pub(super) requirements: Requirements,
     regions: Vec<Region>,
@@ -56,64 +46,11 @@ pub(super) enum JobWork {
     Tree(TreeJob),
 }
 
-impl ActionContext {
-    /// Starts a reviewed job, and returns immediately.
-    pub(super) async fn start_job(
-        &self,
-        mut attempt: Attempt,
-        job: Arc<BulkJob>,
-        request: &ExecuteRequest,
-    ) -> Result<Operation, ExecuteError> {
-        let revision = self.mirror.outwait_lapse().await;
-        check_live(&revision)?;
-
-        let starting = self.actions.job_start.lock().await;
-        self.check_regions(&job).await?;
-
-        let policy_version = self.app.authorizer.change_count();
-        let permits = self.authorize(&mut attempt, request).await?;
-        drop(starting);
-
-        let started = attempt.operation.clone();
-
-        let run = BulkRun {
-            context: self.clone(),
-            job,
-            attempt,
-            request: request.clone(),
-            permits,
-            policy_version,
-        };
-        self.app.tasks.spawn(run.run());
-
-        Ok(self.summary(&started)?)
-    }
-
-    /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the jobs of others.
-    ///
-    /// Fails if the job is unknown, hidden or not started.
-    pub async fn stop(&self, id: &str) -> Result<Operation, Refusal> {
-        if self.principal.role < Role::Operator {
-            return Err(OperationRefusal::StopNeedsOperator.into());
-        }
-
-        let job = self.find(id).filter(|known| known.job().is_some());
-        let job = job.ok_or(OperationRefusal::OperationMissing)?;
-        let job = self.actions.store.apply(&job.id, Event::Stop)?;
-
-        // The job stops even if this cannot be recorded.
-        let detail = AuditDetail::JobStopped {
-            job: Verbatim::new(&job.digest),
-            cluster: Verbatim::new(self.name()),
-            scope: (&job.scope).into(),
-        };
-        self.app
-            .audit
-            .record_event(&self.principal, AuditKind::Bulk, detail)
-            .await;
-
-        self.summary(&job)
-    }
+#[derive(Debug, Clone)]
+pub(super) struct BulkItem {
+    pub(super) action: Action,
+    /// About how many bytes it adds to a transaction.
+    pub(super) bytes: usize,
 }
 
 impl BulkJob {
@@ -212,7 +149,7 @@ pub(super) fn to_u32(count: usize) -> u32 {
 pub(super) mod tests {
     use zooscope_protocol::action::{Confirmation, Prompt};
     use zooscope_protocol::bulk::{Batches, BulkAction};
-    use zooscope_protocol::{Action, Target, Zxid};
+    use zooscope_protocol::{Role, Target, Zxid};
 
     use super::*;
 

@@ -10,7 +10,8 @@ use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, SetAcl, Se
 use zooscope_protocol::{Action, Plan, QueueKind, Refusal, Step, Timestamp, ZnodePath};
 
 use super::acl::{acl_changed, hash_passwords};
-use super::tree::{Payloads, PlannedUndo};
+use super::change::Payloads;
+use super::tree::PlannedUndo;
 use super::{ActionContext, check_live};
 use crate::clock;
 

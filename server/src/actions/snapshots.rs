@@ -9,10 +9,10 @@ use zooscope_model::check_reserved;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::{Plan, Stat, Step, ZnodePath, Zxid};
 
+use super::change::{Acl, Payloads, Saving, data_hash};
 use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
 };
-use super::tree::{Acl, Payloads, Saving, data_hash};
 use super::{ActionContext, commit_marker};
 use crate::audit::{SavedChange, ZnodeSnapshot};
 

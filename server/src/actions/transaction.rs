@@ -14,8 +14,7 @@ use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
 };
 
-use super::acl::is_complete;
-use super::tree::Payloads;
+use super::change::Payloads;
 
 /// The mirror keeps more data of each znode than this, so it always has the complete origin.
 const MAX_ORIGIN_BYTES: usize = 4_000;
@@ -546,6 +545,12 @@ pub(super) async fn read_acl(
         .acl(path)
         .await
         .map_err(|error| Failure::from(error).with_path(path))
+}
+
+/// ZooKeeper shows `x` instead of password hashes to clients without ADMIN permission (`FinalRequestProcessor`). A new znode with
+/// such an ACL would be inaccessible.
+pub(super) fn is_complete(acl: &[AclEntry]) -> bool {
+    !acl.is_empty() && !acl.iter().any(AclEntry::lacks_password_hash)
 }
 
 fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure> {

@@ -1,8 +1,7 @@
 //! The one writer of trees. Undo, import, copy, move, and the deletion or ACL change of a subtree are each planned as a list of
-//! [`Change`]s, which is executed in batches.
+//! changes, which is executed in batches.
 
 mod builder;
-mod change;
 mod counters;
 mod draft;
 mod evidence;
@@ -16,7 +15,4 @@ mod transfer;
 mod undo;
 mod unused_import;
 
-pub(super) use change::{Acl, Payloads, Saving, acl_hash, data_hash};
-pub(super) use draft::TreeJob;
-pub(super) use promise::without_undo;
 pub(super) use undo::PlannedUndo;

@@ -9,10 +9,9 @@ use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::bulk::{BulkProgress, ChangeContent, PlannedChanges};
 use zooscope_protocol::operation::{self as api, OperationBody, OperationState};
 
-use super::job::{BulkJob, ResultSelection};
+use super::job::{BulkJob, ResultSelection, TreeJob};
 use super::operation::{Operation, ReviewedPlan};
 use super::state::State;
-use super::tree::TreeJob;
 use super::{ActionContext, Actions};
 use crate::access::permission::affected_paths;
 use crate::access::{Principal, Visibility};

@@ -16,13 +16,14 @@ use zooscope_protocol::bulk::{
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
 
-use super::BulkItem;
 use crate::access::policy::Requirements;
 use crate::access::{Need, Permission, Visibility, permission};
 use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::commit_marker::parent_effect;
-use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, Region, common_ancestor, to_u32};
+use crate::actions::job::{
+    BulkItem, BulkJob, JobWork, MAX_SELECTED_LISTED, Region, common_ancestor, to_u32,
+};
 use crate::actions::planner::resolve_due;
 
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.

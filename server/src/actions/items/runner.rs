@@ -11,10 +11,10 @@ use zooscope_protocol::action::Batch;
 use zooscope_protocol::bulk::{BulkAction, StopReason};
 use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
-use super::BulkItem;
 use super::planning::next_batch;
 use crate::actions::executor::{Execution, open_session};
-use crate::actions::job::{BulkRun, RunState};
+use crate::actions::job::BulkItem;
+use crate::actions::job_run::{BulkRun, RunState};
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
 
 /// How long the job waits for the mirror to show the versions that `Touch` steps have changed.

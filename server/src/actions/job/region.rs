@@ -51,7 +51,7 @@ impl ActionContext {
     }
 
     /// Fails if the job would get in the way of a running one. The caller holds `Actions::job_start`.
-    pub(super) async fn check_regions(&self, job: &BulkJob) -> Result<(), Refusal> {
+    pub(in crate::actions) async fn check_regions(&self, job: &BulkJob) -> Result<(), Refusal> {
         let running = self
             .actions
             .store

@@ -55,7 +55,7 @@ pub(in crate::actions) enum ResultSelection {
 }
 
 impl JobResults {
-    pub(super) fn add(&self, result: BulkResult) {
+    pub(in crate::actions) fn add(&self, result: BulkResult) {
         let results = &mut *self.0.lock();
         if result.outcome != BulkOutcome::Done {
             results.problems.push(results.all.len());

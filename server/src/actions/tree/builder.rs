@@ -12,12 +12,11 @@ use zooscope_protocol::action::{Protection, Warning};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Refusal, ZnodePath};
 
-use super::Acl;
-use super::change::{Change, ChangeKind, Data, is_numbered};
 use super::counters::{Counters, Shortfall};
 use super::preflight::{CREATE, DELETE, Preflight};
 use super::unused_import::without_imports;
-use crate::actions::acl::is_complete;
+use crate::actions::change::{Acl, Change, ChangeKind, Data, is_numbered};
+use crate::actions::transaction::is_complete;
 
 /// The outer error ends the planning. The inner one leaves out a znode.
 pub(super) type Checked<T> = Result<Result<T, Refusal>, Refusal>;

@@ -7,8 +7,7 @@ use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
 use zooscope_protocol::{Refusal, Stat, Step, ZnodePath};
 
-use super::change::{Change, ChangeKind, Data, MovedTo, Source, Steps};
-use super::runner::{Skipped, all_of};
+use crate::actions::change::{Change, ChangeKind, Data, MovedTo, Source, Steps};
 use crate::actions::transaction::{COUNTER_CHILD, ZnodeRead, read_in_chunks};
 
 /// The znodes on the other side of a transfer, as they are now.
@@ -19,6 +18,9 @@ pub(super) struct Evidence {
     moved: HashMap<ZnodePath, ZnodeRead>,
     is_within_cluster: bool,
 }
+
+/// Changes that are skipped, by their index in the batch.
+pub(super) type Skipped = Vec<(usize, Refusal)>;
 
 impl Evidence {
     /// `own` is the session of the batch's cluster. A copy that the batch itself writes needs no evidence.
@@ -233,4 +235,10 @@ pub(super) fn conflict(
     let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
     (is_deletion && stat.num_children > deleted_children)
         .then(|| TreeRefusal::HasOtherChildren { path }.into())
+}
+
+pub(super) fn all_of(batch: &[&Change], refusal: &Refusal) -> Skipped {
+    (0..batch.len())
+        .map(|index| (index, refusal.clone()))
+        .collect()
 }

@@ -8,8 +8,8 @@ use std::collections::{HashMap, HashSet};
 
 use zooscope_protocol::ZnodePath;
 
-use super::change::{Change, batches};
-use super::draft::Part;
+use crate::actions::change::{Change, batches};
+use crate::actions::job::Part;
 
 /// `target` and `source` have the changes of both sides. The deletions in `source` have children before their parents.
 pub(super) fn interleave(mut target: Part, mut source: Part) -> Vec<Part> {

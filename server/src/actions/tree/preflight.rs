@@ -14,8 +14,8 @@ use zooscope_cluster::zookeeper::{
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
 
-use super::Acl;
 use crate::actions::acl::digest_id;
+use crate::actions::change::Acl;
 use crate::actions::executor::open_session;
 use crate::actions::transaction::request_refusal;
 use crate::actions::{ActionContext, commit_marker};

@@ -5,21 +5,19 @@ use std::collections::HashMap;
 
 use zooscope_cluster::zookeeper::Error;
 use zooscope_cluster::{HardQuota, hard_quotas};
-use zooscope_host::secret::sha256_hex;
 use zooscope_model::{ClusterState, Revision};
 use zooscope_protocol::action::{Effect, EffectCode, IrreversibleChange, SavedContent, Warning};
 use zooscope_protocol::fact::{FactPath, Statement};
 use zooscope_protocol::finding::QuotaUnit;
 use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, ZnodePath};
 
-use super::Acl;
-use super::change::{Change, ChangeKind, Data, data_length};
 use super::counters::{Counters, Shortfall};
 use super::preflight::{ADMIN, CREATE, DELETE, DirectoryRights, Preflight, READ};
 use crate::actions::ActionContext;
-use crate::actions::acl::is_complete;
+use crate::actions::change::{Acl, Change, ChangeKind, Data, data_length};
+use crate::actions::digest_key::without_undo;
 use crate::actions::job::common_ancestor;
-use crate::actions::transaction::request_refusal;
+use crate::actions::transaction::{is_complete, request_refusal};
 
 const MAX_SAVED_ZNODES: usize = 100_000;
 const MAX_SAVED_MIB: usize = 256;
@@ -89,11 +87,6 @@ impl ActionContext {
         let promise = check_undo(&mut preflight, revision, &mut changes).await?;
         Ok(promise.statements(saved))
     }
-}
-
-/// The digest of a plan that cannot be undone.
-pub(in crate::actions) fn without_undo(digest: &str) -> String {
-    sha256_hex(format!("{digest} without undo").as_bytes())
 }
 
 fn saved_content(action: &Action) -> Option<SavedContent> {

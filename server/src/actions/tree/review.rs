@@ -6,14 +6,12 @@ use zooscope_protocol::bulk::{ChangeContent, PlannedChange, PlannedChanges, Writ
 use zooscope_protocol::compare::{ShownData, ZnodeContent};
 use zooscope_protocol::{Action, Node, Refusal, ZnodePath};
 
-use super::TreeJob;
-use super::change::{Change, ChangeKind, Data};
-use super::draft::Part;
 use super::evidence::conflict;
 use crate::access::Visibility;
 use crate::access::visibility::redact_acl;
 use crate::actions::ActionContext;
-use crate::actions::job::to_u32;
+use crate::actions::change::{Change, ChangeKind, Data};
+use crate::actions::job::{Part, TreeJob, to_u32};
 use crate::app::read_refusal;
 
 impl TreeJob {

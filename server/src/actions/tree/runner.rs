@@ -10,13 +10,12 @@ use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::bulk::StopReason;
 use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 
-use super::TreeJob;
-use super::change::{Change, ChangeKind, MAX_BATCH_CHANGES, batch_len};
-use super::draft::Part;
-use super::evidence::{Evidence, refused_changes};
+use super::evidence::{Evidence, Skipped, all_of, refused_changes};
 use crate::actions::ActionContext;
+use crate::actions::change::{Change, ChangeKind, MAX_BATCH_CHANGES, batch_len};
 use crate::actions::executor::open_session;
-use crate::actions::job::{BulkRun, RunState};
+use crate::actions::job::{Part, TreeJob};
+use crate::actions::job_run::{BulkRun, RunState};
 use crate::actions::transaction::{Failure, request_refusal};
 
 /// How long a finished job waits until the mirror shows its changes.
@@ -37,9 +36,6 @@ struct TreeRun<'a> {
     /// The directories with a child that was not deleted.
     not_empty: HashSet<ZnodePath>,
 }
-
-/// Changes that are skipped, by their index in the batch.
-pub(super) type Skipped = Vec<(usize, Refusal)>;
 
 impl BulkRun {
     pub(in crate::actions) async fn run_tree(&self, job: &TreeJob) -> Result<(), StopReason> {
@@ -318,12 +314,6 @@ fn with_consequences(part: &Part, batch: &[&Change], skipped: Skipped) -> HashMa
 fn is_about_source(deletion: &Change, refusal: &Refusal) -> bool {
     let path = (&deletion.path).into();
     refusal.code != RefusalCode::NotEmpty && *refusal != TreeRefusal::CopyChanged { path }.into()
-}
-
-pub(super) fn all_of(batch: &[&Change], refusal: &Refusal) -> Skipped {
-    (0..batch.len())
-        .map(|index| (index, refusal.clone()))
-        .collect()
 }
 
 fn item_paths<'a>(batch: &[&'a Change]) -> impl Iterator<Item = &'a ZnodePath> {

@@ -7,13 +7,12 @@ use zooscope_protocol::action::{Batch, Effect, SavedContent, Warning};
 use zooscope_protocol::bulk::BulkAction;
 use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
 
-use super::change::{Change, ChangeKind, MAX_BATCH_CHANGES, batch_len};
-use super::draft::{Part, TreeDraft};
+use super::draft::TreeDraft;
 use super::preflight::Preflight;
 use super::promise::{Promise, check_undo, is_within_limit};
-use super::{Acl, Saving};
 use crate::actions::ActionContext;
-use crate::actions::job::{BulkJob, Region, to_u32};
+use crate::actions::change::{Acl, Change, ChangeKind, MAX_BATCH_CHANGES, Saving, batch_len};
+use crate::actions::job::{BulkJob, Part, Region, to_u32};
 use crate::actions::transaction::request_refusal;
 
 impl ActionContext {

@@ -20,16 +20,17 @@ use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{Action, ClusterInfo, Permission, Refusal, Target, Timestamp, ZnodePath};
 
 use super::builder::{Checked, TreeBuilder, parent_acl_unknown};
-use super::change::{Change, ChangeKind, Data, MovedTo, Source, data_length, is_numbered};
-use super::draft::{Part, TreeDraft};
+use super::draft::TreeDraft;
 use super::moves::interleave;
 use super::preflight::{DELETE, Preflight};
 use super::promise::{Promise, check_undo, is_within_limit, quota_changes};
-use super::{Acl, Saving};
 use crate::access::Need;
 use crate::access::policy::Exposure;
-use crate::actions::acl::is_complete;
-use crate::actions::job::{BulkJob, MAX_SELECTED_LISTED, Region, to_u32};
+use crate::actions::change::{
+    Acl, Change, ChangeKind, Data, MovedTo, Saving, Source, data_length, is_numbered,
+};
+use crate::actions::job::{BulkJob, MAX_SELECTED_LISTED, Part, Region, to_u32};
+use crate::actions::transaction::is_complete;
 use crate::actions::{ActionContext, check_live};
 use crate::app::ClusterContext;
 use crate::compare::{Compared, Kept, compare};

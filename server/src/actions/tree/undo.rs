@@ -22,13 +22,14 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Permission, Plan, Refusal, Stat, Step, ZnodePath};
 
 use super::builder::{Checked, TreeBuilder};
-use super::change::{Change, ChangeKind, Data, MovedTo, Steps, is_numbered};
-use super::draft::{Part, TreeDraft};
+use super::draft::TreeDraft;
 use super::preflight::Preflight;
-use super::{Payloads, acl_hash, data_hash};
 use crate::access::Need;
 use crate::actions::ActionContext;
-use crate::actions::job::{BulkJob, Region, common_ancestor, to_u32};
+use crate::actions::change::{
+    Change, ChangeKind, Data, MovedTo, Payloads, Steps, acl_hash, data_hash, is_numbered,
+};
+use crate::actions::job::{BulkJob, Part, Region, common_ancestor, to_u32};
 use crate::actions::transaction::{read_in_chunks, request_refusal};
 use crate::audit::{SavedChange, ZnodeSnapshot, recorded_plan};
 

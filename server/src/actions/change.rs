@@ -17,7 +17,7 @@ const MAX_BATCH_BYTES: usize = 480 * 1024;
 /// The longest name of a commit marker or of the child that raises a counter, with the ACL of the console's own znodes.
 const OWN_ZNODE_BYTES: usize = 96;
 
-pub(in crate::actions) type Acl = Arc<[AclEntry]>;
+pub(super) type Acl = Arc<[AclEntry]>;
 
 #[derive(Debug, Clone)]
 pub(super) struct Change {
@@ -85,19 +85,19 @@ pub(super) struct MovedTo {
 
 /// The input of a transaction that its plan does not contain.
 #[derive(Debug, Default)]
-pub(in crate::actions) struct Payloads {
+pub(super) struct Payloads {
     /// For `Recreate` and `SetData` steps. `None` is null.
-    pub(in crate::actions) data: HashMap<ZnodePath, Option<Arc<[u8]>>>,
+    pub(super) data: HashMap<ZnodePath, Option<Arc<[u8]>>>,
     /// For `Recreate` steps.
-    pub(in crate::actions) new_acls: HashMap<ZnodePath, Acl>,
+    pub(super) new_acls: HashMap<ZnodePath, Acl>,
     /// For `Delete` steps, the ACLs with which the undo was checked, and their versions.
-    pub(in crate::actions) old_acls: HashMap<ZnodePath, (Acl, i32)>,
-    pub(in crate::actions) saving: Saving,
+    pub(super) old_acls: HashMap<ZnodePath, (Acl, i32)>,
+    pub(super) saving: Saving,
 }
 
 /// The znodes that a transaction saves in the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(in crate::actions) enum Saving {
+pub(super) enum Saving {
     /// The job is above the limit of the undo.
     Nothing,
     #[default]
@@ -391,12 +391,12 @@ pub(super) fn data_length(stat: &Stat) -> usize {
 }
 
 /// Shows later whether a znode still has the data that an action wrote. Null differs from empty data.
-pub(in crate::actions) fn data_hash(data: Option<&[u8]>) -> [u8; 32] {
+pub(super) fn data_hash(data: Option<&[u8]>) -> [u8; 32] {
     data.map_or([0; 32], |data| Sha256::digest(data).into())
 }
 
 /// Like [`data_hash`]. The order of the entries has no meaning, and ZooKeeper removes repeated ones.
-pub(in crate::actions) fn acl_hash(acl: &[AclEntry]) -> [u8; 32] {
+pub(super) fn acl_hash(acl: &[AclEntry]) -> [u8; 32] {
     let mut entries: Vec<&AclEntry> = acl.iter().collect();
     entries.sort_by_key(|entry| (&entry.scheme, &entry.id, entry.permissions));
     entries.dedup();

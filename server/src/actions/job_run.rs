@@ -1,4 +1,4 @@
-//! The parts of a running job that do not depend on its work: authorization, results, and the reasons to stop.
+//! The parts of a running job that do not depend on its work: its start, authorization, results, and the reasons to stop.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,22 +6,23 @@ use std::time::Duration;
 
 use zooscope_cluster::Mirror;
 use zooscope_model::Revision;
-use zooscope_protocol::action::refusal::ExecutionRefusal;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::AuditDetail;
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::bulk::{BulkOutcome, BulkResult, StopReason};
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::{Plan, Refusal, RefusalCode, ZnodePath};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::operation::Operation;
+use zooscope_protocol::{Plan, Refusal, RefusalCode, Role, ZnodePath};
 
-use super::{BulkJob, JobWork};
+use super::commit_marker::operation_id;
+use super::executor::Execution;
+use super::failpoint::reach;
+use super::job::{BulkJob, JobWork};
+use super::state::{Event, Report};
+use super::store::Attempt;
+use super::transaction::{Commit, Failure};
+use super::{ActionContext, ExecuteError, approval_detail, check_live};
 use crate::access::{Permit, permission};
-use crate::actions::commit_marker::operation_id;
-use crate::actions::executor::Execution;
-use crate::actions::failpoint::reach;
-use crate::actions::state::Report;
-use crate::actions::store::Attempt;
-use crate::actions::transaction::{Commit, Failure};
-use crate::actions::{ActionContext, approval_detail};
 use crate::clock;
 
 /// A single unknown outcome stops the job too.
@@ -29,31 +30,91 @@ const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 /// How long the job waits for the cluster to be live again.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(in crate::actions) struct BulkRun {
-    pub(in crate::actions) context: ActionContext,
-    pub(in crate::actions) job: Arc<BulkJob>,
-    pub(in crate::actions) attempt: Attempt,
-    pub(super) request: ExecuteRequest,
+pub(super) struct BulkRun {
+    pub(super) context: ActionContext,
+    pub(super) job: Arc<BulkJob>,
+    pub(super) attempt: Attempt,
+    request: ExecuteRequest,
     /// They cover the whole job. Each transaction uses a part of one.
-    pub(super) permits: Vec<Permit>,
+    permits: Vec<Permit>,
     /// The policy's change count when they were given.
-    pub(super) policy_version: u64,
+    policy_version: u64,
 }
 
 #[derive(Default)]
-pub(in crate::actions) struct RunState {
-    pub(in crate::actions) consecutive_failures: u32,
+pub(super) struct RunState {
+    pub(super) consecutive_failures: u32,
     /// The number of transactions so far.
     attempts: u32,
     /// The most items of a batch. It is halved after a transaction that was refused because of one item, and doubled after each
     /// success. In large batches, one item that a client changes delays all others.
-    pub(in crate::actions) batch_limit: usize,
+    pub(super) batch_limit: usize,
     /// The policy's change count when the job was last checked against it.
     checked_policy: u64,
 }
 
+impl ActionContext {
+    /// Starts a reviewed job, and returns immediately.
+    pub(super) async fn start_job(
+        &self,
+        mut attempt: Attempt,
+        job: Arc<BulkJob>,
+        request: &ExecuteRequest,
+    ) -> Result<Operation, ExecuteError> {
+        let revision = self.mirror.outwait_lapse().await;
+        check_live(&revision)?;
+
+        let starting = self.actions.job_start.lock().await;
+        self.check_regions(&job).await?;
+
+        let policy_version = self.app.authorizer.change_count();
+        let permits = self.authorize(&mut attempt, request).await?;
+        drop(starting);
+
+        let started = attempt.operation.clone();
+
+        let run = BulkRun {
+            context: self.clone(),
+            job,
+            attempt,
+            request: request.clone(),
+            permits,
+            policy_version,
+        };
+        self.app.tasks.spawn(run.run());
+
+        Ok(self.summary(&started)?)
+    }
+
+    /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the jobs of others.
+    ///
+    /// Fails if the job is unknown, hidden or not started.
+    pub async fn stop(&self, id: &str) -> Result<Operation, Refusal> {
+        if self.principal.role < Role::Operator {
+            return Err(OperationRefusal::StopNeedsOperator.into());
+        }
+
+        let job = self.find(id).filter(|known| known.job().is_some());
+        let job = job.ok_or(OperationRefusal::OperationMissing)?;
+        let job = self.actions.store.apply(&job.id, Event::Stop)?;
+
+        // The job stops even if this cannot be recorded.
+        let detail = AuditDetail::JobStopped {
+            job: Verbatim::new(&job.digest),
+            cluster: Verbatim::new(self.name()),
+            scope: (&job.scope).into(),
+        };
+        self.app
+            .audit
+            .record_event(&self.principal, AuditKind::Bulk, detail)
+            .await;
+
+        self.summary(&job)
+    }
+}
+
 impl BulkRun {
-    pub(super) async fn run(self) {
+    async fn run(self) {
         let result = match &self.job.work {
             JobWork::Items(items) => self.run_items(items).await,
             JobWork::Tree(tree) => self.run_tree(tree).await,
@@ -65,7 +126,7 @@ impl BulkRun {
     }
 
     /// Fails if a user has stopped the job, or if the server stops.
-    pub(in crate::actions) fn check_running(&self) -> Result<(), StopReason> {
+    pub(super) fn check_running(&self) -> Result<(), StopReason> {
         if self.attempt.is_stopping() {
             return Err(StopReason::StoppedByUser);
         }
@@ -76,7 +137,7 @@ impl BulkRun {
         Ok(())
     }
 
-    pub(in crate::actions) async fn wait_until_live(
+    pub(super) async fn wait_until_live(
         &self,
         mirror: &Mirror,
     ) -> Result<Arc<Revision>, StopReason> {
@@ -91,7 +152,7 @@ impl BulkRun {
     }
 
     /// Records a refusal that the next batches would get too.
-    pub(in crate::actions) fn give_up<'a>(
+    pub(super) fn give_up<'a>(
         &self,
         paths: impl Iterator<Item = &'a ZnodePath>,
         refusal: Refusal,
@@ -102,7 +163,7 @@ impl BulkRun {
 
     /// Prepares a transaction in the cluster of `context`. Fails if actions were frozen since the job started, or if the role of the
     /// user or the policy no longer allows the job.
-    pub(in crate::actions) async fn authorized(
+    pub(super) async fn authorized(
         &self,
         context: &ActionContext,
         plan: Plan,
@@ -150,7 +211,7 @@ impl BulkRun {
         self.attempt.operation.results.add(result);
     }
 
-    pub(in crate::actions) fn add_committed<'a>(
+    pub(super) fn add_committed<'a>(
         &self,
         paths: impl Iterator<Item = &'a ZnodePath>,
         audit_id: &str,
@@ -181,7 +242,7 @@ impl BulkRun {
         }
     }
 
-    pub(in crate::actions) fn add_unknown<'a>(
+    pub(super) fn add_unknown<'a>(
         &self,
         paths: impl Iterator<Item = &'a ZnodePath>,
         audit_id: &str,
@@ -199,12 +260,7 @@ impl BulkRun {
         StopReason::OutcomeUnknown
     }
 
-    pub(in crate::actions) fn add_refused(
-        &self,
-        path: &ZnodePath,
-        audit_id: Option<&str>,
-        refusal: &Refusal,
-    ) {
+    pub(super) fn add_refused(&self, path: &ZnodePath, audit_id: Option<&str>, refusal: &Refusal) {
         let detail = AuditDetail::Refused {
             refusal: refusal.clone(),
         };
@@ -218,7 +274,7 @@ impl BulkRun {
 }
 
 impl RunState {
-    pub(in crate::actions) fn new(batch_limit: usize) -> Self {
+    pub(super) fn new(batch_limit: usize) -> Self {
         Self {
             batch_limit,
             ..Self::default()
@@ -226,10 +282,7 @@ impl RunState {
     }
 
     /// Fails after too many failures in a row. A znode that has changed does not count.
-    pub(in crate::actions) fn count_failure(
-        &mut self,
-        refusal: &Refusal,
-    ) -> Result<(), StopReason> {
+    pub(super) fn count_failure(&mut self, refusal: &Refusal) -> Result<(), StopReason> {
         if refused_outcome(refusal.code) == BulkOutcome::Changed {
             return Ok(());
         }
