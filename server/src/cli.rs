@@ -441,3 +441,11 @@ pub(crate) fn print(bytes: impl AsRef<[u8]>) -> Result<bool, Failure> {
 fn one_line(text: &str) -> String {
     escape_invisible(text).replace(['\n', '\r', '\t'], " ")
 }
+
+fn left_out(count: u32) -> String {
+    if count == 0 {
+        String::new()
+    } else {
+        format!("{count} more rows are not shown.\n")
+    }
+}

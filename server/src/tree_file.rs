@@ -2,11 +2,8 @@
 //!
 //! A file is gzip-compressed JSON lines: a header, one line for each znode with parents first, and a trailer with a checksum.
 
-mod flat;
-mod foreign;
 mod format;
 mod reader;
-mod zoonavigator;
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -11,17 +11,10 @@ use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditOutcome};
 use zooscope_protocol::fact::Statement;
 
 use super::snapshot::load_snapshots;
-use super::store::Store;
+use super::store::{PendingOutcome, Store};
 use super::{AuditError, AuditLog, snapshot_entry};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-#[derive(Debug)]
-pub(super) struct PendingOutcome {
-    entry: AuditEntry,
-    /// Saved znodes that the action did not change after all.
-    unchanged: BTreeSet<ZnodePath>,
-}
 
 impl AuditLog {
     /// Records how an action ended, now or as soon as the log is writable. `unchanged` znodes are removed from its snapshots.

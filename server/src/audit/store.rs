@@ -3,7 +3,7 @@
 //! One connection writes. Readers have read-only connections of their own. In WAL mode, readers and the writer don't wait for each
 //! other.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use zooscope_host::error_chain;
 use zooscope_host::storage::{
     FileError, open_database, open_read_only, private_file, sync_folder, write_atomic_unsynced,
 };
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::audit::AuditEntry;
 
 use super::AuditError;
 use super::entry::{entry_from_row, insert_entry, last_entry};
-use super::outcomes::PendingOutcome;
 use super::snapshot::{ZnodeSnapshot, insert_snapshots};
 
 pub(super) const FILE: &str = "audit.db";
@@ -83,6 +83,13 @@ pub(super) struct Store {
     pub(super) pending_outcomes: Mutex<VecDeque<PendingOutcome>>,
     readers: Arc<Semaphore>,
     pub(super) write_failures: Counter,
+}
+
+#[derive(Debug)]
+pub(super) struct PendingOutcome {
+    pub(super) entry: AuditEntry,
+    /// Saved znodes that the action did not change after all.
+    pub(super) unchanged: BTreeSet<ZnodePath>,
 }
 
 impl Store {

@@ -3,8 +3,7 @@
 use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::{Severity, ZnodePath};
 
-use super::views::left_out;
-use super::{Failure, one_line};
+use super::{Failure, left_out, one_line};
 
 /// In characters, without the first column.
 const TEXT_WIDTH: usize = 88;

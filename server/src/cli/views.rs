@@ -23,7 +23,7 @@ use zooscope_protocol::{
 use super::client::{Client, Json};
 use super::files::FilesFlags;
 use super::moment::Moment;
-use super::{Failure, ViewCommand, one_line, problems};
+use super::{Failure, ViewCommand, left_out, one_line, problems};
 
 const DEFAULT_HISTORY_MS: i64 = 3_600_000;
 const MAX_JSON_DATA_BYTES: usize = 1024 * 1024;
@@ -537,14 +537,6 @@ fn result(contender: &RecordedContender) -> String {
         (_, None) => "unknown",
     };
     result.to_owned()
-}
-
-pub(super) fn left_out(count: u32) -> String {
-    if count == 0 {
-        String::new()
-    } else {
-        format!("{count} more rows are not shown.\n")
-    }
 }
 
 fn duration(millis: Option<u64>) -> String {

@@ -1,5 +1,9 @@
 //! Reads a file as a stream, within limits, and refuses it at its first error.
 
+mod flat;
+mod foreign;
+mod zoonavigator;
+
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::io::{self, BufRead, BufReader, Read};
@@ -14,14 +18,14 @@ use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
 
+use super::TreeFile;
 use super::format::{FORMAT, Header, Omission, Trailer, ZnodeLine};
-use super::{TreeFile, flat, foreign, zoonavigator};
 
 /// The limit before decompression.
 pub const MAX_FILE_BYTES: u64 = 256 * 1024 * 1024;
 const MAX_TEXT_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 /// Room for the largest data that the console writes, in base64.
-pub(super) const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
+const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
 const MAX_ZNODES: usize = 2_000_000;
 const MAX_MESSAGE_CHARS: usize = 200;
 const MAX_CLUSTER_CHARS: usize = 100;
@@ -36,23 +40,23 @@ const ALL_PERMISSIONS: u32 = 31;
 
 /// Why the reader stops.
 #[derive(Debug)]
-pub(super) enum ReadError {
+enum ReadError {
     Defect(FileDefect),
     NoMemory,
 }
 
 /// Checks znodes and adds them to a file.
-pub(super) struct FileBuilder<'a> {
-    pub(super) file: TreeFile,
+struct FileBuilder<'a> {
+    file: TreeFile,
     distinct_acls: HashSet<Arc<[AclEntry]>>,
     reserve: &'a mut dyn FnMut(usize) -> bool,
 }
 
-pub(super) struct Lines<R> {
+struct Lines<R> {
     text: R,
     /// With its line break.
     line: Vec<u8>,
-    pub(super) number: u64,
+    number: u64,
 }
 
 /// Fails after a number of bytes. `Read::take` would report a normal end.
@@ -62,9 +66,9 @@ struct Limited<R> {
 }
 
 /// Fails if one znode is too long, because the JSON parser keeps a whole string in memory.
-pub(super) struct ZnodeLimit<'a, R> {
-    pub(super) text: R,
-    pub(super) znode_bytes: &'a Cell<u64>,
+struct ZnodeLimit<'a, R> {
+    text: R,
+    znode_bytes: &'a Cell<u64>,
 }
 
 /// Reads an export of this console or of another tool, with or without gzip. Blocks.
@@ -188,7 +192,7 @@ fn invalid_json(error: &serde_json::Error) -> FileDefect {
 }
 
 impl<R: BufRead> Lines<R> {
-    pub(super) fn new(text: R) -> Self {
+    fn new(text: R) -> Self {
         Self {
             text,
             line: Vec::new(),
@@ -197,7 +201,7 @@ impl<R: BufRead> Lines<R> {
     }
 
     /// Empty at the end.
-    pub(super) fn next(&mut self) -> Result<&[u8], ReadError> {
+    fn next(&mut self) -> Result<&[u8], ReadError> {
         self.line.clear();
         self.number += 1;
 
@@ -235,7 +239,7 @@ impl<R: Read> Read for ZnodeLimit<'_, R> {
 }
 
 impl FileBuilder<'_> {
-    pub(super) fn add(&mut self, mut line: ZnodeLine) -> Result<(), ReadError> {
+    fn add(&mut self, mut line: ZnodeLine) -> Result<(), ReadError> {
         if self.file.acls.len() >= MAX_ZNODES {
             return Err(FileDefect::TooManyZnodes {
                 max: MAX_ZNODES as u64,
@@ -268,7 +272,7 @@ impl FileBuilder<'_> {
         Ok(())
     }
 
-    pub(super) fn check_depth(path: &ZnodePath) -> Result<(), FileDefect> {
+    fn check_depth(path: &ZnodePath) -> Result<(), FileDefect> {
         let max = Tree::MAX_DEPTH as u64;
         match path.depth() > Tree::MAX_DEPTH {
             true => Err(FileDefect::PathTooDeep { max }),
@@ -323,7 +327,7 @@ impl FileBuilder<'_> {
         Ok(acl)
     }
 
-    pub(super) fn reserve(&mut self, bytes: usize) -> Result<(), ReadError> {
+    fn reserve(&mut self, bytes: usize) -> Result<(), ReadError> {
         (self.reserve)(bytes)
             .then_some(())
             .ok_or(ReadError::NoMemory)
@@ -378,7 +382,7 @@ fn take_record(line: &mut ZnodeLine, number: Zxid) -> Result<Record, FileDefect>
 
 impl ReadError {
     /// `znode_bytes` is the count of a [`ZnodeLimit`].
-    pub(super) fn of_json(error: serde_json::Error, znode_bytes: u64) -> Self {
+    fn of_json(error: serde_json::Error, znode_bytes: u64) -> Self {
         if znode_bytes > MAX_LINE_BYTES {
             let max_bytes = MAX_LINE_BYTES;
             FileDefect::ZnodeTooLarge { max_bytes }.into()
@@ -389,7 +393,7 @@ impl ReadError {
         }
     }
 
-    pub(super) fn at(self, line: u64) -> FileRefusal {
+    fn at(self, line: u64) -> FileRefusal {
         match self {
             Self::Defect(defect) => FileRefusal::InvalidFile { line, defect },
             Self::NoMemory => FileRefusal::UploadMemoryFull { line },

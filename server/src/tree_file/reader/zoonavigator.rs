@@ -11,8 +11,8 @@ use serde::{Deserialize, Deserializer};
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
-use super::format::ZnodeLine;
-use super::reader::{FileBuilder, ReadError, ZnodeLimit};
+use super::{FileBuilder, ReadError, ZnodeLimit};
+use crate::tree_file::format::ZnodeLine;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -3,7 +3,7 @@
 use zooscope_model::{Record, Revision, Tree, lock_of_member};
 use zooscope_protocol::{ClusterInfo, Timestamp, ZnodePath};
 
-use super::{LockMembers, TreeFile};
+use crate::tree_file::{LockMembers, TreeFile};
 
 const SEQUENCE_DIGITS: usize = 10;
 /// Stands for the unknown session of a member.

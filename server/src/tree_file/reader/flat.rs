@@ -14,8 +14,8 @@ use serde::{Deserialize, Deserializer};
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 
-use super::format::{Omission, ZnodeLine};
-use super::reader::{FileBuilder, Lines, ReadError, ZnodeLimit};
+use super::{FileBuilder, Lines, ReadError, ZnodeLimit};
+use crate::tree_file::format::{Omission, ZnodeLine};
 
 /// zkui's users without the role ADMIN get this in place of a password.
 const ZKUI_MASK: &[u8] = b"SOPA/PIPA BLACKLISTED VALUE";
