@@ -18,10 +18,11 @@ use zooscope_protocol::{
     Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, Target,
 };
 
-use crate::console::CLUSTER;
 use crate::{TIMEOUT, eventually};
 
 type ApiResult<T> = Result<T, Box<ErrorResponse>>;
+
+pub const CLUSTER: &str = "test";
 
 #[derive(Debug, Clone)]
 pub struct Reply {
@@ -413,9 +414,9 @@ impl ApiClient {
         let plan = self
             .plan(action)
             .await
-            .unwrap_or_else(|problem| panic!("{action:?}: {error_response:?}"));
+            .unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
         let result = self.execute_plan(&plan, &plan.digest[..32]).await;
-        let result = result.unwrap_or_else(|problem| panic!("{action:?}: {error_response:?}"));
+        let result = result.unwrap_or_else(|problem| panic!("{action:?}: {problem:?}"));
         assert_eq!(
             result.outcome,
             Outcome::Done,
@@ -490,7 +491,7 @@ impl ApiClient {
         let confirmed = confirmation(&plan.confirm.expected, &plan.digest[..32]);
         self.start_bulk(&plan.digest, &confirmed)
             .await
-            .unwrap_or_else(|problem| panic!("{error_response:?}"));
+            .unwrap_or_else(|problem| panic!("{problem:?}"));
         self.wait_for_bulk(&plan.digest, limit).await
     }
 

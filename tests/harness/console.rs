@@ -13,9 +13,10 @@ use crate::reverse_proxy::{base_path, start_plain_nginx};
 use crate::service::Service;
 use crate::{ApiClient, HTTP, TIMEOUT, eventually};
 
-pub use process::{binary, run_command, run_command_with_env, run_with_config};
+pub use crate::api::CLUSTER;
+pub use crate::requirements::binary;
+pub use process::{run_command, run_command_with_env, run_with_config};
 
-pub const CLUSTER: &str = "test";
 /// The cluster of `zooscope open`.
 pub const FILES_CLUSTER: &str = zooscope::open::CLUSTER;
 /// An address without a server, for tests that need no znodes.
@@ -81,7 +82,7 @@ impl Console {
     /// Starts `zooscope demo`, whose cluster is named `demo`.
     pub async fn start_demo() -> Self {
         let command = |_: &Path| {
-            let mut command = crate::command(process::binary());
+            let mut command = crate::command(binary());
             command
                 .env("ZOOKEEPER_HOME", zookeeper_home())
                 .env("PYTHONPATH", python_packages());
@@ -96,10 +97,7 @@ impl Console {
         config: &str,
         http: reqwest::Client,
     ) -> Self {
-        Self::launch(arguments, config, http, |_| {
-            crate::command(process::binary())
-        })
-        .await
+        Self::launch(arguments, config, http, |_| crate::command(binary())).await
     }
 
     /// Runs the console without privileges on a read-only file system. Needs root.
@@ -197,7 +195,7 @@ impl Console {
             self.child.kill();
         }
 
-        let mut command = crate::command(process::binary());
+        let mut command = crate::command(binary());
         command.envs(variables.iter().copied());
         (self.child, _) = process::spawn(
             command,

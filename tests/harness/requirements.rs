@@ -107,3 +107,22 @@ pub fn is_root() -> bool {
     use std::os::unix::fs::MetadataExt as _;
     std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
 }
+
+/// `ZOOSCOPE_BIN`, or the console built in the test's own target folder.
+pub fn binary() -> PathBuf {
+    if let Some(path) = std::env::var_os("ZOOSCOPE_BIN").filter(|path| !path.is_empty()) {
+        return PathBuf::from(path);
+    }
+
+    let test = std::env::current_exe().expect("the path of the test");
+    let binary = test
+        .parent()
+        .and_then(|deps| deps.parent())
+        .map(|profile| profile.join("zooscope"));
+
+    binary.filter(|binary| binary.is_file()).unwrap_or_else(|| {
+        panic!(
+            "the console is not built: `cargo build --package zooscope` first, or run `make test`"
+        )
+    })
+}

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use zooscope_demo::child::Child;
 
-use crate::requirements::require_program;
+use crate::requirements::{binary, require_program};
 use crate::{TIMEOUT, eventually};
 
 /// Killed on drop; its folder is removed.
@@ -25,7 +25,7 @@ impl Service {
     pub fn start(command_line: &str, files: &[(&str, &str)]) -> Self {
         let mut words = command_line.split_whitespace();
         let mut command = crate::command(match words.next().expect("a program") {
-            "zooscope" => crate::console::binary(),
+            "zooscope" => binary(),
             program => require_program(program),
         });
         let folder = tempfile::tempdir().expect("a directory");

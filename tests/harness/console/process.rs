@@ -1,13 +1,13 @@
 //! Starts console processes.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use zooscope_demo::child::Child;
 
-use crate::requirements::is_root;
+use crate::requirements::{binary, is_root};
 use crate::reverse_proxy::base_path;
 use crate::wait::wait_for_output;
 
@@ -129,23 +129,4 @@ pub async fn run_with_config(command: &str, config: &str) -> (Option<i32>, Strin
     let directory = tempfile::tempdir().expect("a directory");
     let file = crate::write_private_file(directory.path(), "zooscope.toml", config);
     run_command(&[command, "--config", file.to_str().expect("a path in UTF-8")]).await
-}
-
-/// `ZOOSCOPE_BIN`, or the console built in the test's own target folder.
-pub fn binary() -> PathBuf {
-    if let Some(path) = std::env::var_os("ZOOSCOPE_BIN").filter(|path| !path.is_empty()) {
-        return PathBuf::from(path);
-    }
-
-    let test = std::env::current_exe().expect("the path of the test");
-    let binary = test
-        .parent()
-        .and_then(|deps| deps.parent())
-        .map(|profile| profile.join("zooscope"));
-
-    binary.filter(|binary| binary.is_file()).unwrap_or_else(|| {
-        panic!(
-            "the console is not built: `cargo build --package zooscope` first, or run `make test`"
-        )
-    })
 }
