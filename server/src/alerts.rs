@@ -30,7 +30,7 @@ mod outbox;
 
 use message::{Alert, Message};
 pub use message::{Format, problem_link};
-use outbox::{Outbox, PendingAlert, QUEUE_LENGTH};
+use outbox::{Outbox, QUEUE_LENGTH};
 
 /// Contains `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
 const SIGNATURE_HEADER: &str = "x-zooscope-signature";
@@ -208,14 +208,10 @@ impl DeliveryTask {
     }
 
     /// The body according to the current rules. `None` if they hide the alert from the receiver.
-    fn body(&self, alert: PendingAlert) -> Option<String> {
+    fn body(&self, alert: Alert) -> Option<String> {
         let policy = self.authorizer.policy();
         let Receiver { role, format, .. } = self.receiver;
 
-        let alert = match alert {
-            PendingAlert::Typed(alert) => *alert,
-            PendingAlert::Worded(body) => return policy.is_unrestricted(role).then_some(body),
-        };
         let visibility = policy.visibility(role, &alert.cluster);
         let alert = alert.redacted(&visibility)?;
 
@@ -244,13 +240,8 @@ impl Receiver {
     /// A receiver gets one alert when the cause or a symptom first matches, and one when the incident is resolved.
     fn needs(&self, change: &IncidentChange<'_>) -> bool {
         let incident = change.incident;
-        // Earlier versions have not saved the announced findings.
-        let announced = match change.announced_findings {
-            [] => std::slice::from_ref(&incident.finding),
-            findings => findings,
-        };
         let was_alerted = change.announced.is_some_and(|severity| {
-            let mut findings = announced.iter();
+            let mut findings = change.announced_findings.iter();
             findings.any(|finding| self.matches(finding, severity))
         });
         if incident.until.is_some() {
@@ -364,7 +355,8 @@ mod tests {
             cluster: "prod",
             incident,
             announced,
-            announced_findings: &[],
+            announced_findings: announced
+                .map_or(&[][..], |_| std::slice::from_ref(&incident.finding)),
         }
     }
 

@@ -5,7 +5,6 @@
 mod archive;
 mod entry;
 mod filter;
-mod legacy;
 mod outcomes;
 mod redact;
 mod snapshot;
@@ -23,7 +22,7 @@ use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
-use zooscope_host::storage::FileError;
+use zooscope_host::storage::{FileError, FormatError};
 use zooscope_protocol::action::Transaction;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::audit::{
@@ -65,10 +64,8 @@ pub enum AuditError {
         operation: &'static str,
         source: rusqlite::Error,
     },
-    #[error(
-        "`{path}` has schema version {version}: it was written by a newer version of Zooscope, so start that one"
-    )]
-    SchemaVersion { path: PathBuf, version: i64 },
+    #[error(transparent)]
+    Format(#[from] FormatError),
     #[error("the audit log has no intent `{0}`")]
     NoIntent(String),
     #[error("the server is stopping")]
@@ -111,8 +108,8 @@ pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
     }
 }
 
-/// The plan of an intent without its messages and its confirmation, which another version may have written. `None` for other
-/// entries, and if the steps cannot be decoded.
+/// The plan of an intent without its messages and its confirmation. `None` for other entries, and
+/// if the steps cannot be decoded.
 pub fn recorded_plan(entry: &AuditEntry) -> Option<Plan> {
     let plan = entry.plan.as_ref()?;
     let work = Transaction::new(
@@ -467,11 +464,10 @@ impl AuditLog {
     /// The outcomes of all transactions of a bulk job that changed znodes and saved them first, the newest first.
     pub async fn job_transactions(&self, job: &str) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = "SELECT * FROM log WHERE outcome = 'done'
-                       AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND (job = ? OR format IS NULL AND detail = ?))
+                       AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND job = ?)
                        AND EXISTS (SELECT 1 FROM log AS saved WHERE saved.audit_id = log.audit_id AND saved.images IS NOT NULL)
                    ORDER BY seq DESC";
-        self.query(sql, [job.to_owned(), legacy::job_detail(job)])
-            .await
+        self.query(sql, [job.to_owned()]).await
     }
 
     /// The undos of an action, the oldest first: the newest intent of each, and its outcome if it has one yet.
@@ -479,14 +475,12 @@ impl AuditLog {
         &self,
         audit_id: &str,
     ) -> Result<Vec<(AuditEntry, Option<AuditOutcome>)>, AuditError> {
-        let sql = "SELECT * FROM log WHERE audit_id IN (
-                       SELECT audit_id FROM log WHERE undoes = ?1 UNION
-                       SELECT audit_id FROM log WHERE kind = 'restore' AND undoes IS NULL AND phase = 'intent' AND instr(plan, ?1))
+        let sql = "SELECT * FROM log WHERE audit_id IN (SELECT audit_id FROM log WHERE undoes = ?)
                    AND phase IN ('intent', 'outcome') ORDER BY seq";
 
         let mut undos = BTreeMap::new();
         for entry in self.query(sql, [audit_id.to_owned()]).await? {
-            if entry.phase == AuditPhase::Intent && entry.undoes.as_deref() == Some(audit_id) {
+            if entry.phase == AuditPhase::Intent {
                 undos.insert(entry.audit_id.clone(), (entry, None));
             } else if let Some((_, outcome)) = undos.get_mut(&entry.audit_id) {
                 *outcome = entry.outcome;

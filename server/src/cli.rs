@@ -123,7 +123,6 @@ pub(crate) enum ViewCommand {
     /// Print the data of a znode. Pipes and files get the exact bytes.
     Get(PathFlags),
     /// List the open problems, the worst first.
-    #[command(alias = "findings")]
     Problems {
         /// Also list the resolved ones.
         #[arg(long)]

@@ -12,7 +12,6 @@ mod job_approvals;
 mod job_reviews;
 mod masked_plans;
 mod moves;
-mod old_audit;
 mod plans;
 mod policy;
 mod transfers;

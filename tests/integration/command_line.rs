@@ -79,7 +79,7 @@ async fn reading_works_directly_and_through_console() {
             problems.starts_with("warning ") && problems.contains("ann"),
             "{problems}"
         );
-        expect("findings --fail-on critical", variables, 0, "/app/lock").await;
+        expect("problems --fail-on critical", variables, 0, "/app/lock").await;
 
         let root = expect("ls", variables, 0, "/many").await;
         assert!(!root.contains("/app/lock"), "{root}");

@@ -4,6 +4,5 @@ mod damaged_files;
 mod findings;
 mod history;
 mod incidents;
-mod old_recording;
 mod problems;
 mod verdicts;

@@ -38,11 +38,9 @@ struct SavedFailures {
     key: String,
     accounts: Vec<(String, u32, i64)>,
     others: Vec<(usize, u32, i64)>,
-    #[serde(default)]
     pairs: Vec<(usize, u32, i64)>,
     addresses: Vec<(usize, u32, i64)>,
     all: (u32, i64),
-    #[serde(default)]
     signed_in: HashMap<String, Vec<u64>>,
 }
 

@@ -184,9 +184,9 @@ impl AclChange {
             data: Some(Vec::new()),
             acl: acl.into(),
             stat,
-            change: Some(SavedChange::AclReplaced {
+            change: SavedChange::AclReplaced {
                 written: acl_hash(&self.acl),
-            }),
+            },
         })
     }
 

@@ -75,7 +75,7 @@ pub(super) async fn snapshots(
             data: znode.data.clone(),
             acl,
             stat: znode.stat,
-            change: Some(change),
+            change,
         });
     }
 
@@ -115,9 +115,9 @@ impl ActionContext {
 
     /// Whether this cluster is known to be the ensemble on which these znodes were saved, with the same chroot.
     pub(super) fn has_landmarks(&self, saved: &[ZnodeSnapshot]) -> bool {
-        let own = Some(self.landmark_change());
+        let own = self.landmark_change();
         let has_other_chroot = |znode: &ZnodeSnapshot| {
-            matches!(znode.change, Some(SavedChange::Landmark { .. })) && znode.change != own
+            matches!(znode.change, SavedChange::Landmark { .. }) && znode.change != own
         };
 
         // An edited znode is a landmark too.
@@ -146,7 +146,7 @@ async fn emptied_parents(
 ) -> Vec<ZnodeSnapshot> {
     if !saved
         .iter()
-        .any(|znode| znode.change == Some(SavedChange::Deleted))
+        .any(|znode| znode.change == SavedChange::Deleted)
     {
         return Vec::new();
     }
@@ -175,7 +175,7 @@ async fn emptied_parents(
                 data,
                 acl: acl.into(),
                 stat,
-                change: Some(SavedChange::EmptiedParent),
+                change: SavedChange::EmptiedParent,
             });
         }
     }

@@ -30,7 +30,6 @@ pub(super) struct Alert {
     pub(super) severity: Severity,
     /// `None` if it is hidden from the receiver.
     pub(super) finding: Option<Finding>,
-    #[serde(default)]
     pub(super) clients: Vec<ProblemClient>,
     pub(super) since: Timestamp,
     /// `None` while the incident is open.

@@ -8,8 +8,6 @@ use tokio::sync::mpsc;
 use zooscope_host::error_chain;
 use zooscope_host::secret::sha256;
 use zooscope_host::storage::write_atomic_unsynced;
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
 
 use super::Receiver;
 use super::message::Alert;
@@ -27,30 +25,9 @@ pub(super) struct Outbox {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct State {
-    pending: VecDeque<PendingAlert>,
+    pending: VecDeque<Alert>,
     /// The incidents whose opening may have reached the receiver, by cluster and number. The oldest first.
     unresolved: VecDeque<(String, u64)>,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum PendingAlert {
-    Typed(Box<Alert>),
-    /// A message for Slack that an earlier version has saved. It cannot be redacted again.
-    Worded(String),
-}
-
-/// A body in the format `json` that an earlier version has saved.
-#[derive(Debug, Deserialize)]
-struct LegacyBody {
-    cluster: String,
-    incident: u64,
-    code: FindingCode,
-    severity: Severity,
-    about: FindingScope,
-    sentence: String,
-    since: Timestamp,
-    until: Option<Timestamp>,
 }
 
 impl Outbox {
@@ -61,7 +38,7 @@ impl Outbox {
     ) -> Self {
         let file = data_dir.join(file_name(receiver));
         let saved = std::fs::read(&file).ok();
-        let state = saved.and_then(|json| State::parse(&json));
+        let state = saved.and_then(|json| serde_json::from_slice(&json).ok());
 
         Self {
             file,
@@ -71,10 +48,10 @@ impl Outbox {
     }
 
     /// Waits for an alert.
-    pub(super) async fn oldest(&mut self) -> Option<PendingAlert> {
+    pub(super) async fn oldest(&mut self) -> Option<Alert> {
         if self.state.pending.is_empty() {
             let alert = self.incoming.recv().await?;
-            self.state.push(alert);
+            self.state.pending.push_back(alert);
             self.save().await;
         }
 
@@ -82,7 +59,7 @@ impl Outbox {
     }
 
     pub(super) async fn remove_oldest(&mut self) {
-        if let Some(PendingAlert::Typed(alert)) = self.state.pending.pop_front()
+        if let Some(alert) = self.state.pending.pop_front()
             && alert.until.is_some()
         {
             let unresolved = &mut self.state.unresolved;
@@ -94,7 +71,7 @@ impl Outbox {
 
     /// Records that the oldest alert may have reached the receiver.
     pub(super) fn mark_oldest_as_sent(&mut self) {
-        let Some(PendingAlert::Typed(alert)) = self.state.pending.front() else {
+        let Some(alert) = self.state.pending.front() else {
             return;
         };
         if alert.until.is_some() || self.is_unresolved(alert) {
@@ -121,7 +98,7 @@ impl Outbox {
             let has_room = self.state.pending.len() < QUEUE_LENGTH;
             tokio::select! {
                 result = &mut work => return result,
-                Some(alert) = self.incoming.recv(), if has_room => self.state.push(alert),
+                Some(alert) = self.incoming.recv(), if has_room => self.state.pending.push_back(alert),
             }
             self.save().await;
         }
@@ -131,7 +108,7 @@ impl Outbox {
         while self.state.pending.len() < QUEUE_LENGTH
             && let Ok(alert) = self.incoming.try_recv()
         {
-            self.state.push(alert);
+            self.state.pending.push_back(alert);
         }
 
         let file = self.file.clone();
@@ -140,52 +117,6 @@ impl Outbox {
         if let Ok(Err(error)) = written.await {
             let error = error_chain(&error);
             tracing::warn!(error, "cannot save the undelivered alerts");
-        }
-    }
-}
-
-impl State {
-    /// Earlier versions have saved a list of finished bodies.
-    fn parse(json: &[u8]) -> Option<Self> {
-        let Ok(bodies) = serde_json::from_slice::<Vec<String>>(json) else {
-            return serde_json::from_slice(json).ok();
-        };
-
-        let convert = |body: String| match serde_json::from_str::<LegacyBody>(&body) {
-            Ok(legacy) => PendingAlert::Typed(Box::new(legacy.into())),
-            Err(_) => PendingAlert::Worded(body),
-        };
-
-        Some(Self {
-            pending: bodies.into_iter().map(convert).collect(),
-            unresolved: VecDeque::new(),
-        })
-    }
-
-    fn push(&mut self, alert: Alert) {
-        self.pending.push_back(PendingAlert::Typed(Box::new(alert)));
-    }
-}
-
-impl From<LegacyBody> for Alert {
-    fn from(body: LegacyBody) -> Self {
-        let finding = Finding {
-            statement: Statement::without_fact(body.code, body.sentence),
-            severity: body.severity,
-            about: body.about,
-            members: Vec::new(),
-            note: None,
-        };
-
-        Self {
-            cluster: body.cluster,
-            incident: body.incident,
-            code: body.code,
-            severity: body.severity,
-            finding: Some(finding),
-            clients: Vec::new(),
-            since: body.since,
-            until: body.until,
         }
     }
 }

@@ -12,7 +12,6 @@ use super::AuditError;
 use super::entry::{
     Author, COLUMNS, Hash, Link, fact_json, insert_entry, last_entry, new_action, query_link,
 };
-use super::legacy;
 use super::store::{self, Store};
 
 /// Archives the entries before a time, and returns the path of the archive. Unfinished actions and everything after them stay in the
@@ -137,21 +136,9 @@ pub(super) fn is_recorded(
     let name = "SELECT file FROM anchor WHERE seq = ?";
     let name: String = connection.query_row(name, [seq.cast_signed()], |row| row.get(0))?;
     let fact = fact_json(&confirmation(seq, hash, &name));
-    let sentence = legacy::archive_detail(seq, hash, &name);
 
-    let mut statement = connection.prepare("SELECT * FROM log WHERE kind = 'archive'")?;
-    let mut rows = statement.query([])?;
-    while let Some(row) = rows.next()? {
-        let has = |column: &str, text: &str| {
-            row.get::<_, String>(column)
-                .is_ok_and(|found| found == text)
-        };
-        if has("fact", &fact) || has("detail", &sentence) {
-            return Ok(true);
-        }
-    }
-
-    Ok(false)
+    let sql = "SELECT EXISTS (SELECT 1 FROM log WHERE kind = 'archive' AND fact = ?)";
+    connection.query_row(sql, [fact], |row| row.get(0))
 }
 
 #[cfg(test)]

@@ -15,7 +15,6 @@ use zooscope_protocol::audit::{
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
 
-use super::legacy;
 use crate::access::Principal;
 use crate::clock;
 
@@ -121,7 +120,7 @@ pub(super) type Link = (u64, Hash);
 pub(super) const ZERO_HASH: Hash = [0; 32];
 
 /// The columns that the hash covers, in this order.
-pub(super) const COLUMNS: [&str; 26] = [
+pub(super) const COLUMNS: [&str; 25] = [
     "seq",
     "audit_id",
     "at",
@@ -143,15 +142,11 @@ pub(super) const COLUMNS: [&str; 26] = [
     "detail",
     "created",
     "images",
-    "format",
     "has_marker",
     "job",
     "fact",
     "undoes",
 ];
-
-/// The column `format` of new entries.
-const FORMAT: i64 = 2;
 
 /// Distinguishes hashes of entries from all other hashes.
 const HASH_PREFIX: &[u8] = b"zooscope audit 1\n";
@@ -188,19 +183,17 @@ pub(super) fn insert_entry(
             .into(),
         entry.plan.as_ref().map(ToString::to_string).into(),
         entry.outcome.map(|outcome| outcome.to_string()).into(),
-        // The sentence is for searches, and for versions that cannot decode the fact.
+        // The sentence is for searches, and for readers of the file that cannot decode the fact.
         entry.detail.as_ref().map(ToString::to_string).into(),
         entry.created.clone().into(),
         snapshots.map(|hash| hash.to_vec()).into(),
-        FORMAT.into(),
         entry.has_marker.into(),
         entry.job.clone().into(),
         fact.map(fact_json).into(),
         entry.undoes.clone().into(),
     ];
 
-    let hashed: Vec<_> = values.iter().map(ValueRef::from).collect();
-    let hash = entry_hash(previous, legacy::hashed_values(&hashed).iter().copied());
+    let hash = entry_hash(previous, values.iter().map(ValueRef::from));
     values.extend([previous.to_vec().into(), hash.to_vec().into()]);
 
     let placeholders = vec!["?"; values.len()].join(", ");
@@ -231,7 +224,7 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     let address: Option<String> = row.get("address")?;
     let plan: Option<String> = row.get("plan")?;
 
-    let mut entry = AuditEntry {
+    Ok(AuditEntry {
         seq: row.get::<_, i64>("seq")?.cast_unsigned(),
         audit_id: row.get("audit_id")?,
         at: Timestamp(row.get("at")?),
@@ -258,15 +251,7 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
         detail: detail_from_row(row)?,
         created: row.get("created")?,
         hash: hex::encode(row.get::<_, Hash>("hash")?),
-    };
-
-    if row.get::<_, Option<i64>>("format")?.is_none() {
-        legacy::upgrade(&mut entry, row)?;
-    }
-    if entry.undoes.is_none() {
-        entry.undoes = legacy::undone_action(&entry);
-    }
-    Ok(entry)
+    })
 }
 
 /// The fact, or only the stored sentence if the fact is missing or cannot be decoded.

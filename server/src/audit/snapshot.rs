@@ -1,7 +1,6 @@
 //! The znodes that are saved with an entry: the rows of the table `image`, and their hash.
 //!
-//! An action may save 100,000 znodes, so rows avoid JSON: the stat is in `binary_stat`, and an empty `acl` repeats that of the row
-//! before. Older rows have JSON in `stat` and `acl`, and nothing in the columns after them.
+//! An action may save 100,000 znodes, so rows avoid JSON: the stat is binary, and an empty `acl` repeats that of the row before.
 
 use std::sync::Arc;
 
@@ -13,19 +12,9 @@ use zooscope_protocol::{AclEntry, Stat, Timestamp, ZnodePath, Zxid};
 use super::entry::{Hash, hash_value};
 
 /// The columns that the hash covers, in this order.
-const COLUMNS: [&str; 9] = [
-    "place",
-    "path",
-    "data",
-    "acl",
-    "stat",
-    "binary_stat",
-    "is_null",
-    "change",
-    "written",
+const COLUMNS: [&str; 8] = [
+    "place", "path", "data", "acl", "stat", "is_null", "change", "written",
 ];
-/// The hash of an older row ends with `stat`.
-const OLD_COLUMN_COUNT: usize = 5;
 const HASH_PREFIX: &[u8] = b"zooscope images 1\n";
 
 /// A znode as it was right before an action changed or deleted it.
@@ -36,8 +25,7 @@ pub struct ZnodeSnapshot {
     pub data: Option<Vec<u8>>,
     pub acl: Arc<[AclEntry]>,
     pub stat: Stat,
-    /// `None` in rows of older versions.
-    pub change: Option<SavedChange>,
+    pub change: SavedChange,
 }
 
 /// What an action did to a saved znode. `written` is a hash of what it wrote. It could reveal masked data, so it never leaves the server.
@@ -71,7 +59,7 @@ impl ZnodeSnapshot {
             data: None,
             acl: Arc::default(),
             stat,
-            change: Some(change),
+            change,
         }
     }
 
@@ -84,11 +72,9 @@ impl ZnodeSnapshot {
     pub fn is_listed(&self) -> bool {
         matches!(
             self.change,
-            None | Some(
-                SavedChange::Deleted
-                    | SavedChange::DataReplaced { .. }
-                    | SavedChange::AclReplaced { .. }
-            )
+            SavedChange::Deleted
+                | SavedChange::DataReplaced { .. }
+                | SavedChange::AclReplaced { .. }
         )
     }
 }
@@ -127,7 +113,7 @@ pub(super) fn insert_snapshots(
     snapshots: &[ZnodeSnapshot],
 ) -> rusqlite::Result<Hash> {
     let sql = format!(
-        "INSERT INTO image ({}, line) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+        "INSERT INTO image ({}, line) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
         COLUMNS.join(", ")
     );
     let mut statement = transaction.prepare_cached(&sql)?;
@@ -143,26 +129,21 @@ pub(super) fn insert_snapshots(
             serde_json::to_string(&snapshot.acl).unwrap_or_default()
         };
         let stat = encode_stat(&snapshot.stat);
-        let (change, written) = snapshot
-            .change
-            .as_ref()
-            .map(SavedChange::as_columns)
-            .unzip();
+        let (change, written) = snapshot.change.as_columns();
 
         let values = [
             ValueRef::Integer(place),
             snapshot.path.as_str().into(),
             snapshot.bytes().into(),
             acl.as_str().into(),
-            "".into(),
             stat.as_slice().into(),
             ValueRef::Integer(snapshot.data.is_none().into()),
             change.into(),
-            written.flatten().map(<[u8; 32]>::as_slice).into(),
+            written.map(<[u8; 32]>::as_slice).into(),
         ];
-        hash_row(&mut hash, &values);
 
         for (index, value) in (1_usize..).zip(values) {
+            hash_value(&mut hash, value);
             statement.raw_bind_parameter(index, ToSqlOutput::Borrowed(value))?;
         }
         statement.raw_execute()?;
@@ -171,30 +152,17 @@ pub(super) fn insert_snapshots(
     Ok(hash.finalize().into())
 }
 
-fn hash_row(hash: &mut Sha256, values: &[ValueRef<'_>; COLUMNS.len()]) {
-    let (old, new) = values.split_at(OLD_COLUMN_COUNT);
-    let is_old = new.iter().all(|value| *value == ValueRef::Null);
-
-    for value in if is_old { old } else { values } {
-        hash_value(hash, *value);
-    }
-}
-
 /// The hash of the znodes that were saved with an entry.
 pub(super) fn snapshots_hash(connection: &Connection, seq: u64) -> rusqlite::Result<Hash> {
     let sql = "SELECT * FROM image WHERE line = ? ORDER BY place";
     let mut statement = connection.prepare_cached(sql)?;
-    // Verification never migrates, so an old file lacks the newer columns.
-    let indexes = COLUMNS.map(|column| statement.column_index(column).ok());
 
     let mut rows = statement.query([seq.cast_signed()])?;
     let mut hash = Sha256::new_with_prefix(HASH_PREFIX);
     while let Some(row) = rows.next()? {
-        let values = indexes.map(|index| index.and_then(|index| row.get_ref(index).ok()));
-        hash_row(
-            &mut hash,
-            &values.map(|value| value.unwrap_or(ValueRef::Null)),
-        );
+        for column in COLUMNS {
+            hash_value(&mut hash, row.get_ref(column)?);
+        }
     }
     Ok(hash.finalize().into())
 }
@@ -204,8 +172,8 @@ pub(super) fn load_snapshots(
     connection: &Connection,
     audit_id: &str,
 ) -> rusqlite::Result<Vec<ZnodeSnapshot>> {
-    let sql = "SELECT path, data, acl, stat, binary_stat, is_null, change, written FROM image
-               WHERE line = (SELECT max(seq) FROM log WHERE audit_id = ? AND phase IN ('snapshot', 'image'))
+    let sql = "SELECT path, data, acl, stat, is_null, change, written FROM image
+               WHERE line = (SELECT max(seq) FROM log WHERE audit_id = ? AND phase = 'snapshot')
                ORDER BY place";
     let mut statement = connection.prepare_cached(sql)?;
     let mut rows = statement.query([audit_id])?;
@@ -222,23 +190,17 @@ fn snapshot_from_row(
     previous: Option<&ZnodeSnapshot>,
 ) -> rusqlite::Result<ZnodeSnapshot> {
     let path = ZnodePath::parse(row.get_ref(0)?.as_str()?).map_err(FromSqlError::other)?;
-    let is_null = row.get::<_, Option<bool>>(5)? == Some(true);
+    let is_null: bool = row.get(4)?;
     let data = (!is_null).then(|| row.get(1)).transpose()?;
 
     let acl = match (row.get_ref(2)?.as_str()?, previous) {
         ("", Some(previous)) => previous.acl.clone(),
         (json, _) => serde_json::from_str(json).map_err(FromSqlError::other)?,
     };
-    let stat = match row.get_ref(4)?.as_blob_or_null()? {
-        Some(bytes) => decode_stat(bytes).ok_or(FromSqlError::InvalidType)?,
-        None => serde_json::from_str(row.get_ref(3)?.as_str()?).map_err(FromSqlError::other)?,
-    };
+    let stat = decode_stat(row.get_ref(3)?.as_blob()?).ok_or(FromSqlError::InvalidType)?;
 
-    let written = row.get(7)?;
-    let change = row.get_ref(6)?.as_str_or_null()?;
-    let change = change
-        .map(|change| SavedChange::from_columns(change, written).ok_or(FromSqlError::InvalidType))
-        .transpose()?;
+    let change = SavedChange::from_columns(row.get_ref(5)?.as_str()?, row.get(6)?);
+    let change = change.ok_or(FromSqlError::InvalidType)?;
 
     Ok(ZnodeSnapshot {
         path,

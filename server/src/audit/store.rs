@@ -13,7 +13,8 @@ use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior};
 use tokio::sync::Semaphore;
 use zooscope_host::error_chain;
 use zooscope_host::storage::{
-    FileError, open_database, open_read_only, private_file, sync_folder, write_atomic_unsynced,
+    FileError, check_format, database_format, open_database, open_read_only, private_file,
+    sync_folder, write_atomic_unsynced,
 };
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::audit::AuditEntry;
@@ -26,7 +27,6 @@ pub(super) const FILE: &str = "audit.db";
 /// The file with the number and hash of the newest entry.
 pub(super) const HEAD_FILE: &str = "audit.head";
 
-const MIGRATIONS: [&str; 3] = [SCHEMA, TYPED_FIELDS, UNDO_FIELDS];
 const MAX_READERS: usize = 4;
 
 /// Entries are never changed. Only archived ones are deleted, up to the newest anchor.
@@ -35,12 +35,13 @@ CREATE TABLE log (
     seq INTEGER PRIMARY KEY, audit_id TEXT NOT NULL, at INTEGER NOT NULL, phase TEXT NOT NULL, cluster TEXT NOT NULL,
     who TEXT NOT NULL, subject TEXT NOT NULL, role TEXT, address TEXT, kind TEXT NOT NULL, path TEXT, reason TEXT,
     ticket TEXT, czxid INTEGER, version INTEGER, session INTEGER, plan TEXT, outcome TEXT, detail TEXT, created TEXT,
-    images BLOB, prev_hash BLOB NOT NULL, hash BLOB NOT NULL
+    images BLOB, has_marker INTEGER, job TEXT, fact TEXT, undoes TEXT, prev_hash BLOB NOT NULL, hash BLOB NOT NULL
 ) STRICT;
 CREATE INDEX log_action ON log (audit_id, seq);
+CREATE INDEX log_undoes ON log (undoes) WHERE undoes IS NOT NULL;
 CREATE TABLE image (
     line INTEGER NOT NULL, place INTEGER NOT NULL, path TEXT NOT NULL, data BLOB NOT NULL, acl TEXT NOT NULL,
-    stat TEXT NOT NULL, PRIMARY KEY (line, place)
+    stat BLOB NOT NULL, is_null INTEGER NOT NULL, change TEXT NOT NULL, written BLOB, PRIMARY KEY (line, place)
 ) STRICT;
 CREATE TABLE anchor (seq INTEGER PRIMARY KEY, hash BLOB NOT NULL, file TEXT NOT NULL) STRICT;
 CREATE TRIGGER log_kept BEFORE UPDATE ON log BEGIN SELECT RAISE(ABORT, 'the audit log is never changed'); END;
@@ -53,25 +54,6 @@ CREATE TRIGGER image_stays BEFORE DELETE ON image
     WHEN OLD.line > (SELECT coalesce(max(seq), 0) FROM anchor)
     BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
 CREATE TRIGGER anchor_stays BEFORE DELETE ON anchor BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
-";
-
-/// These columns stay NULL in older entries, whose hashes don't cover them.
-const TYPED_FIELDS: &str = "
-ALTER TABLE log ADD COLUMN format INTEGER;
-ALTER TABLE log ADD COLUMN has_marker INTEGER;
-ALTER TABLE log ADD COLUMN job TEXT;
-ALTER TABLE log ADD COLUMN fact TEXT;
-";
-
-/// Hashes cover these columns only in rows that have one of them. Older undos name their action only in their plan.
-const UNDO_FIELDS: &str = "
-ALTER TABLE log ADD COLUMN undoes TEXT;
-ALTER TABLE image ADD COLUMN binary_stat BLOB;
-ALTER TABLE image ADD COLUMN is_null INTEGER;
-ALTER TABLE image ADD COLUMN change TEXT;
-ALTER TABLE image ADD COLUMN written BLOB;
-CREATE INDEX log_undoes ON log (undoes) WHERE undoes IS NOT NULL;
-CREATE INDEX log_old_undo ON log (phase) WHERE kind = 'restore' AND undoes IS NULL;
 ";
 
 #[derive(Debug)]
@@ -197,13 +179,8 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
         .map_err(|source| FileError::new("open", path, source))?;
 
     // Commits return when they are on disk.
-    let (connection, version) = open_database(path, "full", &MIGRATIONS).map_err(database_error)?;
-    if usize::try_from(version) != Ok(MIGRATIONS.len()) {
-        return Err(AuditError::SchemaVersion {
-            path: path.to_owned(),
-            version,
-        });
-    }
+    let connection = open_database(path, "full", SCHEMA).map_err(database_error)?;
+    check_format(path, database_format(&connection).map_err(database_error)?)?;
 
     Ok(connection)
 }

@@ -85,7 +85,7 @@ fn snapshot(path: &str) -> ZnodeSnapshot {
         path,
         data: Some(b"0123456789".to_vec()),
         acl: acl.into(),
-        change: Some(SavedChange::Deleted),
+        change: SavedChange::Deleted,
         stat: Stat::default(),
     }
 }
@@ -310,12 +310,12 @@ async fn every_kind_of_snapshot_is_loaded_and_archived() {
         ..snapshot(path)
     };
     let mut snapshots = vec![
-        changed("/null", Some(SavedChange::Deleted)),
-        changed("/empty", Some(SavedChange::DataReplaced { written })),
-        changed("/parent", Some(SavedChange::EmptiedParent)),
-        changed("/new", Some(SavedChange::Created { written })),
-        changed("/acl", Some(SavedChange::AclReplaced { written })),
-        changed("/large", None),
+        changed("/null", SavedChange::Deleted),
+        changed("/empty", SavedChange::DataReplaced { written }),
+        changed("/parent", SavedChange::EmptiedParent),
+        changed("/new", SavedChange::Created { written }),
+        changed("/acl", SavedChange::AclReplaced { written }),
+        changed("/large", SavedChange::Deleted),
     ];
     snapshots[0].data = None;
     snapshots[1].data = Some(Vec::new());
@@ -356,12 +356,12 @@ async fn every_kind_of_snapshot_is_loaded_and_archived() {
 }
 
 #[tokio::test]
-async fn undos_are_found_by_their_column_or_their_plan() {
+async fn undos_are_found_with_their_outcomes() {
     let (_folder, audit) = new_log();
-    let record_undo = async |id, undone: &str, has_column: bool| {
+    let record_undo = async |id, undone: &str| {
         let entry = AuditEntry {
             kind: AuditKind::Restore,
-            undoes: has_column.then(|| undone.to_owned()),
+            undoes: Some(undone.to_owned()),
             ..release(id, "/l/x")
         };
         let restore = Restore {
@@ -374,11 +374,10 @@ async fn undos_are_found_by_their_column_or_their_plan() {
         entry
     };
 
-    let old = record_undo("old", "a", false).await;
+    let old = record_undo("old", "a").await;
     record_refusal(&audit, &old, "gone").await;
-    record_undo("other", "ab", false).await;
-    record_undo("another", "b", true).await;
-    record_undo("new", "a", true).await;
+    record_undo("other", "ab").await;
+    record_undo("new", "a").await;
     audit.record_missing_marker("new").await.unwrap();
 
     let undos = audit.undos_of("a").await.unwrap();
@@ -432,11 +431,8 @@ async fn verify_reports_first_tampered_entry() {
             "DELETE FROM log WHERE seq = 2; DELETE FROM image WHERE line = 2",
             2,
         ),
-        (
-            "UPDATE log SET format = NULL, has_marker = NULL WHERE seq = 3",
-            3,
-        ),
-        ("ALTER TABLE log DROP COLUMN fact", 2),
+        ("UPDATE log SET has_marker = NULL WHERE seq = 3", 3),
+        ("ALTER TABLE log DROP COLUMN fact", 1),
         ("DELETE FROM log WHERE seq = 1", 1),
         (
             "UPDATE log SET seq = 99 WHERE seq = 2; UPDATE log SET seq = 2 WHERE seq = 4; UPDATE log SET seq = 4 WHERE seq = 99",
@@ -444,13 +440,13 @@ async fn verify_reports_first_tampered_entry() {
         ),
         ("UPDATE image SET data = x'00' WHERE line = 4", 4),
         ("UPDATE image SET is_null = 1 WHERE line = 4", 4),
-        ("UPDATE image SET change = NULL WHERE line = 4", 4),
+        ("UPDATE image SET change = 'created' WHERE line = 4", 4),
         ("UPDATE image SET written = x'00' WHERE line = 4", 4),
-        ("UPDATE image SET binary_stat = x'00' WHERE line = 4", 4),
+        ("UPDATE image SET stat = x'00' WHERE line = 4", 4),
         ("ALTER TABLE image DROP COLUMN change", 2),
         ("DELETE FROM image WHERE line = 4", 4),
         (
-            "INSERT INTO image (line, place, path, data, acl, stat) VALUES (3, 0, '/l/x', x'00', '[]', '{}')",
+            "INSERT INTO image (line, place, path, data, acl, stat, is_null, change) VALUES (3, 0, '/l/x', x'00', '[]', x'00', 0, 'deleted')",
             7,
         ),
         (
@@ -515,7 +511,7 @@ async fn entry_hash_covers_every_column() {
             // Another value of the same type, even if the column was NULL.
             let other = match column {
                 "seq" => "seq + 10",
-                "at" | "czxid" | "version" | "session" | "format" | "has_marker" => {
+                "at" | "czxid" | "version" | "session" | "has_marker" => {
                     &format!("coalesce({column}, 6) + 1")
                 }
                 "images" => "zeroblob(32)",

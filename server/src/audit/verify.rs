@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Row};
-use zooscope_host::storage::open_read_only;
+use zooscope_host::storage::{FormatError, check_format, database_format, open_read_only};
 
 use super::entry::{COLUMNS, Hash, Link, ZERO_HASH, entry_hash, last_anchor};
 use super::snapshot::snapshots_hash;
-use super::{archive, legacy, store};
+use super::{archive, store};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifiedLog {
@@ -28,6 +28,8 @@ pub struct VerifiedLog {
 pub enum VerifyError {
     #[error("there is no audit log at `{0}`")]
     NotFound(PathBuf),
+    #[error(transparent)]
+    Format(#[from] FormatError),
     #[error("the chain breaks at entry {seq}: {reason}")]
     Corrupt { seq: u64, reason: String },
 }
@@ -75,6 +77,11 @@ pub fn verify(
 
     if !path.is_file() {
         return Err(VerifyError::NotFound(path));
+    }
+
+    // A file that cannot be opened, or has no tables, is reported as damaged below.
+    if let Ok(found @ 1..) = open_read_only(&path).and_then(|file| database_format(&file)) {
+        check_format(&path, found)?;
     }
 
     let mut last = LastEntry {
@@ -126,10 +133,10 @@ fn check_entry(connection: &Connection, row: &Row<'_>, last: &LastEntry) -> Resu
         return defect("it does not contain the hash of the entry before it");
     }
 
-    // Verification never migrates, so an old file lacks the newer columns.
-    let values = COLUMNS.map(|column| row.get_ref(column).unwrap_or(ValueRef::Null));
+    let values = COLUMNS.iter().map(|column| row.get_ref(*column));
+    let values = values.collect::<rusqlite::Result<Vec<_>>>()?;
     let hash: Hash = row.get("hash")?;
-    if entry_hash(&last.hash, legacy::hashed_values(&values).iter().copied()) != hash {
+    if entry_hash(&last.hash, values.into_iter()) != hash {
         return defect("it was changed after it was written");
     }
 

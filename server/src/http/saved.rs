@@ -6,7 +6,7 @@ use std::io;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use zooscope_protocol::action::refusal::FileRefusal;
-use zooscope_protocol::audit::{AuditEntry, AuditKind};
+use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::request::SavedZnodesRequest;
 use zooscope_protocol::{Role, ZnodePath};
 
@@ -45,7 +45,7 @@ pub(super) async fn saved(
     for entry in &transactions {
         let snapshots = app.audit.snapshots(&entry.audit_id).await;
         for snapshot in snapshots.map_err(|error| read_error(&error))? {
-            tree.add(&snapshot, entry.kind, &visibility);
+            tree.add(&snapshot, &visibility);
         }
     }
 
@@ -92,7 +92,7 @@ async fn transactions(
 }
 
 impl SavedTree {
-    fn add(&mut self, snapshot: &ZnodeSnapshot, kind: AuditKind, visibility: &Visibility) {
+    fn add(&mut self, snapshot: &ZnodeSnapshot, visibility: &Visibility) {
         let ZnodeSnapshot { path, stat, .. } = snapshot;
         if !snapshot.is_listed() || !visibility.can_see(path) {
             return;
@@ -106,10 +106,7 @@ impl SavedTree {
             line
         });
 
-        let is_acl_only = match snapshot.change {
-            Some(change) => matches!(change, SavedChange::AclReplaced { .. }),
-            None => kind == AuditKind::SetAcl,
-        };
+        let is_acl_only = matches!(snapshot.change, SavedChange::AclReplaced { .. });
         if is_acl_only || line.omitted != Some(Omission::NotSaved) {
             return;
         }

@@ -2,18 +2,18 @@
 //!
 //! In WAL mode, readers of a database and its writer don't wait for each other.
 
+use std::cmp::Ordering;
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
-use rusqlite_migration::{M, Migrations};
+use rusqlite::{Connection, ErrorCode, OpenFlags};
 
 const LOCK_FILE: &str = "console.lock";
-/// The version of the data folder. Raise it when older releases can no longer use the folder.
-const FORMAT: u32 = 1;
+/// The version of the data folder and of each database in it. Raise it when one release cannot read what another has saved.
+pub const FORMAT: i64 = 5;
 /// How long a connection waits for the lock of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -24,12 +24,23 @@ pub enum Error {
         "data_dir: another console is running on `{0}`; stop it, or start this one with another --data-dir"
     )]
     InUse(PathBuf),
-    #[error(
-        "data_dir: `{0}` was written by a newer version of Zooscope; start that one, or restore a backup"
-    )]
-    Newer(PathBuf),
+    #[error("data_dir: {0}")]
+    Format(FormatError),
     #[error("data_dir: choose a folder that this user can write to")]
     File(#[from] FileError),
+}
+
+/// A data folder or a database has another [`FORMAT`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FormatError {
+    #[error(
+        "`{0}` was written by an older version of Zooscope, and this one cannot read it. Nothing was changed; use that version, or move it away to start with empty data"
+    )]
+    Older(PathBuf),
+    #[error(
+        "`{0}` was written by a newer version of Zooscope; start that one, or restore a backup"
+    )]
+    Newer(PathBuf),
 }
 
 /// An I/O error with the file that it is about.
@@ -56,7 +67,7 @@ impl FileError {
 /// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
 ///
 /// # Errors
-/// If another process has the lock, a newer release wrote the folder, or it is not writable.
+/// If another process has the lock, the folder has another format, or it is not writable.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     std::fs::create_dir_all(data_dir)
         .map_err(|source| FileError::new("create", data_dir, source))?;
@@ -64,24 +75,35 @@ pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     let file = private_file().truncate(false).open(&path);
     let file = file.map_err(|source| FileError::new("open", &path, source))?;
     match file.try_lock() {
-        Ok(()) => check_format(data_dir).map(|()| file),
+        Ok(()) => check_folder(data_dir).map(|()| file),
         Err(TryLockError::WouldBlock) => Err(Error::InUse(data_dir.to_owned())),
         Err(TryLockError::Error(source)) => Err(FileError::new("lock", &path, source).into()),
     }
 }
 
-fn check_format(data_dir: &Path) -> Result<(), Error> {
+/// A folder without a format is new, and gets the current one.
+fn check_folder(data_dir: &Path) -> Result<(), Error> {
     let path = data_dir.join("format");
-    match std::fs::read_to_string(&path)
-        .ok()
-        .and_then(|text| text.trim().parse::<u32>().ok())
-    {
-        Some(FORMAT) => Ok(()),
-        Some(found) if found > FORMAT => Err(Error::Newer(data_dir.to_owned())),
-        _ => Ok(write_atomic_unsynced(
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+
+    match text.trim().parse() {
+        Ok(found) => check_format(data_dir, found).map_err(Error::Format),
+        Err(_) => Ok(write_atomic_unsynced(
             &path,
             format!("{FORMAT}\n").as_bytes(),
         )?),
+    }
+}
+
+/// Compares the format of the folder or database at `path` with [`FORMAT`].
+///
+/// # Errors
+/// If they differ.
+pub fn check_format(path: &Path, found: i64) -> Result<(), FormatError> {
+    match found.cmp(&FORMAT) {
+        Ordering::Less => Err(FormatError::Older(path.to_owned())),
+        Ordering::Equal => Ok(()),
+        Ordering::Greater => Err(FormatError::Newer(path.to_owned())),
     }
 }
 
@@ -145,19 +167,12 @@ pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     created.map_err(|source| FileError::new("create", path, source))
 }
 
-/// Opens a database for writing, and applies the migrations that it lacks, in one transaction. Each migration is SQL, and raises
-/// the schema version by one.
-///
-/// Also returns the schema version that the file has now. It is not the number of migrations if a newer release has written the
-/// file, which then stays unchanged.
+/// Opens a database for writing. A new one gets the tables of `schema` and the current [`FORMAT`], in one transaction. Any other
+/// stays unchanged, whatever its [format](database_format) is.
 ///
 /// # Errors
 /// If the file is missing or damaged, cannot be written, or stays locked for 5 s.
-pub fn open_database(
-    path: &Path,
-    synchronous: &str,
-    migrations: &[&str],
-) -> rusqlite::Result<(Connection, i64)> {
+pub fn open_database(path: &Path, synchronous: &str, schema: &str) -> rusqlite::Result<Connection> {
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let mut connection = Connection::open_with_flags(path, flags)?;
     connection.busy_timeout(BUSY_TIMEOUT)?;
@@ -166,31 +181,21 @@ pub fn open_database(
     connection.pragma_update(None, "trusted_schema", false)?;
     connection.pragma_update(None, "journal_size_limit", 4 * 1024 * 1024)?;
 
-    let found = schema_version(&connection)?;
-    if usize::try_from(found).is_ok_and(|found| found < migrations.len()) {
-        migrate(&mut connection, migrations)?;
+    if database_format(&connection)? == 0 {
+        let transaction = connection.transaction()?;
+        transaction.execute_batch(schema)?;
+        transaction.pragma_update(None, "user_version", FORMAT)?;
+        transaction.commit()?;
     }
 
-    let version = schema_version(&connection)?;
-    Ok((connection, version))
+    Ok(connection)
 }
 
-fn migrate(connection: &mut Connection, migrations: &[&str]) -> rusqlite::Result<()> {
-    let migrations = Migrations::from_iter(migrations.iter().copied().map(M::up));
-
-    // Callers distinguish a damaged file from a full disk by SQLite's own error.
-    migrations
-        .to_latest(connection)
-        .map_err(|error| match error {
-            rusqlite_migration::Error::RusqliteError { err, .. } => err,
-            other => {
-                let code = ffi::Error::new(ffi::SQLITE_ERROR);
-                rusqlite::Error::SqliteFailure(code, Some(other.to_string()))
-            }
-        })
-}
-
-fn schema_version(connection: &Connection) -> rusqlite::Result<i64> {
+/// The [`FORMAT`] with which a database was created; 0 if it is empty.
+///
+/// # Errors
+/// If the file is no database.
+pub fn database_format(connection: &Connection) -> rusqlite::Result<i64> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0))
 }
 
@@ -203,7 +208,7 @@ pub fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
     let configure = |connection: Connection| {
         connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.pragma_update(None, "trusted_schema", false)?;
-        schema_version(&connection)?;
+        database_format(&connection)?;
         Ok(connection)
     };
 

@@ -29,7 +29,7 @@ pub struct AuditEntry {
     pub phase: AuditPhase,
     /// The cluster. `*` for all clusters.
     pub cluster: String,
-    /// The display name of the user. Very old entries have the client's address instead.
+    /// The display name of the user.
     pub who: String,
     /// The unique name of the user.
     #[serde(default)]

@@ -160,7 +160,7 @@ pub struct LockDurations {
     pub acquisitions: u64,
     /// The number of contenders that came and went before the console could read them, from the counters of the lock's directory. Each
     /// either held the lock briefly or gave up; for a semaphore, these are leases. Gaps are not included. `None` if the number is
-    /// unknown: the lock is a single znode, or an earlier version has recorded the range.
+    /// unknown: the lock is a single znode.
     pub missed: Option<u64>,
     /// From acquisition to end.
     pub held: Option<Percentiles>,

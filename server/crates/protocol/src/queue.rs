@@ -40,8 +40,6 @@ pub struct Queue {
     /// The last 60 depths, one for every five seconds, the newest last.
     pub trend: Vec<u32>,
     /// Why actions on it are disabled, as a sentence.
-    // Old recordings have the earlier name.
-    #[serde(alias = "hands_off")]
     pub protection: Option<String>,
     pub findings: Vec<Finding>,
 }

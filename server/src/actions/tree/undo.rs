@@ -44,10 +44,8 @@ pub(in crate::actions) enum PlannedUndo {
 struct SavedTransaction {
     audit_id: String,
     cluster: String,
-    /// In the order of the undo. Each has its `change`, except edits and ACL changes of older versions.
+    /// In the order of the undo.
     znodes: Vec<ZnodeSnapshot>,
-    /// For the znodes without a `change`.
-    replaced_acls: bool,
     undone: HashSet<ZnodePath>,
     /// Whether the cluster is known to be the ensemble on which the transaction ran, with the same chroot.
     ran_here: bool,
@@ -362,27 +360,11 @@ impl ActionContext {
 
         let context = self.in_cluster(&cluster)?;
         let ran_here = context.has_landmarks(&znodes);
-        znodes.retain(|znode| !matches!(znode.change, Some(SavedChange::Landmark { .. })));
+        znodes.retain(|znode| !matches!(znode.change, SavedChange::Landmark { .. }));
 
         let is_ephemeral =
-            |znode: &mut ZnodeSnapshot| znode.change == Some(SavedChange::DeletedEphemeral);
+            |znode: &mut ZnodeSnapshot| znode.change == SavedChange::DeletedEphemeral;
         let ephemerals = to_u32(znodes.extract_if(.., is_ephemeral).count());
-
-        let mut replaced_acls = false;
-        if znodes.iter().any(|znode| znode.change.is_none()) {
-            let lines = audit.action(&audit_id).await?.map(|action| action.lines);
-            let plan = lines.iter().flatten().find_map(recorded_plan);
-
-            match plan.as_ref().and_then(|plan| plan.work.steps.last()) {
-                Some(Step::SetAcl { .. }) => replaced_acls = true,
-                Some(Step::SetData { .. }) => {}
-                _ => {
-                    znodes.sort_by(|a, b| a.path.cmp(&b.path));
-                    let deleted = Some(SavedChange::Deleted);
-                    znodes.iter_mut().for_each(|znode| znode.change = deleted);
-                }
-            }
-        }
 
         let mut undone = HashSet::new();
         for (intent, outcome) in audit.undos_of(&audit_id).await? {
@@ -399,7 +381,6 @@ impl ActionContext {
             audit_id,
             cluster,
             znodes,
-            replaced_acls,
             undone,
             ran_here,
             ephemerals,
@@ -542,11 +523,11 @@ impl ClusterUndo {
                 let mirrored = revision.tree.get(path).map(|znode| znode.stat());
                 let size = mirrored.unwrap_or(&znode.stat).data_length;
 
-                if matches!(znode.change, Some(SavedChange::Deleted)) {
+                if znode.change == SavedChange::Deleted {
                     deleted.insert(path.clone());
                 }
 
-                if transaction.replaces_acl(znode) {
+                if replaces_acl(znode) {
                     with_acl.push(path.clone());
                 } else if mirrored.is_some() || !is_deletion(znode) {
                     // If a name is taken although the mirror lacks it, the execution skips it.
@@ -582,16 +563,16 @@ impl ClusterUndo {
         let znodes = std::mem::take(&mut transaction.znodes);
         let is_pending = |znode: &ZnodeSnapshot| {
             // The outcome does not tell which ACLs of a batch were replaced, but the ACLs themselves do.
-            transaction.replaces_acl(znode) || !transaction.undone.contains(&znode.path)
+            replaces_acl(znode) || !transaction.undone.contains(&znode.path)
         };
         let restores_children = znodes
             .iter()
-            .any(|znode| znode.change == Some(SavedChange::Deleted) && is_pending(znode));
+            .any(|znode| znode.change == SavedChange::Deleted && is_pending(znode));
 
         let mut changes = Vec::new();
         for znode in znodes {
             let path = znode.path.clone();
-            let is_parent = znode.change == Some(SavedChange::EmptiedParent);
+            let is_parent = znode.change == SavedChange::EmptiedParent;
             if is_deletion(&znode) {
                 let wanted = znode.stat.children_created();
                 self.builder.want_counter(&path, wanted);
@@ -605,7 +586,7 @@ impl ClusterUndo {
                 self.recreate(znode).await?
             } else if !is_pending(&znode) {
                 continue;
-            } else if transaction.replaces_acl(&znode) {
+            } else if replaces_acl(&znode) {
                 self.restore_acl(znode).await?
             } else if let Some(lock) = self.left_lock(&znode) {
                 self.builder.leave_out(&path);
@@ -695,7 +676,7 @@ impl ClusterUndo {
             change,
             ..
         } = znode;
-        let is_creation = matches!(change, Some(SavedChange::Created { .. }));
+        let is_creation = matches!(change, SavedChange::Created { .. });
         let changed_again = || match is_creation {
             true => Refusal::from(TreeRefusal::ChangedSinceCreation {
                 path: (&path).into(),
@@ -720,10 +701,10 @@ impl ClusterUndo {
         };
 
         let is_unchanged = match change {
-            Some(SavedChange::Created { written } | SavedChange::DataReplaced { written }) => {
+            SavedChange::Created { written } | SavedChange::DataReplaced { written } => {
                 hash == written && (expected.owner().is_none() || expected.czxid == stat.czxid)
             }
-            _ => (expected.czxid, expected.version) == (stat.czxid, stat.version.wrapping_add(1)),
+            _ => false,
         };
 
         if is_creation && is_unchanged {
@@ -777,7 +758,8 @@ impl ClusterUndo {
 
         let is_next =
             (expected.czxid, expected.aversion) == (stat.czxid, stat.aversion.wrapping_add(1));
-        if !is_next && change != Some(SavedChange::AclReplaced { written: hash }) {
+        let is_as_written = change == SavedChange::AclReplaced { written: hash };
+        if !is_next && !is_as_written {
             return Ok(Err(
                 TreeRefusal::AclChangedAgain { path: path.into() }.into()
             ));
@@ -821,19 +803,14 @@ impl ClusterUndo {
     }
 }
 
-impl SavedTransaction {
-    fn replaces_acl(&self, znode: &ZnodeSnapshot) -> bool {
-        match znode.change {
-            Some(change) => matches!(change, SavedChange::AclReplaced { .. }),
-            None => self.replaced_acls,
-        }
-    }
+fn replaces_acl(znode: &ZnodeSnapshot) -> bool {
+    matches!(znode.change, SavedChange::AclReplaced { .. })
 }
 
 fn is_deletion(znode: &ZnodeSnapshot) -> bool {
     matches!(
         znode.change,
-        Some(SavedChange::Deleted | SavedChange::EmptiedParent)
+        SavedChange::Deleted | SavedChange::EmptiedParent
     )
 }
 
@@ -843,8 +820,7 @@ fn check_created_trees(
     saved: &[SavedTransaction],
     cluster: &str,
 ) -> Result<Vec<Warning>, Refusal> {
-    let is_created =
-        |znode: &&ZnodeSnapshot| matches!(znode.change, Some(SavedChange::Created { .. }));
+    let is_created = |znode: &&ZnodeSnapshot| matches!(znode.change, SavedChange::Created { .. });
     let transactions = saved.iter().filter(|saved| saved.cluster == cluster);
     let created = transactions
         .flat_map(|saved| &saved.znodes)
@@ -877,7 +853,7 @@ fn scopes(saved: &[SavedTransaction]) -> BTreeMap<String, ZnodePath> {
     let mut scopes = BTreeMap::new();
     for transaction in saved {
         let changed = transaction.znodes.iter();
-        let changed = changed.filter(|znode| znode.change != Some(SavedChange::EmptiedParent));
+        let changed = changed.filter(|znode| znode.change != SavedChange::EmptiedParent);
 
         let earlier = scopes.remove(&transaction.cluster);
         let scope = changed.fold(earlier, |scope, znode| {

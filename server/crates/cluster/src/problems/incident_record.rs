@@ -10,7 +10,7 @@ use zooscope_protocol::{Finding, SessionId, Severity, Timestamp};
 
 const MAX_CULPRITS: usize = 16;
 
-/// An incident as it is saved. Users see it only after redaction. Earlier versions have saved only the fields up to `announced`.
+/// An incident as it is saved. Users see it only after redaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
@@ -23,36 +23,25 @@ pub struct IncidentRecord {
     /// The highest severity in its alerts.
     pub announced: Option<Severity>,
     /// The worst finding of each other code and scope that has belonged to it.
-    #[serde(default)]
     pub symptoms: Vec<Finding>,
     /// In the order in which they appeared.
-    #[serde(default)]
     pub clients: Vec<ProblemClient>,
     /// At its peak.
-    #[serde(default)]
     pub harm: Harm,
     /// One finding of each code and scope that its alerts have covered.
-    #[serde(default)]
     pub announced_findings: Vec<Finding>,
     /// The earlier incident whose alert it continues.
-    #[serde(default)]
     pub announced_as: Option<u64>,
     /// Whether it began soon after an announced incident of the same problem.
-    #[serde(default)]
     pub is_flapping: bool,
     /// Whether it has ended, but its receivers were not told yet, because it flaps.
-    #[serde(default)]
     pub is_resolution_withheld: bool,
     /// When a user last acted on its znodes.
-    #[serde(default)]
     pub acted_at: Option<Timestamp>,
     /// The longest hold first.
-    #[serde(default)]
     pub culprits: Vec<Culprit>,
     /// While it is open, the finding from the time of its worst culprit.
-    #[serde(default)]
     pub worst_phase: Option<Finding>,
-    #[serde(default)]
     pub item: Option<ProblemItem>,
 }
 

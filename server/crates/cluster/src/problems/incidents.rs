@@ -158,11 +158,8 @@ impl Incidents {
     pub(super) fn update(&mut self, causes: &[Cause], is_live: bool, now: ClockReading) {
         self.version += 1;
 
-        // An earlier version has opened one incident for each finding, so a key may have several.
-        let mut by_key: HashMap<ProblemKey, Vec<u64>> = HashMap::new();
-        for record in self.open_records() {
-            by_key.entry(record.key()).or_default().push(record.id);
-        }
+        let by_key = self.open_records().map(|record| (record.key(), record.id));
+        let mut by_key: HashMap<ProblemKey, u64> = by_key.collect();
 
         let earlier_candidates = std::mem::take(&mut self.candidates);
         self.young
@@ -171,18 +168,15 @@ impl Incidents {
         let is_serious = |cause: &&Cause| cause.finding.severity >= Severity::Warn;
         for cause in causes.iter().filter(is_serious) {
             let key = cause.key();
-            let own = by_key.remove(&key).unwrap_or_default();
+            let own = by_key.remove(&key);
 
             // A wait that turns out to be a symptom has not ended, and is not announced again.
             let absorbed = cause.absorbed_keys().into_iter();
-            let absorbed: Vec<u64> = absorbed
-                .filter_map(|key| by_key.remove(&key))
-                .flatten()
-                .collect();
+            let absorbed: Vec<u64> = absorbed.filter_map(|key| by_key.remove(&key)).collect();
             present.extend(own.iter().chain(&absorbed));
 
-            if let Some(id) = own.last() {
-                self.observe(*id, cause);
+            if let Some(id) = own {
+                self.observe(id, cause);
             } else if let Some(id) = absorbed.first() {
                 self.reassign(*id, cause, now.time);
             } else {

@@ -51,7 +51,7 @@ pub struct IncidentChange<'a> {
     pub incident: &'a IncidentRecord,
     /// The highest severity in the previous notifications about this incident.
     pub announced: Option<Severity>,
-    /// One finding of each code and scope in the previous notifications. Empty if an earlier version has sent them.
+    /// One finding of each code and scope in the previous notifications.
     pub announced_findings: &'a [Finding],
 }
 

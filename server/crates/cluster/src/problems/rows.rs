@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-use zooscope_protocol::finding::{FindingRole, HarmLevel};
+use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{
     Cause, Culprit, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
@@ -227,11 +227,7 @@ fn recorded_cause(record: &IncidentRecord) -> Cause {
     cause.item = record.item;
     cause.clients = record.clients;
     cause.clients.sort_by_key(|client| client.is_waiter);
-
-    // Earlier versions have saved no harm.
-    if record.harm.level != HarmLevel::None {
-        cause.harm = record.harm;
-    }
+    cause.harm = record.harm;
     cause
 }
 

@@ -14,8 +14,6 @@ use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
-pub(super) const SCHEMA_VERSION: i64 = 1;
-
 /// The values of `cause` in `znode`, from 0. A negative one is the id in `value` of the session that deleted the znode.
 pub(super) const ENDS: [ContenderEnd; 4] = [
     ContenderEnd::Released,
@@ -24,8 +22,7 @@ pub(super) const ENDS: [ContenderEnd; 4] = [
     ContenderEnd::Expired,
 ];
 
-/// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`. Files of earlier
-/// versions lack `missed`.
+/// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
 const SCHEMA: &str = "
 CREATE TABLE period (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT) STRICT;
 CREATE TABLE gap (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT NOT NULL) STRICT;
@@ -97,7 +94,7 @@ impl RecordingFile {
             .map_err(|source| FileError::new("create", path, source))?;
 
         // A power failure may lose the last seconds, but never damages the file.
-        let (connection, _) = open_database(path, "normal", &[SCHEMA])?;
+        let connection = open_database(path, "normal", SCHEMA)?;
         connection.set_prepared_statement_cache_capacity(32);
 
         let file = Self {

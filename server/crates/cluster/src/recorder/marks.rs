@@ -14,13 +14,6 @@ const KINDS: [(MarkKind, &str); 3] = [
     (MarkKind::ServerOutage, "server_outage"),
 ];
 
-/// `server` is empty if the mark has none.
-pub(super) const SCHEMA: &str = "
-CREATE TABLE IF NOT EXISTS mark (
-    since INTEGER NOT NULL, kind TEXT NOT NULL, server TEXT NOT NULL, until INTEGER NOT NULL, PRIMARY KEY (since, kind, server)
-) STRICT, WITHOUT ROWID;
-";
-
 /// A mark that has grown replaces its earlier form. Also deletes those that have expired by `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,

@@ -5,11 +5,10 @@ use std::fs::read_dir;
 use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, ErrorCode};
-use zooscope_host::storage::open_read_only;
+use zooscope_host::storage::{FORMAT, database_format, open_read_only};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::RecordingGap;
 
-use super::file::SCHEMA_VERSION;
 use crate::options::HistoryLimits;
 
 /// Left free for the audit log, because actions fail if it cannot be written.
@@ -241,10 +240,9 @@ pub(super) fn remove_file(path: &Path) {
     }
 }
 
-/// `None` if the file has the layout of another version.
+/// `None` if the file has another format.
 fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<RecordedFile>> {
-    let version: i64 = file.pragma_query_value(None, "user_version", |row| row.get(0))?;
-    if version != SCHEMA_VERSION {
+    if database_format(file)? != FORMAT {
         return Ok(None);
     }
 

@@ -62,8 +62,7 @@ pub(super) struct LockFile {
     pub(super) contenders: Vec<ZnodeRecord>,
     /// The lock at the end of the range.
     pub(super) moment: RecordedMoment,
-    /// `None` if the version that wrote the file did not count missed contenders.
-    pub(super) missed: Option<u64>,
+    pub(super) missed: u64,
 }
 
 pub(super) fn read_lock(
@@ -94,16 +93,11 @@ fn read_missed(
     file: &Connection,
     lock: &ZnodePath,
     (from, to): (Timestamp, Timestamp),
-) -> rusqlite::Result<Option<u64>> {
-    let has_table = "SELECT count(*) > 0 FROM sqlite_schema WHERE name = 'missed'";
-    if !file.query_row(has_table, [], |row| row.get::<_, bool>(0))? {
-        return Ok(None);
-    }
-
+) -> rusqlite::Result<u64> {
     let sql = "SELECT coalesce(sum(count), 0) FROM missed WHERE lock = (SELECT id FROM value WHERE value = ?) AND at >= ? AND at < ?";
     let parameters = params![lock.as_str().as_bytes(), from.0, to.0];
     let missed: i64 = file.query_row(sql, parameters, |row| row.get(0))?;
-    Ok(Some(missed.cast_unsigned()))
+    Ok(missed.cast_unsigned())
 }
 
 /// The nearest time at which a contender of a visible lock joined or ended.

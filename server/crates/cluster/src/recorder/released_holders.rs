@@ -4,11 +4,6 @@ use rusqlite::{Connection, Transaction};
 use zooscope_model::ReleasedHolder;
 use zooscope_protocol::redact::{Masks, Reader as _};
 
-/// `holder` is JSON.
-pub(super) const SCHEMA: &str = "
-CREATE TABLE IF NOT EXISTS released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
-";
-
 /// Replaces the saved holders. Names from masked znodes are left out.
 pub(crate) fn save(
     transaction: &Transaction<'_>,

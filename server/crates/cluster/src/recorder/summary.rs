@@ -10,31 +10,28 @@ use zooscope_host::error_chain;
 use zooscope_host::storage::{create_private_folder, open_database, private_file};
 
 use super::periods::is_damage;
-use super::{marks, released_holders, usual_holds};
 
 /// How long contention and incidents are kept.
 pub(crate) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
 
 const FILE: &str = "summary.db";
 
-/// Earlier versions have created the tables of the first step without a version number.
-const MIGRATIONS: &[&str] = &[
-    SCHEMA,
-    marks::SCHEMA,
-    usual_holds::SCHEMA,
-    released_holders::SCHEMA,
-];
-
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
-/// `damage` has the time at which this file replaced a damaged one.
+/// `damage` has the time at which this file replaced a damaged one. `mark.server` is empty if the mark has none. `hold.durations`
+/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` is JSON.
 const SCHEMA: &str = "
-CREATE TABLE IF NOT EXISTS place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
-CREATE TABLE IF NOT EXISTS wait (
+CREATE TABLE place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
+CREATE TABLE wait (
     width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, session INTEGER NOT NULL, client TEXT,
     blocked_ms INTEGER NOT NULL, PRIMARY KEY (width, start, place, session)
 ) STRICT, WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS incident (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
-CREATE TABLE IF NOT EXISTS damage (at INTEGER NOT NULL) STRICT;
+CREATE TABLE incident (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
+CREATE TABLE damage (at INTEGER NOT NULL) STRICT;
+CREATE TABLE mark (
+    since INTEGER NOT NULL, kind TEXT NOT NULL, server TEXT NOT NULL, until INTEGER NOT NULL, PRIMARY KEY (since, kind, server)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
+CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
 ";
 
 #[derive(Debug)]
@@ -138,8 +135,7 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     }
 
     private_file().append(true).open(path).ok();
-    let (connection, _) = open_database(path, "normal", MIGRATIONS)?;
-    Ok(connection)
+    open_database(path, "normal", SCHEMA)
 }
 
 /// Renames a damaged file, and opens a new one.
@@ -159,7 +155,7 @@ fn replace_file(path: &Path, clock: &Clock) -> rusqlite::Result<Connection> {
 
 fn open_in_memory() -> rusqlite::Result<Connection> {
     let connection = Connection::open_in_memory()?;
-    connection.execute_batch(&MIGRATIONS.concat())?;
+    connection.execute_batch(SCHEMA)?;
     Ok(connection)
 }
 

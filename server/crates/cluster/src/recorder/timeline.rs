@@ -21,7 +21,7 @@ pub struct LockRecords {
     contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
-    missed: Option<u64>,
+    missed: u64,
 }
 
 impl LockRecords {
@@ -34,7 +34,7 @@ impl LockRecords {
             moment: RecordedMoment::default(),
             contenders: BTreeMap::new(),
             superseded: Vec::new(),
-            missed: Some(0),
+            missed: 0,
         }
     }
 
@@ -51,10 +51,7 @@ impl LockRecords {
 
     /// Adds the records of the next file. `until` is the end of the one before.
     pub(super) fn add(&mut self, file: LockFile, until: Timestamp) {
-        self.missed = self
-            .missed
-            .zip(file.missed)
-            .map(|(earlier, more)| earlier + more);
+        self.missed += file.missed;
 
         // A contender that is not in the next file ended between the two.
         for contender in self
@@ -134,7 +131,7 @@ impl LockRecords {
 
         // The directory of a single znode also counts its siblings.
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
-        let missed = missed.filter(|_| !is_single_znode);
+        let missed = (!is_single_znode).then_some(missed);
 
         let visible = superseded
             .into_iter()

@@ -6,11 +6,6 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::summary::KEEP_MS;
 
-/// `durations` has four bytes for each hold: its milliseconds, big-endian.
-pub(super) const SCHEMA: &str = "
-CREATE TABLE IF NOT EXISTS hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
-";
-
 /// Writes what differs from `saved`. Also deletes the families that have not been held since they expired by `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,

@@ -31,13 +31,11 @@ fact!(
         BlankName,
         ItemCount,
         ZnodeCount,
-        /// Only in old audit entries.
-        TransactionCount,
         /// The last 8 digits of the evicted session.
         SessionDigits,
         /// The last 8 digits of the session that has taken the item.
         ConsumerDigits,
-        /// Only in old audit entries, which have no code.
+        /// Stands in for a prompt that has lost its fact.
         Unknown,
     }
 );

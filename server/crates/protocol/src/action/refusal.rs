@@ -152,7 +152,7 @@ impl Refusal {
         Self { code, statement }
     }
 
-    /// `None` in the site, after postcard, and if an earlier version has saved the refusal.
+    /// `None` in the site, and after postcard.
     pub fn reason(&self) -> Option<&Reason> {
         self.statement.fact()
     }

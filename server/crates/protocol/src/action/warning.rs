@@ -96,7 +96,6 @@ fact!(
             reason: Excerpt,
         },
         /// The plan is refused unless a rule of the policy allows the action by name.
-        // Audit logs contain the alias.
         Protection {
             protection: Protection,
         },

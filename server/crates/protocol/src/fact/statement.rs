@@ -32,7 +32,7 @@ enum Body<F> {
 }
 
 impl<F: Fact> Statement<F> {
-    /// A statement whose fact is unknown: it was received over the stream, or saved by an earlier version.
+    /// A statement whose fact is unknown: it was received over the stream, or its saved fact cannot be decoded.
     ///
     /// Its paths and names cannot be found, so a reader with any restriction does not get the sentence.
     pub fn without_fact(code: F::Code, sentence: String) -> Self {
@@ -170,7 +170,7 @@ struct Full<C, F> {
     code: C,
     /// The English sentence, for people. It may change with any version.
     sentence: String,
-    /// The typed fields. Absent if an earlier version has saved the statement.
+    /// The typed fields. Absent if a saved fact cannot be decoded.
     fact: Option<F>,
 }
 

@@ -62,7 +62,6 @@ impl Wording for Prompt {
             Self::BlankName => "the word blank, which stands for a name of only spaces",
             Self::ItemCount => "the number of items",
             Self::ZnodeCount => "the number of znodes",
-            Self::TransactionCount => "the number of transactions",
             Self::SessionDigits => "the last 8 digits of the session ID",
             Self::ConsumerDigits => "the last 8 digits of the consumer's session ID",
             Self::Unknown => "the expected text",

@@ -83,7 +83,6 @@ fn prompts() {
         Prompt::BlankName,
         Prompt::ItemCount,
         Prompt::ZnodeCount,
-        Prompt::TransactionCount,
         Prompt::SessionDigits,
         Prompt::ConsumerDigits,
         Prompt::Unknown,
