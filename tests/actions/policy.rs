@@ -8,9 +8,11 @@ use harness::{ApiClient, Console, Fixture, ObjectState, Peer, confirmation, zook
 use serde_json::{Value, json};
 use zooscope_protocol::Permission;
 use zooscope_protocol::action::{ExecutionResult, Restore};
-use zooscope_protocol::api::{ExecuteRequest, PermissionsBody, PlanBody, UserBody};
+use zooscope_protocol::api::{ExecuteRequest, PermissionsBody, UserBody};
 use zooscope_protocol::audit::{AuditKind, AuditOutcome, AuditPage};
-use zooscope_protocol::operation::{Operation, OperationBody, OperationState};
+use zooscope_protocol::operation::{
+    Operation, OperationBody, OperationState, PlanWithRequirements,
+};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
 
 /// Acquires a lock, and returns the action that releases it by force.
@@ -20,7 +22,7 @@ async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {
     release_action(&user.wait_for_holder(path).await)
 }
 
-async fn plan_with_requirements(user: &ApiClient, action: &Action) -> PlanBody {
+async fn plan_with_requirements(user: &ApiClient, action: &Action) -> PlanWithRequirements<Plan> {
     user.post("/clusters/test/plans", action)
         .await
         .result()

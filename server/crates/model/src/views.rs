@@ -4,7 +4,7 @@
 
 use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::view::{Deadlock, DeadlocksQuery, WaitGraph, WaitsQuery};
-use zooscope_protocol::{Finding, Member, MemberState, SessionId, ZnodePath};
+use zooscope_protocol::{Finding, Member, MemberState, ZnodePath};
 
 use crate::plan::check_actions_on;
 use crate::recipes::DetectedRecipe;
@@ -106,14 +106,6 @@ pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {
 /// Excludes elections.
 pub fn contended_locks(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
     crate::findings::contended_locks(revision).map(|(path, _)| path)
-}
-
-/// The sessions that wait for a lock, the next holder first. `None` for a persistent waiter.
-pub fn waiting_sessions(
-    revision: &Revision,
-    lock: &ZnodePath,
-) -> impl Iterator<Item = Option<SessionId>> {
-    revision.waits().sessions_waiting_for(lock)
 }
 
 /// The waiters of all [contended locks](contended_locks), each with its lock. At most 50,000 for one lock.

@@ -156,18 +156,6 @@ impl Waits {
             .map_or(0, |index| self.blocked_by_session[index])
     }
 
-    /// The sessions that wait for a lock, the next holder first. `None` for a persistent waiter.
-    pub(crate) fn sessions_waiting_for(
-        &self,
-        path: &ZnodePath,
-    ) -> impl Iterator<Item = Option<SessionId>> {
-        let lock = self.input.lock_index(path);
-        let waiters = lock
-            .into_iter()
-            .flat_map(move |index| &self.input.locks[index].waiters);
-        waiters.map(move |waiter| waiter.session.map(|index| self.input.sessions[index].id))
-    }
-
     /// Another lock that keeps the holders of a lock from releasing it. One free holder is enough to keep a semaphore moving.
     pub(crate) fn awaited_by_holders(
         &self,

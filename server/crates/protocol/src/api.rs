@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
-use crate::operation::{PlanWithRequirements, Requirements};
+use crate::operation::Requirements;
 use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::redact::{Reader, Redact};
 use crate::remedy::{HolderRemedies, Remedy};
@@ -244,9 +244,6 @@ pub struct ExecuteRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<String>,
 }
-
-/// The answer to `POST /clusters/C/plans` for a single action.
-pub type PlanBody = PlanWithRequirements<Plan>;
 
 /// The answer to `GET /clusters/C/may?path=`: the user's permissions at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -104,17 +104,6 @@ fn waiters_are_listed_and_counted() {
         .collect();
     assert_eq!(locks, ["/l/a"]);
 
-    let waiting = |lock| {
-        views::waiting_sessions(&revision, &at(lock))
-            .flatten()
-            .collect::<Vec<_>>()
-    };
-
-    assert_eq!(
-        (waiting("/l/a"), waiting("/l/b")),
-        (vec![SessionId(2), SessionId(3)], Vec::new())
-    );
-
     let statistics = views::statistics(&revision);
     let locks: Vec<_> = statistics.locks.into_iter().collect();
     assert_eq!(
