@@ -6,7 +6,6 @@
 
 mod assets;
 mod files;
-mod order;
 mod wasm;
 
 use std::fs;
@@ -48,7 +47,6 @@ fn main() -> Result<()> {
         &sources,
         &next,
         &workspace.target.join("site.bindings"),
-        release,
     )?;
 
     let sizes = files::write_compressed_copies(&next, release)?;
@@ -69,13 +67,7 @@ fn main() -> Result<()> {
 }
 
 /// Writes all files of the site. A file must be written before those that mention its name.
-fn write_site(
-    program: &Path,
-    sources: &Path,
-    site: &Path,
-    bindings: &Path,
-    release: bool,
-) -> Result<()> {
+fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> Result<()> {
     let mut assets = Assets::new(site.join("assets"));
     for path in files::list_files(&sources.join("fonts"))? {
         assets.add(&files::relative_name(sources, &path)?, &files::read(&path)?)?;
@@ -88,12 +80,7 @@ fn write_site(
     )?;
 
     wasm::generate_bindings(program, bindings)?;
-    let mut code = files::read(&bindings.join("site_bg.wasm"))?;
-    if release {
-        code = order::group_similar_functions(&code)?;
-    }
-
-    assets.add("site.wasm", &code)?;
+    assets.add("site.wasm", &files::read(&bindings.join("site_bg.wasm"))?)?;
     assets.add("site.js", &files::read(&bindings.join("site.js"))?)?;
 
     for path in files::list_files(&bindings.join("snippets"))? {
