@@ -19,6 +19,7 @@ mod flow_control;
 mod freshness;
 mod hardening;
 mod holder_check;
+mod import_circles;
 mod kazoo_recipes;
 mod lapses;
 mod log_command;
