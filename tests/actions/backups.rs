@@ -201,7 +201,7 @@ async fn large_znode_is_written_if_the_server_accepts_it() {
             .console
             .review(&Action::SetData(SetData { target, data }))
             .await;
-        assert!(review.has_warning(WarningCode::AboveDefaultSize));
+        assert!(review.has_warning(WarningCode::AboveDefaultMaxbuffer));
         let result = fixture
             .console
             .execute(&review.digest, &review.confirmation())
@@ -220,7 +220,7 @@ async fn large_znode_is_written_if_the_server_accepts_it() {
         transfer("move", "/configs", "/moved", json!({})),
     ] {
         let review = console.review(&request).await;
-        assert!(review.has_warning(WarningCode::AboveDefaultSize));
+        assert!(review.has_warning(WarningCode::AboveDefaultMaxbuffer));
         console.run(&review).await;
 
         let path = format!("{}/synonyms", request["to"].as_str().unwrap());
@@ -270,7 +270,7 @@ async fn members_of_locks_in_a_foreign_file_stay_behind() {
     let upload = console.upload(file.to_string().into_bytes()).await;
     let review = console.review(&import(&upload, "/new", json!({}))).await;
     assert!(
-        review.has_warning(WarningCode::EphemeralsUnknown)
+        review.has_warning(WarningCode::EphemeralsBecomePersistent)
             && review.has_effect(EffectCode::LockMembersStay)
     );
     assert_eq!(review.excluded, []);

@@ -111,7 +111,7 @@ async fn taken_item_is_returned_by_force() {
     assert!(
         plan.warnings
             .iter()
-            .any(|clause| clause.code() == WarningCode::WorkedOnTwice)
+            .any(|clause| clause.code() == WarningCode::ProcessedTwice)
     );
     assert_eq!(
         kazoo.take("new").await,

@@ -227,7 +227,7 @@ async fn masked_and_hidden_znodes_are_never_exposed() {
         (import(&upload, "/vault/import", json!({})), true),
     ] {
         let review = bob.review(&request).await;
-        assert_eq!(review.has_warning(WarningCode::LeftOut), !is_covered);
+        assert_eq!(review.has_warning(WarningCode::ZnodesLeftOut), !is_covered);
         bob.run(&review).await;
 
         let found = secrets(&trees, request["to"].as_str().unwrap()).await;

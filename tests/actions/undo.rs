@@ -176,7 +176,10 @@ async fn restored_queue_puts_new_items_after_old_ones() {
     let mut request = json!(bulk_deletion(console.wait_for_target("/app").await));
     for children in [None, Some(2)] {
         let review = console.review(&request).await;
-        assert!(review.has_effect(EffectCode::TypesNotKept), "{review:?}");
+        assert!(
+            review.has_effect(EffectCode::RestoredAsPersistent),
+            "{review:?}"
+        );
         let refused = console.try_run(&review, &review.confirmation()).await;
         assert_eq!(refused.unwrap_err().code, RefusalCode::NoTicket);
 

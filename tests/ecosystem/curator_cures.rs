@@ -61,7 +61,12 @@ async fn cure_frees_wedged_semaphore() {
         .await;
     assert_eq!(
         clause_codes(&plan),
-        ["cure", "no_undo", "counts_again", "queues_again"]
+        [
+            "lock_blocked",
+            "no_undo",
+            "pending_lease_acquired",
+            "queues_again"
+        ]
     );
 
     let first = eventually("one client acquires a lease", TIMEOUT, async || {

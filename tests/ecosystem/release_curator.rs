@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use harness::lock_fixture::{LockFixture, clause_codes, matching_lock, release_action};
 use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
-use zooscope_protocol::action::SessionTarget;
+use zooscope_protocol::action::{EffectCode, SessionTarget};
 use zooscope_protocol::audit::AuditDetail;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{Action, Lock, MemberState, RefusalCode, Target};
@@ -130,11 +130,9 @@ async fn evict_releases_multi_lock_at_all_paths() {
         .console()
         .execute_action(&Action::Evict(SessionTarget { session }))
         .await;
-    let codes = clause_codes(&plan);
-    let next = codes
-        .iter()
-        .filter(|code| matches!(**code, "next_holder" | "nobody_waits"));
-    assert_eq!(next.count(), 2, "{codes:?}");
+    let codes = plan.effects.iter().map(|effect| effect.code());
+    let next = codes.filter(|code| matches!(code, EffectCode::NextHolder | EffectCode::NoWaiters));
+    assert_eq!(next.count(), 2, "{:?}", clause_codes(&plan));
 
     for path in paths {
         peer.wait_for_state(&format!("{}@{path}", names[1]), ObjectState::Holding)

@@ -78,7 +78,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
         .await;
     assert_eq!(
         clause_codes(&plan),
-        ["cure", "no_undo", "reader_goes_on", "queues_again"]
+        ["lock_blocked", "no_undo", "reader_acquires", "queues_again"]
     );
 
     let event = tokio::time::timeout(TIMEOUT, watcher.changed())

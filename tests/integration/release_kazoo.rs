@@ -101,11 +101,11 @@ async fn released_lease_passes_to_next_request() {
         assert_eq!(
             clause_codes(&plan),
             [
-                "old_holder_not_told",
+                "old_holder_not_notified",
                 "persistent_holder",
                 "unknown_program",
                 "no_waiters",
-                "nobody_waits"
+                "no_waiters"
             ]
         );
         assert_eq!(

@@ -81,7 +81,7 @@ async fn item_of_disconnected_consumer_is_returned() {
         plan.work
             .guards
             .iter()
-            .any(|clause| clause.code() == GuardCode::OwnerGone)
+            .any(|clause| clause.code() == GuardCode::ConsumerDisconnected)
     );
     let executed = console.execute_plan(&plan, "gone").await.unwrap();
     assert_eq!(executed.outcome, Outcome::Done, "{:?}", executed.refusal);

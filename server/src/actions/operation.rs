@@ -106,7 +106,7 @@ impl Operation {
         };
 
         let mut warnings = plan.warnings.iter();
-        warnings.any(|warning| warning.code() == WarningCode::AboveDefaultSize)
+        warnings.any(|warning| warning.code() == WarningCode::AboveDefaultMaxbuffer)
     }
 
     /// Whether both belong to the same user and execute the same plan.

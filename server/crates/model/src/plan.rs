@@ -69,7 +69,7 @@ pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Resu
     };
 
     let mut draft = draft(state, &following.action, TakenPolicy::Wait)?;
-    draft.effects.push(Effect::WhenFree);
+    draft.effects.push(Effect::WaitsForFreeItem);
     if !following.by_data {
         return Ok(draft.finish(salt, action));
     }

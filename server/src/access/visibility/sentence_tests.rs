@@ -260,7 +260,7 @@ fn eviction_does_not_reveal_hidden_znodes() {
     });
     let mut plan = plan(&revision, "test", &evict).unwrap();
     let secrets = [
-        "left_alone".to_owned(),
+        "locks_skipped".to_owned(),
         LOCKS[1].to_owned(),
         SessionId(2).to_string(),
     ];
@@ -307,7 +307,7 @@ proptest! {
             prop_assert_eq!(without_masked_sessions(restricted), without_masked_sessions(unrestricted));
         }
 
-        for code in ["old_holder_not_told", "handled_again", "force_release", "not_allowed"] {
+        for code in ["old_holder_not_notified", "processed_again", "force_release", "not_allowed"] {
             prop_assert!(restricted.iter().any(|sentence| sentence.contains(code)), "no {}", code);
         }
     }

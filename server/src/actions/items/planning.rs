@@ -345,7 +345,7 @@ fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
 fn merge_warnings(warnings: &mut Vec<Statement<Warning>>, more: Vec<Statement<Warning>>) {
     for warning in more {
         let is_known = warnings.iter().any(|known| known.code() == warning.code());
-        if !is_known && warning.code() != WarningCode::HandledAgain {
+        if !is_known && warning.code() != WarningCode::ProcessedAgain {
             warnings.push(warning);
         }
     }

@@ -62,7 +62,7 @@ impl TreeDraft {
     /// Adds the statements about znodes that are left out, and about large ones. Call it after all parts are planned.
     pub(super) fn describe_exceptions(&mut self) {
         let count = to_u32(self.excluded.len());
-        self.warn((count > 0).then_some(Warning::LeftOut { count }));
+        self.warn((count > 0).then_some(Warning::ZnodesLeftOut { count }));
 
         if let Some((lock, _)) = self.lock_members.first() {
             self.effects.push(Effect::LockMembersStay {
@@ -130,7 +130,7 @@ impl ActionContext {
 
         let transactions = to_u32(draft.job.batch_count());
         draft.effects.push(match draft.action {
-            BulkAction::SetAcl { .. } => Effect::OneByOne,
+            BulkAction::SetAcl { .. } => Effect::AclsReplacedOneByOne,
             _ => Effect::InBatches {
                 transactions,
                 unit: JobUnit::Znodes,

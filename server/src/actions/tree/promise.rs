@@ -55,7 +55,7 @@ impl ActionContext {
         let is_item = plan
             .effects
             .iter()
-            .any(|effect| effect.code() == EffectCode::IsGone);
+            .any(|effect| effect.code() == EffectCode::ItemDeleted);
         let saved = if is_item { SavedContent::Item } else { saved };
 
         let (warnings, effects) = self
@@ -152,7 +152,7 @@ impl Promise {
 
         let mut effects = vec![Effect::CanBeRestored { saved }];
         let has_types = self.deletes && saved != SavedContent::Item;
-        effects.extend(has_types.then_some(Effect::TypesNotKept));
+        effects.extend(has_types.then_some(Effect::RestoredAsPersistent));
         (Vec::from_iter(self.counters), effects)
     }
 }

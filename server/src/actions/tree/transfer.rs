@@ -184,7 +184,7 @@ impl<'a> TransferPlanner<'a> {
             draft.warn(certainty.map(|certainty| Warning::UncertainMoment { certainty }));
             draft.warn(
                 file.may_have_ephemerals
-                    .then_some(Warning::EphemeralsUnknown),
+                    .then_some(Warning::EphemeralsBecomePersistent),
             );
         }
 
@@ -749,7 +749,7 @@ impl<'a> TransferPlanner<'a> {
         }];
         if created > 0 {
             effects.extend((!self.keeps_acls).then_some(Effect::AclsInherited));
-            effects.push(Effect::TypesNotKept);
+            effects.push(Effect::RestoredAsPersistent);
         }
         self.draft.effects.splice(0..0, effects);
 
@@ -934,7 +934,7 @@ fn deletions(
     }
 
     let mut warnings = tree.warnings;
-    warnings.retain(|warning| !matches!(warning, Warning::Ephemerals { .. }));
+    warnings.retain(|warning| !matches!(warning, Warning::ContainsEphemerals { .. }));
     Ok(Deletions {
         keeps_top: changes.last().is_none_or(|change| change.path != *top),
         changes,

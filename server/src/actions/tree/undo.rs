@@ -405,8 +405,8 @@ impl ActionContext {
 
         let mut effects = Vec::new();
         if created > 0 {
-            effects.extend([Effect::IsRestored { count: created }, Effect::NewLife]);
-            effects.push(Effect::TypesNotKept);
+            effects.extend([Effect::ZnodesRestored { count: created }, Effect::NewStat]);
+            effects.push(Effect::RestoredAsPersistent);
         }
         effects.extend((edited > 0).then_some(Effect::OldDataRestored { count: edited }));
         effects.extend((acls > 0).then_some(Effect::AclsRestored { count: acls }));
@@ -795,7 +795,7 @@ impl ClusterUndo {
             draft.warn(
                 directory
                     .is_consumed
-                    .then_some(Warning::IsConsumed { restored: true }),
+                    .then_some(Warning::ItemConsumed { restored: true }),
             );
         }
 
@@ -844,7 +844,7 @@ fn check_created_trees(
         }
     }
 
-    warnings.retain(|warning| !matches!(warning, Warning::Ephemerals { .. }));
+    warnings.retain(|warning| !matches!(warning, Warning::ContainsEphemerals { .. }));
     Ok(warnings)
 }
 

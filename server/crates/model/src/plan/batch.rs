@@ -32,7 +32,7 @@ fn combine(
 
     let mut draft = Draft::new(ZnodePath::root(), confirm);
     let compared = ComparedVersion::Data;
-    draft.guards.push(Guard::EachAsSeen { compared });
+    draft.guards.push(Guard::EachZnodeUnchanged { compared });
 
     let mut known = BTreeSet::new();
     for action in actions {
@@ -75,7 +75,7 @@ fn combine(
     }
 
     let count = saturating_u32(actions.len());
-    draft.effects.push(Effect::AllOrNone { count });
+    draft.effects.push(Effect::AtomicBatch { count });
     Ok(draft)
 }
 

@@ -121,7 +121,7 @@ pub(super) fn watchers_effect(
         .collect();
 
     let count = saturating_u32(watchers.len());
-    (count > 0).then_some(Effect::Watchers { count })
+    (count > 0).then_some(Effect::WatchersNotified { count })
 }
 
 /// In bytes.

@@ -68,10 +68,10 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
             CurableFinding::HolderWithoutSession
         }
     };
-    draft.guards.push(Guard::StillFound { finding });
+    draft.guards.push(Guard::StillBlocked { finding });
 
     draft.warnings = vec![
-        Warning::Cure {
+        Warning::LockBlocked {
             blockage: cure.blockage,
         },
         Warning::NoUndo {
@@ -99,7 +99,10 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
         blockage: Blockage::WedgedSemaphore {
             lease: FactPath::from(&stalled.znode),
         },
-        effects: vec![Effect::CountsAgain, Effect::QueuesAgain { writer: None }],
+        effects: vec![
+            Effect::PendingLeaseAcquired,
+            Effect::QueuesAgain { writer: None },
+        ],
     });
 
     let watched = state
@@ -112,7 +115,7 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
             writer: FactPath::from(&writer.path),
         },
         effects: vec![
-            Effect::ReaderGoesOn {
+            Effect::ReaderAcquires {
                 reader: Client::of(&reader),
             },
             Effect::QueuesAgain {
@@ -141,7 +144,7 @@ fn forgotten_waiter(state: &ClusterState, path: &ZnodePath) -> Option<LockCure> 
         blockage: Blockage::BlockedSemaphore {
             waiter: FactPath::from(&stalled.znode),
         },
-        effects: vec![Effect::CountsAgain],
+        effects: vec![Effect::PendingLeaseAcquired],
     })
 }
 

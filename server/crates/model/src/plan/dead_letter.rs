@@ -70,11 +70,11 @@ pub(super) fn dead_letter(
     });
 
     draft.effects = vec![
-        Effect::SetAside {
+        Effect::ItemDeadLettered {
             letter: letter.into(),
         },
-        item.same_content(),
-        Effect::OriginKept,
+        item.data_and_acl_kept(),
+        Effect::OriginStored,
     ];
     Ok(draft)
 }
@@ -148,12 +148,15 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     ]);
 
     let reason = Excerpt::new(&origin_path, &origin.reason);
-    draft.warnings.push(Warning::HandledAgain { reason });
+    draft.warnings.push(Warning::ProcessedAgain { reason });
 
     let position = TailPosition::Replayed {
         directory: directory.into(),
     };
-    draft.effects = vec![Effect::GoesToTail { position }, item.same_content()];
+    draft.effects = vec![
+        Effect::ItemMovedToTail { position },
+        item.data_and_acl_kept(),
+    ];
     draft
         .identities
         .push(expected_znode(&origin_path, origin_znode));

@@ -46,6 +46,6 @@ pub(super) fn delete(
         path: target.path.clone(),
         version: target.version,
     });
-    draft.effects = vec![Effect::IsGone];
+    draft.effects = vec![Effect::ItemDeleted];
     Ok(draft)
 }

@@ -102,9 +102,9 @@ impl SessionHoldings<'_> {
             identities: holders().map(LockMember::expected_znode).collect(),
             steps: transaction(self.releasable.iter().flat_map(|(steps, _)| steps)),
             guards: vec![
-                Guard::SameZnodes { session },
+                Guard::SameSessionZnodes { session },
                 Guard::AllStillHolders,
-                Guard::AllOrNone,
+                Guard::AtomicRelease,
             ],
             warnings: self.warnings(state),
             effects: self.effects(state),
@@ -127,7 +127,7 @@ impl SessionHoldings<'_> {
 
         if !self.excluded.is_empty() {
             let count = saturating_u32(self.excluded.len());
-            all.push(Warning::LeftAlone { count });
+            all.push(Warning::LocksSkipped { count });
         }
         all
     }
@@ -150,10 +150,10 @@ impl SessionHoldings<'_> {
 
         if by_lock.len() > MAX_DESCRIBED {
             let count = saturating_u32(by_lock.len() - MAX_DESCRIBED);
-            effects.push(Effect::MoreLocks { count });
+            effects.push(Effect::MoreLocksReleased { count });
         }
 
-        effects.push(Effect::SessionLives { evicted: true });
+        effects.push(Effect::SessionStaysOpen { evicted: true });
         effects
     }
 }

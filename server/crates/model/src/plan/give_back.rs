@@ -48,14 +48,14 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
                 path: target.path.clone(),
                 version: target.version,
             },
-            Effect::GivenBack,
+            Effect::ItemGivenBack,
         ),
         ReturnPosition::Tail => (
             Step::Move {
                 from: target.path.clone(),
                 prefix: tail_prefix(&item, None, None, state.at)?,
             },
-            Effect::GoesToTail {
+            Effect::ItemMovedToTail {
                 position: TailPosition::GivenBack,
             },
         ),
@@ -63,18 +63,18 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
 
     let mut guards = identity_guards(target);
 
-    guards.push(Guard::SameMark {
+    guards.push(Guard::SameClaim {
         claim: FactPath::from(&claim),
         session,
         czxid: claim_znode.stat().czxid,
     });
 
-    guards.push(Guard::Touched {
+    guards.push(Guard::StatVerified {
         znode: TouchedZnode::Claim,
     });
 
     if !action.force {
-        guards.push(Guard::OwnerGone);
+        guards.push(Guard::ConsumerDisconnected);
     }
 
     let confirm = match session {
@@ -96,7 +96,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         ],
         guards,
         warnings: warnings(&item, action, is_disconnected),
-        effects: vec![effect, item.same_content()],
+        effects: vec![effect, item.data_and_acl_kept()],
         identities: vec![
             expected_znode(&target.path, item.znode),
             expected_znode(&claim, claim_znode),
@@ -121,8 +121,8 @@ fn warnings(item: &QueuedItem<'_>, action: &GiveBack, disconnected: bool) -> Vec
     };
 
     let mut warnings = vec![
-        Warning::WorkedOnTwice { disconnected },
-        Warning::OldConsumer {
+        Warning::ProcessedTwice { disconnected },
+        Warning::OldConsumerReaction {
             library,
             position: action.to,
         },

@@ -35,7 +35,7 @@ pub(super) fn lock_effects(
         .any(|holder| holder.member.session.is_some());
     if has_session && !lock.release.late_release.is_empty() {
         let description = Verbatim::new(lock.release.late_release);
-        effects.push(Effect::OldRelease { at, description });
+        effects.push(Effect::LateRelease { at, description });
     }
 
     effects
@@ -51,7 +51,7 @@ fn next_holders(
     const MAX_NAMED: usize = 3;
 
     let Some(first) = waiters.first() else {
-        return vec![Effect::NobodyWaits { at: at.cloned() }];
+        return vec![Effect::NoWaiters { at: at.cloned() }];
     };
 
     let others = lock.counts.held_by.saturating_sub(saturating_u32(released));

@@ -203,7 +203,7 @@ impl<'a> LockMember<'a> {
             IdentityPin::UniqueName => Guard::UniqueName {
                 declared: self.lock.recipe.declared.is_some(),
             },
-            IdentityPin::Touch | IdentityPin::Never => Guard::Touched {
+            IdentityPin::Touch | IdentityPin::Never => Guard::StatVerified {
                 znode: TouchedZnode::Holder,
             },
             IdentityPin::Parent => Guard::ParentPinned,

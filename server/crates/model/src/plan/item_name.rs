@@ -126,7 +126,7 @@ fn earlier_time(
     };
 
     let path = item.sibling_path(&time_prefix(time))?;
-    let warning = Warning::TimeChanges {
+    let warning = Warning::DueTimeChanges {
         time,
         first: FactPath::from(&first.path),
     };

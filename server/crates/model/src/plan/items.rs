@@ -75,8 +75,8 @@ impl<'a> QueuedItem<'a> {
         })
     }
 
-    pub(super) fn same_content(&self) -> Effect {
-        Effect::SameContent {
+    pub(super) fn data_and_acl_kept(&self) -> Effect {
+        Effect::DataAndAclKept {
             size: self.item.size,
         }
     }

@@ -57,9 +57,9 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
         guards: vec![Guard::SameQueue {
             queue: FactPath::from(&put.queue),
         }],
-        warnings: vec![Warning::IsConsumed { restored: false }],
+        warnings: vec![Warning::ItemConsumed { restored: false }],
         effects: vec![
-            Effect::IsPut { size, framed },
+            Effect::ItemAdded { size, framed },
             Effect::AclOfDirectory {
                 directory: FactPath::from(&queue.items),
             },

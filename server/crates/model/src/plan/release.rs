@@ -30,7 +30,9 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
 
     draft.effects = lock_effects(state, &[&holder], None);
     if holder.member.session.is_some() {
-        draft.effects.push(Effect::SessionLives { evicted: false });
+        draft
+            .effects
+            .push(Effect::SessionStaysOpen { evicted: false });
     }
 
     Ok(draft)
@@ -40,9 +42,9 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
     let (kind, _) = state.kind_of(&holder.lock_path, holder.lock);
     let reaction = Verbatim::new(holder.lock.release.reaction);
     let old_holder = match holder.lock.release.old_holder {
-        OldHolder::NotTold => Warning::OldHolderNotTold { kind, reaction },
+        OldHolder::NotTold => Warning::OldHolderNotNotified { kind, reaction },
         OldHolder::Fenced => Warning::OldHolderFenced { kind, reaction },
-        OldHolder::Unknown => Warning::OldHolderUnknown { kind, reaction },
+        OldHolder::Unknown => Warning::OldHolderReactionUnknown { kind, reaction },
     };
 
     let lifetime = match holder.member.session {

@@ -52,7 +52,7 @@ pub(super) fn requeue(
             draft.guards.push(Guard::NameIsFree {
                 path: FactPath::from(&path),
             });
-            warnings.push(Warning::NumberAgain);
+            warnings.push(Warning::SequenceNumberReused);
 
             draft.steps.push(Step::Rename {
                 from: target.path.clone(),
@@ -63,7 +63,7 @@ pub(super) fn requeue(
 
     warnings.extend(draft.warnings);
     warnings.extend(changes);
-    let effects = vec![new_position(&item, requeue), item.same_content()];
+    let effects = vec![new_position(&item, requeue), item.data_and_acl_kept()];
     Ok(Draft {
         warnings,
         effects,
@@ -73,7 +73,7 @@ pub(super) fn requeue(
 
 fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> Effect {
     if requeue.to == QueueEnd::Head {
-        return Effect::GoesToHead;
+        return Effect::ItemMovedToHead;
     }
 
     let time = requeue.not_before.and_then(Due::time);
@@ -87,5 +87,5 @@ fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> Effect {
         _ => TailPosition::Behind { others },
     };
 
-    Effect::GoesToTail { position }
+    Effect::ItemMovedToTail { position }
 }

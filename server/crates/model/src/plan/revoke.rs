@@ -33,7 +33,9 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     draft.warnings.extend(check_listener(state, &holder)?);
 
     if was_asked {
-        draft.warnings.push(Warning::AskedBefore { at: stat.mtime });
+        draft
+            .warnings
+            .push(Warning::ReleaseAlreadyRequested { at: stat.mtime });
     }
 
     draft.steps.push(Step::RequestRelease {
@@ -41,7 +43,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         version: target.version,
     });
     draft.guards.extend(holder.holder_guards());
-    draft.effects = vec![Effect::Asked, Effect::WatchedFor];
+    draft.effects = vec![Effect::HolderNotified, Effect::WaitsForRelease];
 
     Ok(draft)
 }

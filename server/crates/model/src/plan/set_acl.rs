@@ -116,7 +116,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     let unreadable = znodes.iter().filter(|(_, znode)| !znode.readable()).count();
     if unreadable > 0 {
         let count = saturating_u32(unreadable);
-        warnings.push(Warning::Unreadable { count });
+        warnings.push(Warning::UnreadableZnodes { count });
     }
 
     warnings.extend(access_warning(acl));
@@ -209,7 +209,7 @@ fn access_warning(acl: &[AclEntry]) -> Option<Warning> {
         .iter()
         .any(|entry| entry.scheme == "world" && entry.permissions & keeps_access == keeps_access);
 
-    (!is_safe).then_some(Warning::ConsoleAccess)
+    (!is_safe).then_some(Warning::ConsoleMayLoseAccess)
 }
 
 fn effects(acl: &[AclEntry]) -> Vec<Effect> {

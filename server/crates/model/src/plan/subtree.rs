@@ -73,7 +73,7 @@ pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft
     if znodes.len() > 1 {
         guards.push(Guard::SameSubtree);
 
-        effects.push(Effect::DeletedTogether);
+        effects.push(Effect::AtomicDeletion);
     }
 
     Ok(Draft {
@@ -300,7 +300,7 @@ fn ephemerals_warning(counts: &BTreeMap<SessionId, usize>) -> Option<Warning> {
     let more_owners = truncate(&mut owners, MAX_SESSIONS);
 
     let count = saturating_u32(counts.values().sum());
-    (count > 0).then_some(Warning::Ephemerals {
+    (count > 0).then_some(Warning::ContainsEphemerals {
         count,
         owners,
         more_owners,

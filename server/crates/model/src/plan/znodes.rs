@@ -36,7 +36,7 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
 
     let old_size = data_size(znode);
     let new_size = saturating_u32(data.len());
-    let mut effects = vec![Effect::IsReplaced { old_size, new_size }];
+    let mut effects = vec![Effect::DataReplaced { old_size, new_size }];
     effects.extend(watchers_effect(state, |watched| watched == path));
 
     let draft = replace_data(path, znode, hex::encode(Sha256::digest(data)), new_size);
@@ -96,7 +96,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
     let mut warnings = check_new_child(state, &parent, path)?;
     warnings.extend(size_warning(path, data.0.len()));
 
-    let mut effects = vec![Effect::IsCreated {
+    let mut effects = vec![Effect::ZnodeCreated {
         size: saturating_u32(data.0.len()),
         acl_of: FactPath::from(&parent),
     }];
@@ -113,7 +113,7 @@ pub(super) fn create(state: &ClusterState, action: &Create) -> Result<Draft, Ref
         effects.push(Effect::Lifetime { mode: *mode });
     }
     if matches!(mode, CreateMode::Ttl(_)) {
-        warnings.push(Warning::TtlSupport);
+        warnings.push(Warning::TtlNeedsExtendedTypes);
     }
 
     let directories = missing.into_iter().map(|path| Step::CreateDirectory {
@@ -153,7 +153,7 @@ fn check_ttl(mode: CreateMode) -> Result<(), Refusal> {
 
 /// The warning for new data that a server with the default limit may refuse. `size` is in bytes.
 pub fn size_warning(path: &ZnodePath, size: usize) -> Option<Warning> {
-    (size > SetData::DEFAULT_MAX_DATA).then(|| Warning::AboveDefaultSize {
+    (size > SetData::DEFAULT_MAX_DATA).then(|| Warning::AboveDefaultMaxbuffer {
         path: path.into(),
         size: saturating_u32(size),
     })

@@ -60,7 +60,7 @@ fn set_acl_warns_if_console_may_lose_access() {
 
     let acl = [anyone(1), entry("digest", &format!("ana:{HASH}"), 31)];
     let mut plan = set_acl(&revision, "/app/config", &acl).unwrap();
-    assert_eq!(plan.warnings[0].code(), WarningCode::ConsoleAccess);
+    assert_eq!(plan.warnings[0].code(), WarningCode::ConsoleMayLoseAccess);
     assert_eq!(
         plan.effects[0].to_string(),
         "The new ACL: `world:anyone` may read; `digest:ana` may read, write, create, delete, administer."
@@ -145,7 +145,7 @@ fn acl_is_set_for_locks_in_use() {
         codes("/app/config", &[anyone(1), entry("ip", "::1", 31)])
             .unwrap()
             .1,
-        ["console_access"]
+        ["console_may_lose_access"]
     );
     assert_eq!(
         codes("/app", &[anyone(15)]),

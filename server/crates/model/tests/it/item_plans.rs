@@ -222,7 +222,7 @@ fn requeue_to_head_uses_number_before_first_item() {
 
         assert_eq!(path.name(), name, "{file}");
         assert!(codes(&plan.work.guards).contains(&"name_is_free"), "{file}");
-        assert_eq!(codes(&plan.effects)[0], "goes_to_head");
+        assert_eq!(codes(&plan.effects)[0], "item_moved_to_head");
     }
 }
 
@@ -400,7 +400,10 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             ],
             "{file}"
         );
-        assert!(codes(&plan.work.guards).contains(&"owner_gone"), "{file}");
+        assert!(
+            codes(&plan.work.guards).contains(&"consumer_disconnected"),
+            "{file}"
+        );
         assert!(codes(&plan.warnings).contains(&"no_undo"), "{file}");
         assert_eq!(plan.confirm.expected, SessionId(session).last8());
         assert_eq!(
@@ -421,7 +424,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
 
         assert_eq!(*from, item);
         assert!(
-            codes(&forced.warnings).contains(&"worked_on_twice"),
+            codes(&forced.warnings).contains(&"processed_twice"),
             "{file}"
         );
 

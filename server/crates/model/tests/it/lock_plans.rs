@@ -36,7 +36,7 @@ fn kazoo_release_pins_the_directory() {
     assert_eq!(
         codes(&plan.warnings),
         [
-            "old_holder_not_told",
+            "old_holder_not_notified",
             "no_undo",
             "holder_unchecked",
             "unknown_program"
@@ -47,8 +47,8 @@ fn kazoo_release_pins_the_directory() {
         [
             "next_holder",
             "still_waiting",
-            "old_release",
-            "session_lives"
+            "late_release",
+            "session_stays_open"
         ]
     );
     assert!(
@@ -103,8 +103,8 @@ fn reader_release_shows_writer_still_waiting() {
         [
             "next_still_waits",
             "still_waiting",
-            "old_release",
-            "session_lives"
+            "late_release",
+            "session_stays_open"
         ]
     );
 }

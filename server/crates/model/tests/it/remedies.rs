@@ -98,7 +98,10 @@ fn only_listening_holders_are_asked_to_release() {
         }]
     );
     assert_eq!(codes(&planned.warnings), [""; 0]);
-    assert_eq!(codes(&planned.effects), ["asked", "watched_for"]);
+    assert_eq!(
+        codes(&planned.effects),
+        ["holder_notified", "waits_for_release"]
+    );
     assert_eq!(planned.confirm.expected, path.name());
     assert_eq!(
         planned.work.deleted_znodes().count(),
@@ -138,7 +141,7 @@ fn revoke_is_repeated_but_never_overwrites_data() {
     let planned = plan(&now, "c", &Action::Revoke(target(&now, &name(0)))).unwrap();
     assert_eq!(
         codes(&planned.warnings),
-        ["listener_unknown", "asked_before"]
+        ["listener_unknown", "release_already_requested"]
     );
 
     let mut zk = TestTree::default();
@@ -311,7 +314,7 @@ fn release_warnings_describe_each_library() {
 
         // No server reported its watches.
         let expected = [
-            "old_holder_not_told",
+            "old_holder_not_notified",
             "no_undo",
             "holder_unchecked",
             "unknown_program",
@@ -326,7 +329,7 @@ fn release_warnings_describe_each_library() {
         let effect = planned
             .effects
             .iter()
-            .find(|message| message.code() == EffectCode::OldRelease)
+            .find(|message| message.code() == EffectCode::LateRelease)
             .unwrap();
 
         assert!(
@@ -529,20 +532,20 @@ fn evict_releases_all_locks_of_session() {
         (excluded.path.as_str(), excluded.refusal.code),
         ("/a/six/lock-0000000001", RefusalCode::NotAllowed)
     );
-    assert!(codes(&planned.warnings).contains(&"left_alone"));
+    assert!(codes(&planned.warnings).contains(&"locks_skipped"));
 
     let next = |lock: &str| {
         let here = planned
             .effects
             .iter()
             .filter(|message| message.to_string().starts_with(&format!("At `/a/{lock}`")));
-        here.filter(|message| message.code() != EffectCode::OldRelease)
+        here.filter(|message| message.code() != EffectCode::LateRelease)
             .map(|message| message.code().into())
             .collect::<Vec<&str>>()
     };
 
     assert_eq!(next("one"), ["next_holder"]);
-    assert_eq!(next("two"), ["nobody_waits"]);
+    assert_eq!(next("two"), ["no_waiters"]);
     assert_eq!(next("three"), ["next_holder", "still_waiting"]);
     assert_eq!(
         next("four"),
@@ -614,7 +617,10 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
             version: 0
         }]
     );
-    assert_eq!(codes(&planned.effects), ["counts_again", "queues_again"]);
+    assert_eq!(
+        codes(&planned.effects),
+        ["pending_lease_acquired", "queues_again"]
+    );
 
     // The supposed holder may also be pending.
     let holder = first_lock(&now).holders.remove(0);
@@ -662,7 +668,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     assert!(
         matches!(planned.work.steps.as_slice(), [Step::Pin { .. }, Step::Delete { path, .. }] if path.as_str() == writer)
     );
-    assert_eq!(codes(&planned.effects), ["reader_goes_on", "queues_again"]);
+    assert_eq!(codes(&planned.effects), ["reader_acquires", "queues_again"]);
     assert_eq!(
         cure(&stuck, &reader).unwrap_err().code,
         RefusalCode::NotAllowed
@@ -694,8 +700,8 @@ fn readers_after_released_writer_acquire_together() {
         [
             "more_next_holders",
             "still_waiting",
-            "old_release",
-            "session_lives"
+            "late_release",
+            "session_stays_open"
         ]
     );
     assert!(planned.effects[3].to_string().starts_with("2 more"));

@@ -98,7 +98,7 @@ fn forgotten_waiter_of_free_semaphore_is_cured() {
         [at(&first)]
     );
     assert_eq!(find(&now, FindingCode::WedgedSemaphore), None);
-    assert_eq!(cure(&now, &first), Ok(vec!["counts_again"]));
+    assert_eq!(cure(&now, &first), Ok(vec!["pending_lease_acquired"]));
     assert_eq!(cure(&now, &second), Err(RefusalCode::NotAllowed));
     assert_same_views(&now, &recorded_znodes(&now), "blocked");
 }

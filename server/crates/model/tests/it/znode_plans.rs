@@ -128,7 +128,7 @@ fn set_data_checks_version_and_content() {
     let watchers = plan
         .effects
         .iter()
-        .find(|effect| effect.code() == EffectCode::Watchers)
+        .find(|effect| effect.code() == EffectCode::WatchersNotified)
         .unwrap();
 
     assert!(
@@ -270,7 +270,7 @@ fn create_adds_missing_parents() {
         &create(&revision, "/app/x", CreateMode::Ttl(1))
             .unwrap()
             .warnings,
-        "ttl_support"
+        "ttl_needs_extended_types"
     ));
 
     for ttl in [0, CreateMode::MAX_TTL_MS + 1] {

@@ -11,7 +11,7 @@ fact!(
     /// A risk that the operator accepts by executing a plan.
     pub enum Warning {
         /// The old holder continues. `reaction` is from the recipe.
-        OldHolderNotTold {
+        OldHolderNotNotified {
             kind: LockKind,
             reaction: Verbatim,
         },
@@ -21,7 +21,7 @@ fact!(
             reaction: Verbatim,
         },
         /// The reaction of the old holder's library was not observed.
-        OldHolderUnknown {
+        OldHolderReactionUnknown {
             kind: LockKind,
             reaction: Verbatim,
         },
@@ -42,7 +42,7 @@ fact!(
         HolderUnchecked {
             pending: bool,
         },
-        Cure {
+        LockBlocked {
             blockage: Blockage,
         },
         /// A cure that deletes `znode` is available.
@@ -50,21 +50,21 @@ fact!(
             znode: FactPath,
         },
         /// An eviction skips this many locks.
-        LeftAlone {
+        LocksSkipped {
             count: u32,
         },
-        AskedBefore {
+        ReleaseAlreadyRequested {
             at: Timestamp,
         },
         /// The holder may not listen for a request to release.
         ListenerUnknown {
             missing: MissingWatches,
         },
-        WorkedOnTwice {
+        ProcessedTwice {
             disconnected: bool,
         },
         /// The reaction of the consumer that loses its item.
-        OldConsumer {
+        OldConsumerReaction {
             library: ConsumerLibrary,
             position: ReturnPosition,
         },
@@ -75,11 +75,11 @@ fact!(
             first: FactPath,
         },
         /// `first` is the first item of the queue.
-        TimeChanges {
+        DueTimeChanges {
             time: Timestamp,
             first: FactPath,
         },
-        NumberAgain,
+        SequenceNumberReused,
         /// Consumers do not claim items. `declared` is true for a declared recipe.
         InFlightInvisible {
             declared: bool,
@@ -88,11 +88,11 @@ fact!(
         /// The console knows the library of a queue, but not the programs that use it.
         UnknownConsumers,
         /// `restored` is false for a new item.
-        IsConsumed {
+        ItemConsumed {
             restored: bool,
         },
         /// `reason` is why the item became a dead letter.
-        HandledAgain {
+        ProcessedAgain {
             reason: Excerpt,
         },
         /// The plan is refused unless a rule of the policy allows the action by name.
@@ -109,12 +109,12 @@ fact!(
             change: SubtreeChange,
         },
         /// The subtree contains `count` ephemeral znodes, of the sessions in `owners` and of `more_owners`.
-        Ephemerals {
+        ContainsEphemerals {
             count: u32,
             owners: Vec<EphemeralOwner>,
             more_owners: u32,
         },
-        Unreadable {
+        UnreadableZnodes {
             count: u32,
         },
         /// The next sequential children of these directories get low numbers again: of `recipes`, `others`, and `more`. A counter is
@@ -126,7 +126,7 @@ fact!(
             max: u32,
         },
         /// The plan lists these znodes with the reasons.
-        LeftOut {
+        ZnodesLeftOut {
             count: u32,
         },
         /// New znodes become items of an existing queue.
@@ -155,7 +155,7 @@ fact!(
         /// An undo creates znodes although nothing shows that the action ran on this ensemble, with this chroot.
         EnsembleUnconfirmed,
         /// `path` is the first znode that needs a raised `jute.maxbuffer`. `size` is that of its data, in bytes.
-        AboveDefaultSize {
+        AboveDefaultMaxbuffer {
             path: FactPath,
             size: u32,
         },
@@ -167,16 +167,16 @@ fact!(
             needed: u64,
         },
         /// The format of a file shows ephemeral znodes as persistent.
-        EphemeralsUnknown,
+        EphemeralsBecomePersistent,
         /// A file was exported from a data directory, at a moment that is not exact.
         UncertainMoment {
             certainty: Certainty,
         },
         FileWithoutAcls,
         AclsNotCompared,
-        ConsoleAccess,
+        ConsoleMayLoseAccess,
         InvalidJson,
-        TtlSupport,
+        TtlNeedsExtendedTypes,
     }
 );
 

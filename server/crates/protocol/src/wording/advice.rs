@@ -9,7 +9,7 @@ use crate::remedy::Advice;
 impl Wording for Advice {
     fn sentence(&self) -> String {
         match self {
-            Self::AskToRelease { warnings } => join(Some(&Effect::Asked), warnings),
+            Self::AskToRelease { warnings } => join(Some(&Effect::HolderNotified), warnings),
             Self::StopClient {
                 session,
                 address,

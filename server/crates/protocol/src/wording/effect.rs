@@ -9,46 +9,46 @@ use crate::fact::{Client, FactPath};
 impl Wording for Effect {
     fn sentence(&self) -> String {
         match self {
-            Self::NobodyWaits { at } => at_lock(at.as_ref(), "No client is waiting. The next one to ask gets the lock."),
+            Self::NoWaiters { at } => at_lock(at.as_ref(), "No client is waiting. The next one to ask gets the lock."),
             Self::NextHolder { at, client } => at_lock(at.as_ref(), &format!("{} gets the lock next.", client.text())),
             Self::MoreNextHolders { at, count } => at_lock(at.as_ref(), &more_next_holders(*count)),
             Self::NextStillWaits { at, client, readers } => at_lock(at.as_ref(), &next_still_waits(client, *readers)),
             Self::StillWaiting { at, count } => at_lock(at.as_ref(), &still_waiting(*count)),
-            Self::OldRelease { at, description } => at_lock(at.as_ref(), description.text()),
-            Self::MoreLocks { count } => format!("Also releases {}.", counted(*count, "more lock")),
-            Self::SessionLives { evicted: true } => "The session stays open, with its other znodes and waits.".into(),
-            Self::SessionLives { evicted: false } => "The old holder's session stays open, with its other locks and waits.".into(),
-            Self::Asked => "Curator notifies the program, which decides when to release the lock.".into(),
-            Self::WatchedFor => "The console waits ten seconds for the release. After that, you can release the lock by force.".into(),
-            Self::CountsAgain => "Another pending client acquires its lease if the semaphore has a free slot.".into(),
+            Self::LateRelease { at, description } => at_lock(at.as_ref(), description.text()),
+            Self::MoreLocksReleased { count } => format!("Also releases {}.", counted(*count, "more lock")),
+            Self::SessionStaysOpen { evicted: true } => "The session stays open, with its other znodes and waits.".into(),
+            Self::SessionStaysOpen { evicted: false } => "The old holder's session stays open, with its other locks and waits.".into(),
+            Self::HolderNotified => "Curator notifies the program, which decides when to release the lock.".into(),
+            Self::WaitsForRelease => "The console waits ten seconds for the release. After that, you can release the lock by force.".into(),
+            Self::PendingLeaseAcquired => "Another pending client acquires its lease if the semaphore has a free slot.".into(),
             Self::QueuesAgain { writer } => queues_again(writer.as_ref()),
-            Self::ReaderGoesOn { reader } => format!("{} gets the lock.", reader.text()),
-            Self::WhenFree => "This is a poison item. The action waits up to 15 seconds until no consumer has it.".into(),
-            Self::GoesToHead => "The item becomes the first one.".into(),
-            Self::GoesToTail { position } => goes_to_tail(position),
-            Self::GivenBack => "The item becomes available at its current position.".into(),
-            Self::SameContent { size } => format!("Its data ({}) and its ACL stay the same.", bytes(*size)),
-            Self::SetAside { letter } => format!("The item moves to `{}`, where no consumer of the queue takes it.", letter.text()),
-            Self::OriginKept => "Its original path, your name, your reason and the time are stored with it. You can replay it later.".into(),
-            Self::IsPut { size, framed: false } => format!("Adds an item of {}.", bytes(*size)),
-            Self::IsPut { size, framed: true } => format!("Adds an item of {}, including Curator's framing.", bytes(*size)),
+            Self::ReaderAcquires { reader } => format!("{} gets the lock.", reader.text()),
+            Self::WaitsForFreeItem => "This is a poison item. The action waits up to 15 seconds until no consumer has it.".into(),
+            Self::ItemMovedToHead => "The item becomes the first one.".into(),
+            Self::ItemMovedToTail { position } => item_moved_to_tail(position),
+            Self::ItemGivenBack => "The item becomes available at its current position.".into(),
+            Self::DataAndAclKept { size } => format!("Its data ({}) and its ACL stay the same.", bytes(*size)),
+            Self::ItemDeadLettered { letter } => format!("The item moves to `{}`, where no consumer of the queue takes it.", letter.text()),
+            Self::OriginStored => "Its original path, your name, your reason and the time are stored with it. You can replay it later.".into(),
+            Self::ItemAdded { size, framed: false } => format!("Adds an item of {}.", bytes(*size)),
+            Self::ItemAdded { size, framed: true } => format!("Adds an item of {}, including Curator's framing.", bytes(*size)),
             Self::AclOfDirectory { directory } => format!("It gets the ACL of `{}`.", directory.text()),
-            Self::IsGone => "The item is deleted, and no consumer takes it.".into(),
+            Self::ItemDeleted => "The item is deleted, and no consumer takes it.".into(),
             Self::ZnodesDeleted { count, size } => format!("{} deleted, with {} of data.", znodes_are(*count), bytes(*size)),
-            Self::AllOrNone { count: 1 } => "The action is executed in one transaction.".into(),
-            Self::AllOrNone { count } => format!("The {count} actions are executed in one transaction: all of them or none."),
-            Self::DeletedTogether => "They are deleted in one transaction: all of them or none.".into(),
+            Self::AtomicBatch { count: 1 } => "The action is executed in one transaction.".into(),
+            Self::AtomicBatch { count } => format!("The {count} actions are executed in one transaction: all of them or none."),
+            Self::AtomicDeletion => "They are deleted in one transaction: all of them or none.".into(),
             Self::CanBeRestored { saved } => can_be_restored(*saved),
-            Self::Watchers { count: 1 } => "At least one client watches this and is notified.".into(),
-            Self::Watchers { count } => format!("At least {count} clients watch this and are notified."),
-            Self::IsCreated { size, acl_of } => format!("Creates a znode with {} of data and the ACL of `{}`.", bytes(*size), acl_of.text()),
+            Self::WatchersNotified { count: 1 } => "At least one client watches this and is notified.".into(),
+            Self::WatchersNotified { count } => format!("At least {count} clients watch this and are notified."),
+            Self::ZnodeCreated { size, acl_of } => format!("Creates a znode with {} of data and the ACL of `{}`.", bytes(*size), acl_of.text()),
             Self::CreatesParents { parent, count } => creates_parents(parent, *count),
             Self::Lifetime { mode } => lifetime(*mode),
-            Self::IsReplaced { old_size, new_size } => is_replaced(*old_size, *new_size),
+            Self::DataReplaced { old_size, new_size } => data_replaced(*old_size, *new_size),
             Self::NewAcl { entries } => new_acl(entries),
-            Self::IsRestored { count } => format!("{} created again, with the same name, data and ACL.", znodes_are(*count)),
-            Self::NewLife => "A restored znode has a new czxid, new times and new versions.".into(),
-            Self::TypesNotKept => "Containers and znodes with a TTL come back as persistent znodes, because ZooKeeper does not show their type.".into(),
+            Self::ZnodesRestored { count } => format!("{} created again, with the same name, data and ACL.", znodes_are(*count)),
+            Self::NewStat => "A restored znode has a new czxid, new times and new versions.".into(),
+            Self::RestoredAsPersistent => "Containers and znodes with a TTL come back as persistent znodes, because ZooKeeper does not show their type.".into(),
             Self::CountersRaised { count } => counters_raised(*count),
             Self::OldDataRestored { count: 1 } => "The old data is written back.".into(),
             Self::OldDataRestored { count } => format!("The old data of {count} znodes is written back."),
@@ -66,11 +66,11 @@ impl Wording for Effect {
             Self::ItemsRequeued => "The items move to the tail of the queue, in their current order.".into(),
             Self::ItemsGivenBack { position: ReturnPosition::Same } => "The items become available again at their current positions.".into(),
             Self::ItemsGivenBack { position: ReturnPosition::Tail } => "The items become available again at the tail of the queue.".into(),
-            Self::ItemsSetAside => "The items move to the dead letters, with their origin, your name and your reason. You can \
+            Self::ItemsDeadLettered => "The items move to the dead letters, with their origin, your name and your reason. You can \
                  replay them later.".into(),
             Self::ItemsReplayed => "The items return to the tail of their original queue, and consumers process them again.".into(),
             Self::ItemsDeleted => "The items are deleted, and no consumer takes them.".into(),
-            Self::OneByOne => "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes \
+            Self::AclsReplacedOneByOne => "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes \
                  before that are skipped.".into(),
             Self::InBatches { transactions, unit } => in_batches(*transactions, *unit),
             Self::CreatesMarkerDirectory => "Also creates `/zooscope/ops`, if ZooKeeper allows it. The console keeps a small znode \
@@ -117,7 +117,7 @@ fn queues_again(writer: Option<&Client>) -> String {
     }
 }
 
-fn goes_to_tail(position: &TailPosition) -> String {
+fn item_moved_to_tail(position: &TailPosition) -> String {
     match position {
         TailPosition::Behind { others: 1 } => "The item goes to the tail, behind 1 other.".into(),
         TailPosition::Behind { others } => {
@@ -155,7 +155,7 @@ fn creates_parents(parent: &FactPath, count: u32) -> String {
     }
 }
 
-fn is_replaced(old_size: u32, new_size: u32) -> String {
+fn data_replaced(old_size: u32, new_size: u32) -> String {
     let new = bytes(new_size);
     if old_size == new_size {
         format!("The data is replaced. Its size stays {new}.")

@@ -13,25 +13,25 @@ impl Wording for Guard {
             Self::SameAclVersion { version } => format!("Its ACL version is {version}."),
             Self::SameAcls => "No ACL has changed since the action that you undo.".into(),
             Self::SameData => "The item may have a new znode by then, in the same queue and with exactly the same data.".into(),
-            Self::EachAsSeen { compared: ComparedVersion::Data } => "Each znode has the listed czxid, owner and data version.".into(),
-            Self::EachAsSeen { compared: ComparedVersion::Acl } => "Each znode has the listed czxid and ACL version.".into(),
-            Self::SameZnodes { session } => format!("Each znode has the listed czxid and version, and its owner is session {session}."),
+            Self::EachZnodeUnchanged { compared: ComparedVersion::Data } => "Each znode has the listed czxid, owner and data version.".into(),
+            Self::EachZnodeUnchanged { compared: ComparedVersion::Acl } => "Each znode has the listed czxid and ACL version.".into(),
+            Self::SameSessionZnodes { session } => format!("Each znode has the listed czxid and version, and its owner is session {session}."),
             Self::SameSubtree => "The subtree contains exactly the listed znodes.".into(),
             Self::SameQueue { queue } => format!("`{}` is still the same queue.", queue.text()),
-            Self::SameMark { claim, session, czxid } => {
+            Self::SameClaim { claim, session, czxid } => {
                 let owner = session.map_or_else(String::new, |id| format!(" by session {id}"));
                 format!("Its claim `{}` was created{owner} in transaction {czxid}.", claim.text())
             }
             Self::StillHolder { znode } => format!("`{}` still holds the lock.", znode.name()),
             Self::AllStillHolders => "Each znode is still a holder.".into(),
-            Self::StillFound { finding: CurableFinding::WedgedSemaphore } => "The semaphore is still wedged.".into(),
-            Self::StillFound { finding: CurableFinding::WatchesLater } => "The reader still waits for the later writer.".into(),
-            Self::StillFound { finding: CurableFinding::BlockedSemaphore } => "The first waiter still has not taken its turn.".into(),
-            Self::StillFound { finding: CurableFinding::HolderWithoutSession } => "No server reports the holder's session.".into(),
-            Self::AllOrNone => "All locks are released in one transaction. If one has changed, none is released.".into(),
+            Self::StillBlocked { finding: CurableFinding::WedgedSemaphore } => "The semaphore is still wedged.".into(),
+            Self::StillBlocked { finding: CurableFinding::WatchesLater } => "The reader still waits for the later writer.".into(),
+            Self::StillBlocked { finding: CurableFinding::BlockedSemaphore } => "The first waiter still has not taken its turn.".into(),
+            Self::StillBlocked { finding: CurableFinding::HolderWithoutSession } => "No server reports the holder's session.".into(),
+            Self::AtomicRelease => "All locks are released in one transaction. If one has changed, none is released.".into(),
             Self::UniqueName { declared: true } => "The declared recipe says that the name is never used twice.".into(),
             Self::UniqueName { declared: false } => "The name contains a UUID that is never used twice.".into(),
-            Self::Touched { znode } => {
+            Self::StatVerified { znode } => {
                 let znode = match znode {
                     TouchedZnode::Holder => "znode",
                     TouchedZnode::Claim => "claim",
@@ -39,7 +39,7 @@ impl Wording for Guard {
                 format!("The {znode}'s own data is written back to it first, and the returned stat is compared with the plan.")
             }
             Self::ParentPinned => "The directory's own data is written back to it first, so that a recreated directory is noticed.".into(),
-            Self::OwnerGone => "The session that has taken the item is not connected to any server.".into(),
+            Self::ConsumerDisconnected => "The session that has taken the item is not connected to any server.".into(),
             Self::NotTaken { claims } => format!(
                 "No consumer has taken the item: its claim in `{}` is created and deleted in the same transaction.",
                 claims.text()

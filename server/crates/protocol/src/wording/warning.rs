@@ -12,9 +12,9 @@ use crate::finding::QuotaUnit;
 impl Wording for Warning {
     fn sentence(&self) -> String {
         match self {
-            Self::OldHolderNotTold { kind, reaction }
+            Self::OldHolderNotNotified { kind, reaction }
             | Self::OldHolderFenced { kind, reaction }
-            | Self::OldHolderUnknown { kind, reaction } => old_holder(*kind, reaction),
+            | Self::OldHolderReactionUnknown { kind, reaction } => old_holder(*kind, reaction),
             Self::NoUndo { change } => no_undo(change),
             Self::PersistentHolder => "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. \
                  Read its data first.".into(),
@@ -24,46 +24,46 @@ impl Wording for Warning {
             Self::HolderWaits => "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, \
                  although the declared recipe says that it holds.".into(),
             Self::HolderUnchecked { pending } => holder_unchecked(*pending).into(),
-            Self::Cure { blockage } => blockage.sentence(),
+            Self::LockBlocked { blockage } => blockage.sentence(),
             Self::CureFirst { znode } => format!(
                 "This lock is blocked for a known reason, so its supposed holder may not hold it. Repair it first by deleting `{}`.",
                 znode.name()
             ),
-            Self::LeftAlone { count: 1 } => "1 lock of this session is not released. The plan lists the reason.".into(),
-            Self::LeftAlone { count } => format!("{count} locks of this session are not released. The plan lists the reasons."),
-            Self::AskedBefore { at } => format!("The holder was already asked to release at {at}, and still holds the lock."),
+            Self::LocksSkipped { count: 1 } => "1 lock of this session is not released. The plan lists the reason.".into(),
+            Self::LocksSkipped { count } => format!("{count} locks of this session are not released. The plan lists the reasons."),
+            Self::ReleaseAlreadyRequested { at } => format!("The holder was already asked to release at {at}, and still holds the lock."),
             Self::ListenerUnknown { missing } => listener_unknown(*missing),
-            Self::WorkedOnTwice { disconnected } => worked_on_twice(*disconnected).into(),
-            Self::OldConsumer { library, position } => old_consumer(*library, *position).into(),
+            Self::ProcessedTwice { disconnected } => processed_twice(*disconnected).into(),
+            Self::OldConsumerReaction { library, position } => old_consumer_reaction(*library, *position).into(),
             Self::AgeResets => "The new znode has a new number and creation time, so the item's age starts again.".into(),
             Self::PriorityChanges { priority, first } => format!(
                 "The item's priority changes permanently to {priority}. This places it before `{}`, the current first item.",
                 first.name()
             ),
-            Self::TimeChanges { time, first } => format!("The item's due time becomes {time}, right before that of `{}`.", first.name()),
-            Self::NumberAgain => "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had \
+            Self::DueTimeChanges { time, first } => format!("The item's due time becomes {time}, right before that of `{}`.", first.name()),
+            Self::SequenceNumberReused => "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had \
                  the same name.".into(),
             Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),
             Self::LockPathUnknown => "If this queue was built with a lock path that the console does not see, a consumer may be \
                  processing the item, and it is processed twice.".into(),
             Self::UnknownConsumers => "The program may depend on the item's name or position. The console knows only the layout of \
                  this queue, not its producers and consumers.".into(),
-            Self::IsConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
-            Self::IsConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
-            Self::HandledAgain { reason } => format!(
+            Self::ItemConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
+            Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
+            Self::ProcessedAgain { reason } => format!(
                 "A consumer processes the item again. Make sure that the cause is fixed. It became a dead letter for this reason: {}",
                 reason.text()
             ),
             Self::Protection { protection } => protection.sentence(),
             Self::UsedByClients { owner } => format!("Clients of {} may depend on this znode.", owner.phrase()),
             Self::ContainsRecipes { named, more, change } => contains_recipes(named, *more, *change),
-            Self::Ephemerals { count, owners, more_owners } => ephemerals(*count, owners, *more_owners),
-            Self::Unreadable { count } => format!(
+            Self::ContainsEphemerals { count, owners, more_owners } => ephemerals(*count, owners, *more_owners),
+            Self::UnreadableZnodes { count } => format!(
                 "The console has no READ permission for {count} of these znodes. It cannot list the children there, so their ACLs stay the same."
             ),
             Self::CountersRestart { recipes, others, more, max } => counters_restart(recipes, others, *more, *max),
-            Self::LeftOut { count: 1 } => "1 znode is left out. The plan lists the reason.".into(),
-            Self::LeftOut { count } => format!("{count} znodes are left out. The plan lists the reasons."),
+            Self::ZnodesLeftOut { count: 1 } => "1 znode is left out. The plan lists the reason.".into(),
+            Self::ZnodesLeftOut { count } => format!("{count} znodes are left out. The plan lists the reasons."),
             Self::ItemsConsumed => "New znodes become items of an existing queue. Its consumers process them, and their numbers decide their position.".into(),
             Self::CopiesGone { count } => format!(
                 "Items may be processed twice. The target no longer has {}, for example because a consumer took them. The undo restores them at the source anyway.",
@@ -83,19 +83,19 @@ impl Wording for Warning {
                  changes or consumes a znode in between, its copy stays, and the result names it.".into(),
             Self::EnsembleUnconfirmed => "This may be another ZooKeeper. Nothing shows that the action ran on this ensemble with \
                  this chroot, so the undo only creates znodes.".into(),
-            Self::AboveDefaultSize { path, size } => format!(
+            Self::AboveDefaultMaxbuffer { path, size } => format!(
                 "ZooKeeper may refuse this. `{}` gets {size} bytes, and a server accepts about 1 MB unless `jute.maxbuffer` is raised. All servers and all clients of this znode need the higher limit.",
                 path.text()
             ),
             Self::AboveHardQuota { path, unit, limit, needed } => above_hard_quota(path, *unit, *limit, *needed),
-            Self::EphemeralsUnknown => "Ephemeral znodes become persistent. This format does not say which znodes were ephemeral, so \
+            Self::EphemeralsBecomePersistent => "Ephemeral znodes become persistent. This format does not say which znodes were ephemeral, so \
                  the console leaves out only the members of locks that it knows.".into(),
             Self::UncertainMoment { certainty } => format!("The file is from a moment that is not exact. {}", certainty.explanation()),
             Self::FileWithoutAcls => "The file has no ACLs. New znodes get the ACL of their parent, which may protect them less.".into(),
             Self::AclsNotCompared => "The ACLs of existing znodes were not compared, because there are too many. They stay as they are.".into(),
-            Self::ConsoleAccess => "The console may lose access. Its own user needs an entry with the permissions READ and ADMIN.".into(),
+            Self::ConsoleMayLoseAccess => "The console may lose access. Its own user needs an entry with the permissions READ and ADMIN.".into(),
             Self::InvalidJson => "The old data is JSON. The new data is not.".into(),
-            Self::TtlSupport => "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.".into(),
+            Self::TtlNeedsExtendedTypes => "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.".into(),
         }
     }
 }
@@ -309,7 +309,7 @@ fn listener_unknown(missing: MissingWatches) -> String {
     )
 }
 
-fn worked_on_twice(is_disconnected: bool) -> &'static str {
+fn processed_twice(is_disconnected: bool) -> &'static str {
     if is_disconnected {
         "The consumer has lost its connection but may still run. If it continues with the item, the item is processed twice."
     } else {
@@ -317,7 +317,7 @@ fn worked_on_twice(is_disconnected: bool) -> &'static str {
     }
 }
 
-fn old_consumer(library: ConsumerLibrary, position: ReturnPosition) -> &'static str {
+fn old_consumer_reaction(library: ConsumerLibrary, position: ReturnPosition) -> &'static str {
     match (library, position) {
         (ConsumerLibrary::Kazoo, ReturnPosition::Same) => {
             "In the old kazoo consumer, `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once \

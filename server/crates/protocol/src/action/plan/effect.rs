@@ -8,7 +8,7 @@ fact!(
     #[code(EffectCode)]
     /// An expected consequence of a plan. Sizes are in bytes. `at` is set if the plan releases several locks.
     pub enum Effect {
-        NobodyWaits {
+        NoWaiters {
             at: Option<NamedLock>,
         },
         NextHolder {
@@ -31,46 +31,46 @@ fact!(
             count: u32,
         },
         /// The consequence of a late release by the old holder. `description` is from the recipe.
-        OldRelease {
+        LateRelease {
             at: Option<NamedLock>,
             description: Verbatim,
         },
         /// Released locks that are not described.
-        MoreLocks {
+        MoreLocksReleased {
             count: u32,
         },
         /// `evicted` is false if only one lock is released.
-        SessionLives {
+        SessionStaysOpen {
             evicted: bool,
         },
-        Asked,
-        WatchedFor,
+        HolderNotified,
+        WaitsForRelease,
         /// Another pending lease of the semaphore can be acquired.
-        CountsAgain,
+        PendingLeaseAcquired,
         /// The owner of the deleted znode queues again. `writer` is `null` for a lease.
         QueuesAgain {
             writer: Option<Client>,
         },
-        ReaderGoesOn {
+        ReaderAcquires {
             reader: Client,
         },
         /// The action waits until no consumer has the item.
-        WhenFree,
-        GoesToHead,
-        GoesToTail {
+        WaitsForFreeItem,
+        ItemMovedToHead,
+        ItemMovedToTail {
             position: TailPosition,
         },
-        GivenBack,
-        SameContent {
+        ItemGivenBack,
+        DataAndAclKept {
             size: u32,
         },
         /// The item becomes a dead letter.
-        SetAside {
+        ItemDeadLettered {
             letter: FactPath,
         },
-        OriginKept,
+        OriginStored,
         /// `framed` is true if `size` includes Curator's framing.
-        IsPut {
+        ItemAdded {
             size: u32,
             framed: bool,
         },
@@ -78,25 +78,25 @@ fact!(
             directory: FactPath,
         },
         /// The item is deleted.
-        IsGone,
+        ItemDeleted,
         ZnodesDeleted {
             count: u32,
             size: u64,
         },
         /// The actions of a batch succeed or fail together.
-        AllOrNone {
+        AtomicBatch {
             count: u32,
         },
-        DeletedTogether,
+        AtomicDeletion,
         CanBeRestored {
             saved: SavedContent,
         },
         /// At least this many clients are notified.
-        Watchers {
+        WatchersNotified {
             count: u32,
         },
         /// `acl_of` is the closest ancestor that exists.
-        IsCreated {
+        ZnodeCreated {
             size: u32,
             acl_of: FactPath,
         },
@@ -108,20 +108,20 @@ fact!(
         Lifetime {
             mode: CreateMode,
         },
-        IsReplaced {
+        DataReplaced {
             old_size: u32,
             new_size: u32,
         },
         NewAcl {
             entries: Vec<AclGrant>,
         },
-        IsRestored {
+        ZnodesRestored {
             count: u32,
         },
         /// A restored znode has a new stat.
-        NewLife,
+        NewStat,
         /// Clients cannot see whether a znode is a container or has a TTL.
-        TypesNotKept,
+        RestoredAsPersistent,
         /// The sequence counters of `count` directories are raised.
         CountersRaised {
             count: u32,
@@ -163,11 +163,11 @@ fact!(
         ItemsGivenBack {
             position: ReturnPosition,
         },
-        ItemsSetAside,
+        ItemsDeadLettered,
         ItemsReplayed,
         ItemsDeleted,
         /// ACLs are replaced without a transaction.
-        OneByOne,
+        AclsReplacedOneByOne,
         /// A job needs at least this many transactions.
         InBatches {
             transactions: u32,
@@ -181,7 +181,7 @@ fact!(
 impl EffectCode {
     /// Whether an operator can decide without it. Reviews show such an effect only on request.
     pub fn is_detail(self) -> bool {
-        matches!(self, Self::OldRelease | Self::SessionLives)
+        matches!(self, Self::LateRelease | Self::SessionStaysOpen)
     }
 }
 
@@ -254,7 +254,7 @@ impl Effect {
         Some(match action {
             BulkAction::Requeue { .. } => Self::ItemsRequeued,
             BulkAction::GiveBack { to, .. } => Self::ItemsGivenBack { position: *to },
-            BulkAction::DeadLetter {} => Self::ItemsSetAside,
+            BulkAction::DeadLetter {} => Self::ItemsDeadLettered,
             BulkAction::Replay {} => Self::ItemsReplayed,
             BulkAction::Delete {} => Self::ItemsDeleted,
             BulkAction::SetAcl { .. }

@@ -27,11 +27,11 @@ fact!(
         /// The item is identified by its data, because its znode may be replaced.
         SameData,
         /// The znodes of a batch are unchanged.
-        EachAsSeen {
+        EachZnodeUnchanged {
             compared: ComparedVersion,
         },
         /// The znodes of an evicted session are unchanged.
-        SameZnodes {
+        SameSessionZnodes {
             session: SessionId,
         },
         SameSubtree,
@@ -39,7 +39,7 @@ fact!(
             queue: FactPath,
         },
         /// The consumer's claim on the item is unchanged.
-        SameMark {
+        SameClaim {
             claim: FactPath,
             session: Option<SessionId>,
             czxid: Zxid,
@@ -49,21 +49,21 @@ fact!(
         },
         AllStillHolders,
         /// The problem that the cure resolves still exists.
-        StillFound {
+        StillBlocked {
             finding: CurableFinding,
         },
-        AllOrNone,
+        AtomicRelease,
         /// The znode cannot be confused with a later one. `declared` is true if only a declared recipe says so.
         UniqueName {
             declared: bool,
         },
         /// A write detects that the znode was replaced by one of the same name.
-        Touched {
+        StatVerified {
             znode: TouchedZnode,
         },
         ParentPinned,
         /// The consumer that has the item is disconnected.
-        OwnerGone,
+        ConsumerDisconnected,
         /// `claims` is the directory in which consumers claim items.
         NotTaken {
             claims: FactPath,

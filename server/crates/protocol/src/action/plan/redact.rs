@@ -178,8 +178,8 @@ fn recount_excluded(
 
     warnings.retain_mut(|warning| {
         *warning = match warning.code() {
-            super::WarningCode::LeftAlone => super::Warning::LeftAlone { count }.into(),
-            super::WarningCode::LeftOut => super::Warning::LeftOut { count }.into(),
+            super::WarningCode::LocksSkipped => super::Warning::LocksSkipped { count }.into(),
+            super::WarningCode::ZnodesLeftOut => super::Warning::ZnodesLeftOut { count }.into(),
             _ => return true,
         };
         count > 0

@@ -35,7 +35,7 @@ fn remedies() {
         wait(true, 2),
         wait(false, 0),
         Advice::ForceRelease {
-            warnings: vec![Warning::OldHolderNotTold {
+            warnings: vec![Warning::OldHolderNotNotified {
                 kind: LockKind::ReadWrite,
                 reaction: from_recipe(),
             }],

@@ -27,7 +27,7 @@ fn lock_effects() -> Vec<Effect> {
     };
 
     vec![
-        Effect::NobodyWaits { at: None },
+        Effect::NoWaiters { at: None },
         Effect::NextHolder {
             at: None,
             client: client(),
@@ -45,31 +45,31 @@ fn lock_effects() -> Vec<Effect> {
             at: None,
             count: 18,
         },
-        Effect::OldRelease {
+        Effect::LateRelease {
             at: None,
             description: from_recipe(),
         },
-        Effect::MoreLocks { count: 1 },
-        Effect::MoreLocks { count: 2 },
-        Effect::SessionLives { evicted: false },
-        Effect::SessionLives { evicted: true },
-        Effect::Asked,
-        Effect::WatchedFor,
-        Effect::CountsAgain,
+        Effect::MoreLocksReleased { count: 1 },
+        Effect::MoreLocksReleased { count: 2 },
+        Effect::SessionStaysOpen { evicted: false },
+        Effect::SessionStaysOpen { evicted: true },
+        Effect::HolderNotified,
+        Effect::WaitsForRelease,
+        Effect::PendingLeaseAcquired,
         Effect::QueuesAgain { writer: None },
         Effect::QueuesAgain {
             writer: Some(client()),
         },
-        Effect::ReaderGoesOn { reader: client() },
+        Effect::ReaderAcquires { reader: client() },
     ]
 }
 
 fn item_effects() -> Vec<Effect> {
-    let tail = |position| Effect::GoesToTail { position };
+    let tail = |position| Effect::ItemMovedToTail { position };
 
     vec![
-        Effect::WhenFree,
-        Effect::GoesToHead,
+        Effect::WaitsForFreeItem,
+        Effect::ItemMovedToHead,
         tail(TailPosition::Behind { others: 1 }),
         tail(TailPosition::Behind { others: 2 }),
         tail(TailPosition::OnlyItem),
@@ -81,26 +81,26 @@ fn item_effects() -> Vec<Effect> {
         tail(TailPosition::Replayed {
             directory: path("jobs"),
         }),
-        Effect::GivenBack,
-        Effect::SameContent { size: 1 },
-        Effect::SetAside {
+        Effect::ItemGivenBack,
+        Effect::DataAndAclKept { size: 1 },
+        Effect::ItemDeadLettered {
             letter: path("jobs-dead-letter/letter-1"),
         },
-        Effect::OriginKept,
-        Effect::IsPut {
+        Effect::OriginStored,
+        Effect::ItemAdded {
             size: 1,
             framed: false,
         },
-        Effect::IsPut {
+        Effect::ItemAdded {
             size: 80,
             framed: true,
         },
         Effect::AclOfDirectory {
             directory: path("jobs"),
         },
-        Effect::IsGone,
-        Effect::AllOrNone { count: 1 },
-        Effect::AllOrNone { count: 50 },
+        Effect::ItemDeleted,
+        Effect::AtomicBatch { count: 1 },
+        Effect::AtomicBatch { count: 50 },
     ]
 }
 
@@ -116,14 +116,14 @@ fn znode_effects() -> Vec<Effect> {
     vec![
         Effect::ZnodesDeleted { count: 1, size: 1 },
         Effect::ZnodesDeleted { count: 4, size: 94 },
-        Effect::DeletedTogether,
+        Effect::AtomicDeletion,
         saved(SavedContent::Item),
         saved(SavedContent::Znodes),
         saved(SavedContent::Data),
         saved(SavedContent::Acls),
-        Effect::Watchers { count: 1 },
-        Effect::Watchers { count: 2 },
-        Effect::IsCreated {
+        Effect::WatchersNotified { count: 1 },
+        Effect::WatchersNotified { count: 2 },
+        Effect::ZnodeCreated {
             size: 94,
             acl_of: path("config"),
         },
@@ -134,19 +134,19 @@ fn znode_effects() -> Vec<Effect> {
         lifetime(CreateMode::Sequential),
         lifetime(CreateMode::Container),
         lifetime(CreateMode::Ttl(60_000)),
-        Effect::IsReplaced {
+        Effect::DataReplaced {
             old_size: 94,
             new_size: 94,
         },
-        Effect::IsReplaced {
+        Effect::DataReplaced {
             old_size: 1,
             new_size: 94,
         },
         Effect::NewAcl { entries },
-        Effect::IsRestored { count: 1 },
-        Effect::IsRestored { count: 4 },
-        Effect::NewLife,
-        Effect::TypesNotKept,
+        Effect::ZnodesRestored { count: 1 },
+        Effect::ZnodesRestored { count: 4 },
+        Effect::NewStat,
+        Effect::RestoredAsPersistent,
         Effect::CountersRaised { count: 1 },
         Effect::CountersRaised { count: 4 },
         Effect::OldDataRestored { count: 1 },
@@ -171,10 +171,10 @@ fn job_effects() -> Vec<Effect> {
         Effect::ItemsRequeued,
         given_back(ReturnPosition::Same),
         given_back(ReturnPosition::Tail),
-        Effect::ItemsSetAside,
+        Effect::ItemsDeadLettered,
         Effect::ItemsReplayed,
         Effect::ItemsDeleted,
-        Effect::OneByOne,
+        Effect::AclsReplacedOneByOne,
         Effect::CanBeRestored {
             saved: SavedContent::Changes,
         },

@@ -5,7 +5,7 @@ use crate::action::{ComparedVersion, CurableFinding, Guard, Prompt, TouchedZnode
 #[test]
 fn guards() {
     let czxid = Zxid(4_294_967_301);
-    let mark = |session| Guard::SameMark {
+    let mark = |session| Guard::SameClaim {
         claim: path("jobs/taken/entry-3"),
         session,
         czxid,
@@ -21,13 +21,13 @@ fn guards() {
         Guard::SameAclVersion { version: 1 },
         Guard::SameAcls,
         Guard::SameData,
-        Guard::EachAsSeen {
+        Guard::EachZnodeUnchanged {
             compared: ComparedVersion::Data,
         },
-        Guard::EachAsSeen {
+        Guard::EachZnodeUnchanged {
             compared: ComparedVersion::Acl,
         },
-        Guard::SameZnodes { session: session() },
+        Guard::SameSessionZnodes { session: session() },
         Guard::SameSubtree,
         Guard::SameQueue {
             queue: path("jobs"),
@@ -38,29 +38,29 @@ fn guards() {
             znode: path("locks/pay/lock-0000000007"),
         },
         Guard::AllStillHolders,
-        Guard::StillFound {
+        Guard::StillBlocked {
             finding: CurableFinding::WedgedSemaphore,
         },
-        Guard::StillFound {
+        Guard::StillBlocked {
             finding: CurableFinding::WatchesLater,
         },
-        Guard::StillFound {
+        Guard::StillBlocked {
             finding: CurableFinding::BlockedSemaphore,
         },
-        Guard::StillFound {
+        Guard::StillBlocked {
             finding: CurableFinding::HolderWithoutSession,
         },
-        Guard::AllOrNone,
+        Guard::AtomicRelease,
         Guard::UniqueName { declared: false },
         Guard::UniqueName { declared: true },
-        Guard::Touched {
+        Guard::StatVerified {
             znode: TouchedZnode::Holder,
         },
-        Guard::Touched {
+        Guard::StatVerified {
             znode: TouchedZnode::Claim,
         },
         Guard::ParentPinned,
-        Guard::OwnerGone,
+        Guard::ConsumerDisconnected,
         Guard::NotTaken {
             claims: path("jobs/taken"),
         },

@@ -32,7 +32,7 @@ fn warnings() {
 
 fn lock_warnings() -> Vec<Warning> {
     let no_undo = |change| Warning::NoUndo { change };
-    let cure = |blockage| Warning::Cure { blockage };
+    let cure = |blockage| Warning::LockBlocked { blockage };
     let listener = |missing| Warning::ListenerUnknown { missing };
     let no_waiters = |more| Warning::NoWaiters {
         lock: path("locks/pay"),
@@ -40,7 +40,7 @@ fn lock_warnings() -> Vec<Warning> {
     };
 
     vec![
-        Warning::OldHolderNotTold {
+        Warning::OldHolderNotNotified {
             kind: LockKind::Semaphore,
             reaction: from_recipe(),
         },
@@ -48,7 +48,7 @@ fn lock_warnings() -> Vec<Warning> {
             kind: LockKind::ReadWrite,
             reaction: from_recipe(),
         },
-        Warning::OldHolderUnknown {
+        Warning::OldHolderReactionUnknown {
             kind: LockKind::Election,
             reaction: from_recipe(),
         },
@@ -98,9 +98,9 @@ fn lock_warnings() -> Vec<Warning> {
         Warning::CureFirst {
             znode: path("slots/leases/lease-0000000004"),
         },
-        Warning::LeftAlone { count: 1 },
-        Warning::LeftAlone { count: 2 },
-        Warning::AskedBefore { at: TIME },
+        Warning::LocksSkipped { count: 1 },
+        Warning::LocksSkipped { count: 2 },
+        Warning::ReleaseAlreadyRequested { at: TIME },
         listener(MissingWatches::NoReport),
         listener(MissingWatches::JustAcquired),
         listener(MissingWatches::SessionNotReported),
@@ -108,14 +108,14 @@ fn lock_warnings() -> Vec<Warning> {
 }
 
 fn item_warnings() -> Vec<Warning> {
-    let consumer = |library, position| Warning::OldConsumer { library, position };
+    let consumer = |library, position| Warning::OldConsumerReaction { library, position };
     let first = || path("jobs/entry-0000000000");
 
     vec![
-        Warning::WorkedOnTwice {
+        Warning::ProcessedTwice {
             disconnected: false,
         },
-        Warning::WorkedOnTwice { disconnected: true },
+        Warning::ProcessedTwice { disconnected: true },
         consumer(ConsumerLibrary::Kazoo, ReturnPosition::Same),
         consumer(ConsumerLibrary::Kazoo, ReturnPosition::Tail),
         consumer(ConsumerLibrary::Curator, ReturnPosition::Same),
@@ -124,18 +124,18 @@ fn item_warnings() -> Vec<Warning> {
             priority: 99,
             first: first(),
         },
-        Warning::TimeChanges {
+        Warning::DueTimeChanges {
             time: TIME,
             first: first(),
         },
-        Warning::NumberAgain,
+        Warning::SequenceNumberReused,
         Warning::InFlightInvisible { declared: false },
         Warning::InFlightInvisible { declared: true },
         Warning::LockPathUnknown,
         Warning::UnknownConsumers,
-        Warning::IsConsumed { restored: false },
-        Warning::IsConsumed { restored: true },
-        Warning::HandledAgain { reason: excerpt() },
+        Warning::ItemConsumed { restored: false },
+        Warning::ItemConsumed { restored: true },
+        Warning::ProcessedAgain { reason: excerpt() },
     ]
 }
 
@@ -176,25 +176,25 @@ fn znode_warnings() -> Vec<Warning> {
         },
         contains(vec![lock()], 0, SubtreeChange::Delete),
         contains(vec![lock(), queue()], 3, SubtreeChange::SetAcl),
-        Warning::Ephemerals {
+        Warning::ContainsEphemerals {
             count: 1,
             owners: vec![owner(1)],
             more_owners: 0,
         },
-        Warning::Ephemerals {
+        Warning::ContainsEphemerals {
             count: 9,
             owners: vec![owner(5)],
             more_owners: 2,
         },
-        Warning::Unreadable { count: 2 },
+        Warning::UnreadableZnodes { count: 2 },
         Warning::CountersRestart {
             recipes: vec![directory(DirectoryKind::Queue)],
             others: vec![path("ids")],
             more: 2,
             max: 100_000,
         },
-        Warning::LeftOut { count: 1 },
-        Warning::LeftOut { count: 4 },
+        Warning::ZnodesLeftOut { count: 1 },
+        Warning::ZnodesLeftOut { count: 4 },
         Warning::ItemsConsumed,
         Warning::CopiesGone { count: 2 },
         Warning::OriginalsGone { count: 2 },
@@ -217,7 +217,7 @@ fn znode_warnings() -> Vec<Warning> {
         },
         Warning::MoveBetweenClusters,
         Warning::EnsembleUnconfirmed,
-        Warning::AboveDefaultSize {
+        Warning::AboveDefaultMaxbuffer {
             path: path("synonyms"),
             size: 2_000_000,
         },
@@ -230,14 +230,14 @@ fn znode_warnings() -> Vec<Warning> {
         Warning::NoUndo {
             change: IrreversibleChange::AboveHardQuota { path: path("mail") },
         },
-        Warning::EphemeralsUnknown,
+        Warning::EphemeralsBecomePersistent,
         Warning::UncertainMoment {
             certainty: Certainty::Fuzzy,
         },
         Warning::FileWithoutAcls,
         Warning::AclsNotCompared,
-        Warning::ConsoleAccess,
+        Warning::ConsoleMayLoseAccess,
         Warning::InvalidJson,
-        Warning::TtlSupport,
+        Warning::TtlNeedsExtendedTypes,
     ]
 }
