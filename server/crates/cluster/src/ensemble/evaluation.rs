@@ -450,7 +450,7 @@ fn server_findings(
             .map(|since| FindingFact::RequestsPileUp {
                 server: name(),
                 since,
-                at_least: MAX_OUTSTANDING,
+                min_outstanding: MAX_OUTSTANDING,
             }),
     ];
 

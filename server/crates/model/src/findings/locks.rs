@@ -68,7 +68,7 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             lock: path.into(),
             holder: Client::of(&holder),
             since: tenure.since,
-            is_seen: tenure.seen,
+            is_exact: tenure.seen,
             held_s: round_down(held_s),
             usual_ms,
             waiter_count: lock.counts.waiter_count,

@@ -71,7 +71,7 @@ pub(super) fn dead_letter(
 
     draft.effects = vec![
         Effect::ItemDeadLettered {
-            letter: letter.into(),
+            dead_letter: letter.into(),
         },
         item.data_and_acl_kept(),
         Effect::OriginStored,

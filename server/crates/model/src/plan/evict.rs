@@ -142,10 +142,10 @@ impl SessionHoldings<'_> {
 
         let mut effects = Vec::new();
         for (path, holders) in by_lock.iter().take(MAX_DESCRIBED) {
-            let at = NamedLock {
+            let named_lock = NamedLock {
                 path: FactPath::from(*path),
             };
-            effects.extend(lock_effects(state, holders, Some(at)));
+            effects.extend(lock_effects(state, holders, Some(named_lock)));
         }
 
         if by_lock.len() > MAX_DESCRIBED {

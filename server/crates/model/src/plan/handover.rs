@@ -13,7 +13,7 @@ use crate::state::ClusterState;
 pub(super) fn lock_effects(
     state: &ClusterState,
     released: &[&LockMember<'_>],
-    at: Option<NamedLock>,
+    named_lock: Option<NamedLock>,
 ) -> Vec<Effect> {
     const MAX_WAITERS: usize = 100;
 
@@ -28,14 +28,17 @@ pub(super) fn lock_effects(
     };
 
     let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
-    let mut effects = next_holders(lock, &waiters, released.len(), at.as_ref());
+    let mut effects = next_holders(lock, &waiters, released.len(), named_lock.as_ref());
 
     let has_session = released
         .iter()
         .any(|holder| holder.member.session.is_some());
     if has_session && !lock.release.late_release.is_empty() {
         let description = Verbatim::new(lock.release.late_release);
-        effects.push(Effect::LateRelease { at, description });
+        effects.push(Effect::LateRelease {
+            lock: named_lock,
+            description,
+        });
     }
 
     effects
@@ -46,12 +49,14 @@ fn next_holders(
     lock: &DetectedLock,
     waiters: &[Member],
     released: usize,
-    at: Option<&NamedLock>,
+    named_lock: Option<&NamedLock>,
 ) -> Vec<Effect> {
     const MAX_NAMED: usize = 3;
 
     let Some(first) = waiters.first() else {
-        return vec![Effect::NoWaiters { at: at.cloned() }];
+        return vec![Effect::NoWaiters {
+            lock: named_lock.cloned(),
+        }];
     };
 
     let others = lock.counts.held_by.saturating_sub(saturating_u32(released));
@@ -73,7 +78,7 @@ fn next_holders(
     let mut effects = Vec::new();
     if next_count == 0 {
         effects.push(Effect::NextStillWaits {
-            at: at.cloned(),
+            lock: named_lock.cloned(),
             client: Client::of(first),
             readers: others,
         });
@@ -82,21 +87,21 @@ fn next_holders(
 
     for next in waiters.iter().take(next_count.min(MAX_NAMED)) {
         effects.push(Effect::NextHolder {
-            at: at.cloned(),
+            lock: named_lock.cloned(),
             client: Client::of(next),
         });
     }
 
     if next_count > MAX_NAMED {
         effects.push(Effect::MoreNextHolders {
-            at: at.cloned(),
+            lock: named_lock.cloned(),
             count: saturating_u32(next_count - MAX_NAMED),
         });
     }
 
     if still_waiting > 0 {
         effects.push(Effect::StillWaiting {
-            at: at.cloned(),
+            lock: named_lock.cloned(),
             count: still_waiting,
         });
     }

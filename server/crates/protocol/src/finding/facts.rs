@@ -211,7 +211,7 @@ fact!(
         RequestsPileUp {
             server: Verbatim,
             since: Timestamp,
-            at_least: u64,
+            min_outstanding: u64,
         },
         /// A session holds a lock and waits for it.
         SelfWait {
@@ -309,7 +309,7 @@ fact!(
         /// When the holder acquired the lock, or when it queued.
         pub since: Timestamp,
         /// Whether the console saw the acquisition. Otherwise `since` is when the holder queued, which is all that ZooKeeper stores.
-        pub is_seen: bool,
+        pub is_exact: bool,
         /// The time since then, rounded down to ten seconds, above a minute to minutes, and above two hours to hours.
         pub held_s: u64,
         /// The median of the lock's last holds. `null` if too few were recorded.

@@ -9,12 +9,12 @@ use crate::fact::{Client, FactPath};
 impl Wording for Effect {
     fn sentence(&self) -> String {
         match self {
-            Self::NoWaiters { at } => at_lock(at.as_ref(), "No client is waiting. The next one to ask gets the lock."),
-            Self::NextHolder { at, client } => at_lock(at.as_ref(), &format!("{} gets the lock next.", client.text())),
-            Self::MoreNextHolders { at, count } => at_lock(at.as_ref(), &more_next_holders(*count)),
-            Self::NextStillWaits { at, client, readers } => at_lock(at.as_ref(), &next_still_waits(client, *readers)),
-            Self::StillWaiting { at, count } => at_lock(at.as_ref(), &still_waiting(*count)),
-            Self::LateRelease { at, description } => at_lock(at.as_ref(), description.text()),
+            Self::NoWaiters { lock } => at_lock(lock.as_ref(), "No client is waiting. The next one to ask gets the lock."),
+            Self::NextHolder { lock, client } => at_lock(lock.as_ref(), &format!("{} gets the lock next.", client.text())),
+            Self::MoreNextHolders { lock, count } => at_lock(lock.as_ref(), &more_next_holders(*count)),
+            Self::NextStillWaits { lock, client, readers } => at_lock(lock.as_ref(), &next_still_waits(client, *readers)),
+            Self::StillWaiting { lock, count } => at_lock(lock.as_ref(), &still_waiting(*count)),
+            Self::LateRelease { lock, description } => at_lock(lock.as_ref(), description.text()),
             Self::MoreLocksReleased { count } => format!("Also releases {}.", counted(*count, "more lock")),
             Self::SessionStaysOpen { evicted: true } => "The session stays open, with its other znodes and waits.".into(),
             Self::SessionStaysOpen { evicted: false } => "The old holder's session stays open, with its other locks and waits.".into(),
@@ -28,7 +28,7 @@ impl Wording for Effect {
             Self::ItemMovedToTail { position } => item_moved_to_tail(position),
             Self::ItemGivenBack => "The item becomes available at its current position.".into(),
             Self::DataAndAclKept { size } => format!("Its data ({}) and its ACL stay the same.", bytes(*size)),
-            Self::ItemDeadLettered { letter } => format!("The item moves to `{}`, where no consumer of the queue takes it.", letter.text()),
+            Self::ItemDeadLettered { dead_letter } => format!("The item moves to `{}`, where no consumer of the queue takes it.", dead_letter.text()),
             Self::OriginStored => "Its original path, your name, your reason and the time are stored with it. You can replay it later.".into(),
             Self::ItemAdded { size, framed: false } => format!("Adds an item of {}.", bytes(*size)),
             Self::ItemAdded { size, framed: true } => format!("Adds an item of {}, including Curator's framing.", bytes(*size)),

@@ -130,9 +130,13 @@ pub(super) fn quota(
     )
 }
 
-pub(super) fn requests_pile_up(server: &Verbatim, since: Timestamp, at_least: u64) -> String {
+pub(super) fn requests_pile_up(
+    server: &Verbatim,
+    since: Timestamp,
+    min_outstanding: u64,
+) -> String {
     format!(
-        "{} has had at least {at_least} outstanding requests since {since:#}. Check its disk and its garbage collection, and look for a \
+        "{} has had at least {min_outstanding} outstanding requests since {since:#}. Check its disk and its garbage collection, and look for a \
          client that floods it.",
         server.text()
     )

@@ -49,7 +49,7 @@ impl Wording for FindingFact {
             Self::QuorumAtRisk { available, voters } => ensemble::quorum_at_risk(*available, *voters),
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
             Self::ReleasedHolderAlive { lock, kind, holder, address, released, is_confirmed } => released_holder(lock, *kind, holder, address.as_ref(), *released, *is_confirmed),
-            Self::RequestsPileUp { server, since, at_least } => ensemble::requests_pile_up(server, *since, *at_least),
+            Self::RequestsPileUp { server, since, min_outstanding } => ensemble::requests_pile_up(server, *since, *min_outstanding),
             Self::SelfWait { session, waiter, predecessor } => self_wait(*session, waiter, predecessor.as_ref()),
             Self::SequenceEnd { next, last, holder_count } => sequence_end(*next, *last, *holder_count),
             Self::ServerUnavailable { server, since, is_running } => ensemble::server_unavailable(server, *since, *is_running),
@@ -247,7 +247,7 @@ fn deadlock(
 
 fn held_long(hold: &LongHold) -> String {
     let duration = match hold.held_s {
-        seconds if !hold.is_seen => format!("up to {}", format_upper_bound(seconds * 1_000)),
+        seconds if !hold.is_exact => format!("up to {}", format_upper_bound(seconds * 1_000)),
         seconds @ ..60 => format!("{seconds} s"),
         seconds @ ..7_200 => format!("{}m", seconds / 60),
         seconds @ ..172_800 => format!("{}h", seconds / 3_600),

@@ -136,7 +136,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::QuorumAtRisk { available, voters } => format!("Only {available} of {voters} voting servers were available."),
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} used {percent} % of its quota.", znode.text()),
         Fact::ReleasedHolderAlive { holder, released, .. } => format!("{} may have kept working after its release at {released:#}.", holder.label()),
-        Fact::RequestsPileUp { server, at_least, .. } => format!("{} had at least {at_least} unanswered requests.", server.text()),
+        Fact::RequestsPileUp { server, min_outstanding, .. } => format!("{} had at least {min_outstanding} unanswered requests.", server.text()),
         Fact::SelfWait { session, .. } => format!("Session {session} held this lock and also waited for it."),
         Fact::SequenceEnd { next, last, .. } => format!("The sequence numbers of this directory reached {next} of {last}."),
         Fact::ServerUnavailable { server, is_running: true, .. } => format!("{} was outside the quorum.", server.text()),

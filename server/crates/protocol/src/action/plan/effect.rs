@@ -9,30 +9,30 @@ fact!(
     /// An expected consequence of a plan. Sizes are in bytes. `at` is set if the plan releases several locks.
     pub enum Effect {
         NoWaiters {
-            at: Option<NamedLock>,
+            lock: Option<NamedLock>,
         },
         NextHolder {
-            at: Option<NamedLock>,
+            lock: Option<NamedLock>,
             client: Client,
         },
         /// Clients that get the lock besides those that are named.
         MoreNextHolders {
-            at: Option<NamedLock>,
+            lock: Option<NamedLock>,
             count: u32,
         },
         /// The first waiter is a writer, and other readers still hold the lock.
         NextStillWaits {
-            at: Option<NamedLock>,
+            lock: Option<NamedLock>,
             client: Client,
             readers: u32,
         },
         StillWaiting {
-            at: Option<NamedLock>,
+            lock: Option<NamedLock>,
             count: u32,
         },
         /// The consequence of a late release by the old holder. `description` is from the recipe.
         LateRelease {
-            at: Option<NamedLock>,
+            lock: Option<NamedLock>,
             description: Verbatim,
         },
         /// Released locks that are not described.
@@ -66,7 +66,7 @@ fact!(
         },
         /// The item becomes a dead letter.
         ItemDeadLettered {
-            letter: FactPath,
+            dead_letter: FactPath,
         },
         OriginStored,
         /// `framed` is true if `size` includes Curator's framing.

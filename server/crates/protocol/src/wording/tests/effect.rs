@@ -21,32 +21,41 @@ fn lock_effects() -> Vec<Effect> {
         path: path("locks/pay"),
     };
     let next_waits = |readers| Effect::NextStillWaits {
-        at: None,
+        lock: None,
         client: client(),
         readers,
     };
 
     vec![
-        Effect::NoWaiters { at: None },
+        Effect::NoWaiters { lock: None },
         Effect::NextHolder {
-            at: None,
+            lock: None,
             client: client(),
         },
         Effect::NextHolder {
-            at: Some(lock),
+            lock: Some(lock),
             client: client(),
         },
-        Effect::MoreNextHolders { at: None, count: 1 },
-        Effect::MoreNextHolders { at: None, count: 2 },
+        Effect::MoreNextHolders {
+            lock: None,
+            count: 1,
+        },
+        Effect::MoreNextHolders {
+            lock: None,
+            count: 2,
+        },
         next_waits(1),
         next_waits(2),
-        Effect::StillWaiting { at: None, count: 1 },
         Effect::StillWaiting {
-            at: None,
+            lock: None,
+            count: 1,
+        },
+        Effect::StillWaiting {
+            lock: None,
             count: 18,
         },
         Effect::LateRelease {
-            at: None,
+            lock: None,
             description: from_recipe(),
         },
         Effect::MoreLocksReleased { count: 1 },
@@ -84,7 +93,7 @@ fn item_effects() -> Vec<Effect> {
         Effect::ItemGivenBack,
         Effect::DataAndAclKept { size: 1 },
         Effect::ItemDeadLettered {
-            letter: path("jobs-dead-letter/letter-1"),
+            dead_letter: path("jobs-dead-letter/letter-1"),
         },
         Effect::OriginStored,
         Effect::ItemAdded {

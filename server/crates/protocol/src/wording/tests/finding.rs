@@ -51,11 +51,11 @@ fn deadlocks() -> Vec<FindingFact> {
 }
 
 fn holders() -> Vec<FindingFact> {
-    let hold = |is_seen, held_s, usual_ms, waiter_count| LongHold {
+    let hold = |is_exact, held_s, usual_ms, waiter_count| LongHold {
         lock: path("locks/pay"),
         holder: client(),
         since: SINCE,
-        is_seen,
+        is_exact,
         held_s,
         usual_ms,
         waiter_count,
@@ -413,7 +413,7 @@ fn servers() -> Vec<FindingFact> {
         FindingFact::RequestsPileUp {
             server: server(),
             since: SINCE,
-            at_least: 100,
+            min_outstanding: 100,
         },
         FindingFact::MixedVersions {
             versions: ["3.8.0", "3.9.5"].map(Verbatim::new).into(),
