@@ -267,7 +267,7 @@ async fn stuck_lock_is_cured_from_its_finding() {
     .await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
-    let cure = "[data-testid=finding][data-code=watches_later] [data-testid=cure]";
+    let cure = "[data-testid=finding][data-code=watches_successor] [data-testid=cure]";
     browser
         .wait_for_texts(cure, &["kazoo before 2.9", writer])
         .await;

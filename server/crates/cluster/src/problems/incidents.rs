@@ -608,7 +608,7 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
 
         // Rare attempts need longer than any threshold: as long as the first time, and the wait for the first of them.
         let first_time_ms = match finding.statement.fact() {
-            Some(FindingFact::TurnedAway { since, .. }) => since.millis_until(record.since),
+            Some(FindingFact::ContendersGiveUp { since, .. }) => since.millis_until(record.since),
             _ => 0,
         };
         let again = Duration::from_millis(first_time_ms).saturating_mul(2);
@@ -1119,7 +1119,7 @@ mod tests {
         };
 
         for (code, seconds) in [
-            (FindingCode::TurnedAway, 420),
+            (FindingCode::ContendersGiveUp, 420),
             (FindingCode::QueueGrows, 840),
             (FindingCode::LeaderFlapping, 600),
             (FindingCode::PublishedLeaderDiffers, 30),
@@ -1144,7 +1144,7 @@ mod tests {
     fn restart_keeps_rare_attempts_while_their_holder_stays() {
         let path = ZnodePath::parse("/l").unwrap();
         let znode = path.child("holder").unwrap();
-        let fact = FindingFact::TurnedAway {
+        let fact = FindingFact::ContendersGiveUp {
             holder: Client::new(&znode, None, None),
             since: Timestamp(0),
         };

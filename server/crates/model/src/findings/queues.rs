@@ -26,7 +26,7 @@ fn queue_finding(
 }
 
 /// Claims of consumers whose items do not exist. Curator deletes an item before its claim, so they are ignored for some seconds.
-pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
+pub(super) fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
 
     for (path, orphans) in &state.observations.orphans {
@@ -36,7 +36,7 @@ pub(super) fn taken_orphan(state: &ClusterState, found: &mut Vec<Finding>) {
         let old: Vec<ZnodePath> = old.map(|(orphan, _)| orphan.path.clone()).collect();
         let Some(first) = old.first() else { continue };
 
-        let fact = FindingFact::TakenOrphan {
+        let fact = FindingFact::OrphanedClaim {
             count: saturating_u32(old.len()),
             example: first.into(),
         };
@@ -207,7 +207,7 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
             let (fact, severity) = if is_long(stat.ctime) {
                 (FindingFact::TakenLong { claim }, Severity::Warn)
             } else {
-                (FindingFact::TakenIdle { claim }, Severity::Info)
+                (FindingFact::ConsumerDisconnected { claim }, Severity::Info)
             };
 
             found.push(queue_finding(path, fact, severity, vec![item, claim_path]));

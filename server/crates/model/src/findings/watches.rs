@@ -53,7 +53,7 @@ fn silent_waiter_finding(
     let client = Client::of(waiter);
     let znode = (&waiter.path).into();
     let fact = match (later, silent.deleted.first()) {
-        (Some(later), _) => FindingFact::WatchesLater {
+        (Some(later), _) => FindingFact::WatchesSuccessor {
             waiter: client,
             znode,
             watched: later.into(),
@@ -85,10 +85,10 @@ fn silent_waiter_finding(
     ))
 }
 
-pub(super) fn watches_later(state: &ClusterState, found: &mut Vec<Finding>) {
+pub(super) fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         for (reader, writer) in state.stuck_readers(&lock) {
-            let fact = FindingFact::WatchesLater {
+            let fact = FindingFact::WatchesSuccessor {
                 waiter: Client::of(&reader),
                 znode: (&reader.path).into(),
                 watched: (&writer.path).into(),

@@ -61,7 +61,7 @@ pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refus
 
     let finding = match cure.blockage {
         Blockage::WedgedSemaphore { .. } => CurableFinding::WedgedSemaphore,
-        Blockage::WatchesLater { .. } => CurableFinding::WatchesLater,
+        Blockage::WatchesSuccessor { .. } => CurableFinding::WatchesSuccessor,
         Blockage::BlockedSemaphore { .. } => CurableFinding::BlockedSemaphore,
         Blockage::HolderWithoutSession { .. } => {
             contender.check_deletable(state)?;
@@ -110,7 +110,7 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
         .filter(|lock| lock.directory.path == path);
     let stuck = watched.flat_map(|lock| state.stuck_readers(&lock));
     let writers = stuck.map(|(reader, writer)| LockCure {
-        blockage: Blockage::WatchesLater {
+        blockage: Blockage::WatchesSuccessor {
             reader: FactPath::from(&reader.path),
             writer: FactPath::from(&writer.path),
         },

@@ -172,7 +172,7 @@ fn lease_finding(
     let fact = if has_ended {
         FindingFact::LeaseEnded { end }
     } else {
-        FindingFact::LeaseRuns { end }
+        FindingFact::LeaseValid { end }
     };
 
     Some(lock_finding(

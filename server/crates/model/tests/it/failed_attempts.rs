@@ -196,7 +196,7 @@ impl Scene {
     }
 
     fn is_reported(&self) -> bool {
-        find(&self.now, FindingCode::TurnedAway).is_some()
+        find(&self.now, FindingCode::ContendersGiveUp).is_some()
     }
 }
 

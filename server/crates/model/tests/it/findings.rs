@@ -437,18 +437,21 @@ fn orphaned_mark_is_reported_when_it_stays() {
     // Curator's consumer deletes the item, and then its claim.
     zk.delete("/q/queue-0000000000");
     let deleted = with_tree(&now, zk.tree.clone());
-    assert_eq!(find(&after_seconds(now, 9), FindingCode::TakenOrphan), None);
+    assert_eq!(
+        find(&after_seconds(now, 9), FindingCode::OrphanedClaim),
+        None
+    );
     assert_eq!(
         (
-            find(&deleted, FindingCode::TakenOrphan),
-            find(&after_seconds(deleted, 4), FindingCode::TakenOrphan)
+            find(&deleted, FindingCode::OrphanedClaim),
+            find(&after_seconds(deleted, 4), FindingCode::OrphanedClaim)
         ),
         (None, None)
     );
 
     let later = after_seconds(zk.revision(), 5);
     assert_eq!(
-        expect_finding(&later, FindingCode::TakenOrphan).members,
+        expect_finding(&later, FindingCode::OrphanedClaim).members,
         [at("/q-locks/queue-0000000000")]
     );
 
@@ -456,7 +459,7 @@ fn orphaned_mark_is_reported_when_it_stays() {
     zk.ephemeral("/q-locks/queue-0000000000", 8);
     let claimed_again = with_tree(&later, zk.tree.clone());
     assert_eq!(
-        find(&claimed_again, FindingCode::TakenOrphan),
+        find(&claimed_again, FindingCode::OrphanedClaim),
         None,
         "it is a new claim"
     );
@@ -518,7 +521,7 @@ fn item_of_disconnected_consumer_is_reported() {
 
     assert_eq!(
         disconnected.map(|finding| finding.code()),
-        [FindingCode::TakenIdle, FindingCode::TakenLong]
+        [FindingCode::ConsumerDisconnected, FindingCode::TakenLong]
     );
 }
 

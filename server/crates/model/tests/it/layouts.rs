@@ -39,7 +39,7 @@ fn ended_kazoo_lease_has_no_holder() {
     let runs = lease("1970-01-01T00:00:02");
     assert_eq!(
         (runs.findings[0].code(), runs.held_by),
-        (FindingCode::LeaseRuns, 1)
+        (FindingCode::LeaseValid, 1)
     );
     assert_eq!(runs.holders[0].state, MemberState::Holding);
     let root = r#"/lease_holder = {"version": 1, "holder": "h", "end": "1970-01-01T00:00:02"}"#;

@@ -669,7 +669,7 @@ fn kazoo_lease_shows_holder_and_end() {
     assert_eq!(lock.holders[0].session, None);
 
     let runs = &lock.findings[0];
-    assert_eq!(runs.code(), FindingCode::LeaseRuns);
+    assert_eq!(runs.code(), FindingCode::LeaseValid);
     assert_contains(&runs.statement.to_string(), "2026-11-23 22:04:55 UTC");
 }
 

@@ -294,7 +294,7 @@ fn lock_recognised_by_watches_is_recorded() {
 fn queue_sample_is_hidden_if_its_items_may_be() {
     let finding = |queue: &str| {
         let scope = FindingScope::Queue(at(queue));
-        let fact = FindingFact::TakenOrphan {
+        let fact = FindingFact::OrphanedClaim {
             count: 1,
             example: at(queue).into(),
         };

@@ -659,7 +659,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     );
 
     let stuck = with_same_reports(&now, "/l", &[(&reader, &[3]), (&writer, &[2])]);
-    let found = finding_list(&stuck, Some(FindingCode::WatchesLater), 9).rows;
+    let found = finding_list(&stuck, Some(FindingCode::WatchesSuccessor), 9).rows;
     assert_eq!(found[0].members, [at(&reader), at(&writer)], "{found:?}");
 
     let (_, cures) = views::remedies(&stuck, &at("/l"));

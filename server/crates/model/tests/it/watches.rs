@@ -105,7 +105,7 @@ fn reader_that_watches_later_writer_is_reported() {
 
     let stuck = with_same_reports(&now, "/l", &[(&later, &[2]), (&reader, &[3])]);
     assert!(
-        expect_finding(&stuck, FindingCode::WatchesLater)
+        expect_finding(&stuck, FindingCode::WatchesSuccessor)
             .statement
             .to_string()
             .contains("kazoo before 2.9")

@@ -222,7 +222,7 @@ fact!(
         /// A Curator semaphore has more leases than it allows.
         WedgedSemaphore { lease: FactPath },
         /// A reader of kazoo before 2.9 waits for a later writer.
-        WatchesLater { reader: FactPath, writer: FactPath },
+        WatchesSuccessor { reader: FactPath, writer: FactPath },
         /// The first waiter of a semaphore does not take its turn.
         BlockedSemaphore { waiter: FactPath },
         /// The znode of a holder has outlived its session.

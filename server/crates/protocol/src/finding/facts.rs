@@ -25,6 +25,14 @@ fact!(
             znode: FactPath,
             since: Timestamp,
         },
+        /// The consumer that has taken an item has no connection.
+        ConsumerDisconnected { claim: ItemClaim },
+        /// A lock keeps its holder while other clients try to acquire it and give up.
+        ContendersGiveUp {
+            holder: Client,
+            /// When the console saw the first of these attempts.
+            since: Timestamp,
+        },
         /// Sessions wait for each other.
         Deadlock {
             session_count: u32,
@@ -91,7 +99,7 @@ fact!(
         /// A lease with a fixed end has ended.
         LeaseEnded { end: Excerpt },
         /// A lease with a fixed end is valid.
-        LeaseRuns { end: Excerpt },
+        LeaseValid { end: Excerpt },
         /// A directory has many empty directories of unused locks.
         LeftOverDirectories {
             count: u32,
@@ -128,6 +136,8 @@ fact!(
             since: Timestamp,
             cure: Verbatim,
         },
+        /// Consumers have claims on items that do not exist.
+        OrphanedClaim { count: u32, example: FactPath },
         /// A contender remains when its client dies.
         PersistentContender { znode: FactPath },
         /// Members of a system are registered with znodes that outlive their processes.
@@ -241,18 +251,8 @@ fact!(
             /// Why the queue should be left alone, if it belongs to another system.
             protection: Option<Verbatim>,
         },
-        /// The consumer that has taken an item has no connection.
-        TakenIdle { claim: ItemClaim },
         /// An item has been taken for longer than the threshold.
         TakenLong { claim: ItemClaim },
-        /// Consumers have claims on items that do not exist.
-        TakenOrphan { count: u32, example: FactPath },
-        /// A lock keeps its holder while other clients try to acquire it and give up.
-        TurnedAway {
-            holder: Client,
-            /// When the console saw the first of these attempts.
-            since: Timestamp,
-        },
         /// Clients of two libraries contend for one lock.
         TwoLibraries {
             first: Client,
@@ -263,7 +263,7 @@ fact!(
         /// The first waiter of a lock has waited for longer than the threshold.
         WaitingLong { waiter: Client, since: Timestamp },
         /// A waiter watches a contender behind it, as kazoo's readers did before 2.9.
-        WatchesLater {
+        WatchesSuccessor {
             waiter: Client,
             znode: FactPath,
             watched: FactPath,

@@ -17,6 +17,8 @@ impl Wording for FindingFact {
         match self {
             Self::BlockedQueue { item, host, since, is_running, waiting, cure } => system::blocked_queue(item, host, *since, *is_running, *waiting, cure),
             Self::BlockedSemaphore { waiter, znode, since } => blocked_semaphore(waiter, znode, *since),
+            Self::ConsumerDisconnected { claim } => taken_item(claim, "is not finished"),
+            Self::ContendersGiveUp { holder, since } => contenders_give_up(holder, *since),
             Self::Deadlock { session_count, since, cycle, advice } => deadlock(*session_count, *since, cycle, advice),
             Self::EnsembleDown { since, answering } => ensemble::down(*since, *answering),
             Self::FollowerLags { server, since } => ensemble::follower_lags(server, *since),
@@ -31,13 +33,14 @@ impl Wording for FindingFact {
             Self::LeaderFlapping { min_terms, since } => leader_flapping(*min_terms, *since),
             Self::LeakedContender { session, first, second, is_holding } => leaked_contender(*session, first, second, *is_holding),
             Self::LeaseEnded { end } => lease_ended(end),
-            Self::LeaseRuns { end } => lease_runs(end),
+            Self::LeaseValid { end } => lease_valid(end),
             Self::LeftOverDirectories { count, example, created } => left_over_directories(*count, example, *created),
             Self::ListSize { percent, full_in } => list_size(*percent, *full_in),
             Self::MixedVersions { versions } => ensemble::mixed_versions(versions),
             Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
             Self::NoConsumer { since, first_item, created, protection } => no_consumer(*since, first_item, *created, protection.as_ref()),
             Self::NoLeader { system, role, member, since, cure } => system::no_leader(system, role, member, *since, cure),
+            Self::OrphanedClaim { count, example } => orphaned_claim(*count, example),
             Self::PersistentContender { znode } => persistent_contender(znode),
             Self::PersistentRegistration { system, example, count, cure } => system::persistent_registration(system, example, *count, cure),
             Self::PhantomWaiter { session, watched } => phantom_waiter(*session, watched),
@@ -54,13 +57,10 @@ impl Wording for FindingFact {
             Self::SequenceEnd { next, last, holder_count } => sequence_end(*next, *last, *holder_count),
             Self::ServerUnavailable { server, since, is_running } => ensemble::server_unavailable(server, *since, *is_running),
             Self::StuckHead { item, since, protection } => stuck_head(item, *since, protection.as_ref()),
-            Self::TakenIdle { claim } => taken_item(claim, "is not finished"),
             Self::TakenLong { claim } => taken_item(claim, "is stuck"),
-            Self::TakenOrphan { count, example } => taken_orphan(*count, example),
-            Self::TurnedAway { holder, since } => turned_away(holder, *since),
             Self::TwoLibraries { first, second, exclusion } => two_libraries(first, second, *exclusion),
             Self::WaitingLong { waiter, since } => waiting_long(waiter, *since),
-            Self::WatchesLater { waiter, znode, watched, has_cure } => watches_later(waiter, znode, watched, *has_cure),
+            Self::WatchesSuccessor { waiter, znode, watched, has_cure } => watches_successor(waiter, znode, watched, *has_cure),
             Self::WedgedSemaphore { lease, since } => wedged_semaphore(lease, *since),
             Self::ZxidWentBack { at, from, to } => zxid_went_back(*at, *from, *to),
         }
@@ -73,6 +73,14 @@ impl FindingCode {
         match self {
             Self::BlockedQueue => ("queue blocked by a host", "queues blocked by a host"),
             Self::BlockedSemaphore => ("blocked semaphore", "blocked semaphores"),
+            Self::ConsumerDisconnected => (
+                "item of a disconnected consumer",
+                "items of disconnected consumers",
+            ),
+            Self::ContendersGiveUp => (
+                "lock that clients give up on",
+                "locks that clients give up on",
+            ),
             Self::Deadlock => ("deadlock", "deadlocks"),
             Self::EnsembleDown => ("outage of ZooKeeper", "outages of ZooKeeper"),
             Self::FollowerLags => ("lagging follower", "lagging followers"),
@@ -91,7 +99,7 @@ impl FindingCode {
             Self::LeaderFlapping => ("unstable leader", "unstable leaders"),
             Self::LeakedContender => ("leaked contender", "leaked contenders"),
             Self::LeaseEnded => ("ended lease", "ended leases"),
-            Self::LeaseRuns => ("valid lease", "valid leases"),
+            Self::LeaseValid => ("valid lease", "valid leases"),
             Self::LeftOverDirectories => (
                 "location with leftover directories",
                 "locations with leftover directories",
@@ -107,6 +115,7 @@ impl FindingCode {
             ),
             Self::NoConsumer => ("queue without consumers", "queues without consumers"),
             Self::NoLeader => ("missing leader", "missing leaders"),
+            Self::OrphanedClaim => ("claim without an item", "claims without an item"),
             Self::PersistentContender => ("persistent contender", "persistent contenders"),
             Self::PersistentRegistration => ("persistent registration", "persistent registrations"),
             Self::PhantomWaiter => ("phantom waiter", "phantom waiters"),
@@ -138,22 +147,13 @@ impl FindingCode {
             ),
             Self::ServerUnavailable => ("unavailable server", "unavailable servers"),
             Self::StuckHead => ("queue with a stuck head", "queues with a stuck head"),
-            Self::TakenIdle => (
-                "item of a disconnected consumer",
-                "items of disconnected consumers",
-            ),
             Self::TakenLong => ("stuck item", "stuck items"),
-            Self::TakenOrphan => ("claim without an item", "claims without an item"),
-            Self::TurnedAway => (
-                "lock that clients give up on",
-                "locks that clients give up on",
-            ),
             Self::TwoLibraries => (
                 "lock shared by two libraries",
                 "locks shared by two libraries",
             ),
             Self::WaitingLong => ("long wait", "long waits"),
-            Self::WatchesLater => (
+            Self::WatchesSuccessor => (
                 "waiter that watches the wrong znode",
                 "waiters that watch the wrong znode",
             ),
@@ -356,7 +356,7 @@ fn lease_ended(end: &Excerpt) -> String {
     )
 }
 
-fn lease_runs(end: &Excerpt) -> String {
+fn lease_valid(end: &Excerpt) -> String {
     format!(
         "The lease is valid until {}, according to its holder's clock. It does not end with the holder's session.",
         end.text()
@@ -416,7 +416,7 @@ fn released_holder(
     )
 }
 
-fn turned_away(holder: &Client, since: Timestamp) -> String {
+fn contenders_give_up(holder: &Client, since: Timestamp) -> String {
     format!(
         "{} keeps this lock while other clients try to acquire it and give up, again and again since {since:#}. They do not stay in \
          the queue, but the directory's counters show their attempts. If the holder hangs or has forgotten the lock, restart its client.",
@@ -444,7 +444,12 @@ fn predecessor_gone(waiter: &Client, znode: &FactPath, watched: &FactPath) -> St
     )
 }
 
-fn watches_later(waiter: &Client, znode: &FactPath, watched: &FactPath, has_cure: bool) -> String {
+fn watches_successor(
+    waiter: &Client,
+    znode: &FactPath,
+    watched: &FactPath,
+    has_cure: bool,
+) -> String {
     let watched = watched.name();
     let advice = if has_cure {
         format!("Delete {watched}, or end its session")
@@ -600,7 +605,7 @@ fn taken_item(claim: &ItemClaim, state: &str) -> String {
     )
 }
 
-fn taken_orphan(count: u32, example: &FactPath) -> String {
+fn orphaned_claim(count: u32, example: &FactPath) -> String {
     let example = example.name();
     let problem = match count {
         1 => format!("{example} is marked as taken but no longer exists"),

@@ -25,7 +25,7 @@ impl Wording for Guard {
             Self::StillHolder { znode } => format!("`{}` still holds the lock.", znode.name()),
             Self::AllStillHolders => "Each znode is still a holder.".into(),
             Self::StillBlocked { finding: CurableFinding::WedgedSemaphore } => "The semaphore is still wedged.".into(),
-            Self::StillBlocked { finding: CurableFinding::WatchesLater } => "The reader still waits for the later writer.".into(),
+            Self::StillBlocked { finding: CurableFinding::WatchesSuccessor } => "The reader still waits for the later writer.".into(),
             Self::StillBlocked { finding: CurableFinding::BlockedSemaphore } => "The first waiter still has not taken its turn.".into(),
             Self::StillBlocked { finding: CurableFinding::HolderWithoutSession } => "No server reports the holder's session.".into(),
             Self::AtomicRelease => "All locks are released in one transaction. If one has changed, none is released.".into(),

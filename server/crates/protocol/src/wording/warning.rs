@@ -117,7 +117,7 @@ impl Wording for Blockage {
                 "The session of `{}` no longer exists, so the znode never expires. Its client has lost the lock with its session.",
                 holder.name()
             ),
-            Self::WatchesLater { reader, writer } => format!(
+            Self::WatchesSuccessor { reader, writer } => format!(
                 "`{}` watches `{}`, which is behind it and waits for it, so neither continues (a bug in kazoo before 2.9). The reader \
                  looks like the holder, but no client holds the lock.",
                 reader.name(),

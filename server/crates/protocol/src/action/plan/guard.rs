@@ -89,7 +89,7 @@ fact!(
     #[derive(Copy)]
     pub enum CurableFinding {
         WedgedSemaphore,
-        WatchesLater,
+        WatchesSuccessor,
         BlockedSemaphore,
         HolderWithoutSession,
     }

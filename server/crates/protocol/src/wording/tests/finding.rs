@@ -123,7 +123,7 @@ fn holders() -> Vec<FindingFact> {
             znode: path(HOLDER),
             session: session(),
         },
-        FindingFact::TurnedAway {
+        FindingFact::ContendersGiveUp {
             holder: client(),
             since: SINCE,
         },
@@ -133,7 +133,7 @@ fn holders() -> Vec<FindingFact> {
         abandoned(Some(Excerpt::new(&znode("slots/8f3a"), CLIENT_NAME))),
         abandoned(None),
         FindingFact::LeaseEnded { end: end() },
-        FindingFact::LeaseRuns { end: end() },
+        FindingFact::LeaseValid { end: end() },
         FindingFact::PersistentContender {
             znode: path(HOLDER),
         },
@@ -152,7 +152,7 @@ fn waiters() -> Vec<FindingFact> {
         waiter: path(WAITER),
         predecessor,
     };
-    let watches_later = |has_cure| FindingFact::WatchesLater {
+    let watches_successor = |has_cure| FindingFact::WatchesSuccessor {
         waiter: client(),
         znode: path(HOLDER),
         watched: path(WAITER),
@@ -171,8 +171,8 @@ fn waiters() -> Vec<FindingFact> {
             znode: path("locks/pay/lock-0000000008"),
             session: OTHER_SESSION,
         })),
-        watches_later(true),
-        watches_later(false),
+        watches_successor(true),
+        watches_successor(false),
         FindingFact::NeverWakes {
             waiter: client(),
             znode: path(WAITER),
@@ -268,7 +268,7 @@ fn queues() -> Vec<FindingFact> {
         address: address.map(Verbatim::new),
         activity,
     };
-    let orphans = |count| FindingFact::TakenOrphan {
+    let orphans = |count| FindingFact::OrphanedClaim {
         count,
         example: path(ITEM),
     };
@@ -287,7 +287,7 @@ fn queues() -> Vec<FindingFact> {
         grows(10, 600, 540, None),
         grows(120, 90, 60, protection()),
         grows(2_880, 100, 70, None),
-        FindingFact::TakenIdle {
+        FindingFact::ConsumerDisconnected {
             claim: claim(Some(session()), None, ConsumerActivity::Disconnected),
         },
         FindingFact::TakenLong {

@@ -42,7 +42,7 @@ fn guards() {
             finding: CurableFinding::WedgedSemaphore,
         },
         Guard::StillBlocked {
-            finding: CurableFinding::WatchesLater,
+            finding: CurableFinding::WatchesSuccessor,
         },
         Guard::StillBlocked {
             finding: CurableFinding::BlockedSemaphore,

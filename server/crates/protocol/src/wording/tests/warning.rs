@@ -85,7 +85,7 @@ fn lock_warnings() -> Vec<Warning> {
         cure(Blockage::WedgedSemaphore {
             lease: path("slots/leases/lease-0000000004"),
         }),
-        cure(Blockage::WatchesLater {
+        cure(Blockage::WatchesSuccessor {
             reader: path("locks/pay/read-0000000001"),
             writer: path("locks/pay/write-0000000002"),
         }),
