@@ -523,7 +523,7 @@ fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {
     let key = &request.idempotency_key;
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if key.is_empty() || key.len() > 64 || !key.chars().all(is_valid) {
-        return Err(OperationRefusal::InvalidKey.into());
+        return Err(OperationRefusal::InvalidIdempotencyKey.into());
     }
 
     let ticket = request.ticket.as_deref().unwrap_or_default();

@@ -92,7 +92,7 @@ async fn password_gives_access_until_acl_is_restored() {
     assert_eq!(create(&client, "b").await, Ok(()));
     assert_eq!(
         refusal_code(console, &restore).await,
-        RefusalCode::NothingKept
+        RefusalCode::NothingToRestore
     );
     check_secrets(console, &executed.audit_id).await;
 }

@@ -101,7 +101,7 @@ async fn taken_item_is_returned_by_force() {
 
     assert_eq!(
         refusal_code(console, &give_back(&taken, ReturnPosition::Same, false)).await,
-        RefusalCode::OwnerAlive
+        RefusalCode::ConsumerAlive
     );
 
     let (plan, executed) = console
@@ -274,7 +274,7 @@ async fn deleted_item_is_restored_once() {
     assert_eq!(client.get_data(item.path.as_str()).await.unwrap().0, b"one");
     assert_eq!(
         refusal_code(console, &restore).await,
-        RefusalCode::NothingKept,
+        RefusalCode::NothingToRestore,
         "restored already"
     );
 
@@ -284,7 +284,7 @@ async fn deleted_item_is_restored_once() {
 
     assert_eq!(
         refusal_code(console, &restore).await,
-        RefusalCode::NothingKept,
+        RefusalCode::NothingToRestore,
         "even after it was taken"
     );
 
@@ -293,7 +293,7 @@ async fn deleted_item_is_restored_once() {
     });
     assert_eq!(
         refusal_code(console, &nothing).await,
-        RefusalCode::NothingKept,
+        RefusalCode::NothingToRestore,
         "a restore deletes nothing"
     );
 }

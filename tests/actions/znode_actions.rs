@@ -107,7 +107,7 @@ async fn second_editor_never_overwrites_the_first() {
         "an undo can be undone"
     );
     let again = admin.plan(&restore(&executed)).await.unwrap_err();
-    assert_eq!(again.code, RefusalCode::NothingKept);
+    assert_eq!(again.code, RefusalCode::NothingToRestore);
 }
 
 #[tokio::test]

@@ -276,7 +276,7 @@ fn expired_request(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
 /// The test ID and the label of the button that plans an alternative to a refused action.
 fn alternative(error: &ApiError) -> Option<(&'static str, &'static str)> {
     match error.code()? {
-        RefusalCode::OwnerAlive => Some(("plan-force", "Plan by force…")),
+        RefusalCode::ConsumerAlive => Some(("plan-force", "Plan by force…")),
         _ => None,
     }
 }

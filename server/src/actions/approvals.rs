@@ -72,11 +72,11 @@ impl ActionContext {
         let request = self
             .find(id)
             .filter(|known| known.id == id && known.state.is_request());
-        let request = request.ok_or(OperationRefusal::RequestMissing)?;
+        let request = request.ok_or(OperationRefusal::ApprovalRequestMissing)?;
         self.check_approver_rules(&request).await?;
 
         if verdict == Verdict::Approve && self.has_changed(&request).await {
-            return Err(OperationRefusal::RequestOutdated.into());
+            return Err(OperationRefusal::ApprovalRequestOutdated.into());
         }
 
         let audit = &self.app.audit;
@@ -107,7 +107,7 @@ impl ActionContext {
         let plan = request
             .plan
             .as_ref()
-            .ok_or(OperationRefusal::RequestMissing)?;
+            .ok_or(OperationRefusal::ApprovalRequestMissing)?;
         let permissions = BTreeSet::from([Permission::Approve]);
 
         let authorizer = &self.app.authorizer;
@@ -127,7 +127,7 @@ fn check_decision(request: &Operation, approver: &Principal, digest: &str) -> Re
     let refusal = if !approver.can_approve() {
         OperationRefusal::NotApprover
     } else if approver.subject == request.owner {
-        OperationRefusal::OwnRequest
+        OperationRefusal::OwnApprovalRequest
     } else if digest != request.digest {
         OperationRefusal::OtherPlanReviewed
     } else {

@@ -322,10 +322,10 @@ fn refused_outcome(code: RefusalCode) -> BulkOutcome {
         RefusalCode::Changed
         | RefusalCode::Taken
         | RefusalCode::NotTaken
-        | RefusalCode::OwnerAlive
+        | RefusalCode::ConsumerAlive
         | RefusalCode::NotItem
         | RefusalCode::NoNode
-        | RefusalCode::NothingKept
+        | RefusalCode::NothingToRestore
         | RefusalCode::NotEmpty
         | RefusalCode::Exists
         | RefusalCode::NoQueue => BulkOutcome::Changed,

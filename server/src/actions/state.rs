@@ -108,7 +108,7 @@ pub(super) fn transition(state: &State, event: Event) -> Result<State, Refusal> 
             approval: Some(approval),
         },
         (State::Rejected(DecidedRequest { decision, .. }), Event::Execute(_)) => {
-            return Err(OperationRefusal::RequestRejected {
+            return Err(OperationRefusal::ApprovalRequestRejected {
                 by: Verbatim::new(decision.by),
                 reason: decision.reason.map(Verbatim::new),
             }
@@ -160,7 +160,7 @@ fn undecidable(state: &State) -> Refusal {
         Some(decided) => OperationRefusal::AlreadyDecided {
             by: Verbatim::new(&decided.decision.by),
         },
-        None => OperationRefusal::RequestMissing,
+        None => OperationRefusal::ApprovalRequestMissing,
     }
     .into()
 }

@@ -175,13 +175,13 @@ impl Store {
 
 fn repeated(earlier: Arc<Operation>, cluster: &str, digest: &str) -> Result<Admission, Refusal> {
     if earlier.cluster != cluster || earlier.digest != digest {
-        return Err(OperationRefusal::KeyOfOtherPlan.into());
+        return Err(OperationRefusal::IdempotencyKeyReused.into());
     }
 
     if earlier.is_started_job() || matches!(earlier.state, State::Finished(..)) {
         Ok(Admission::Repeated(earlier))
     } else {
-        Err(OperationRefusal::KeyInUse.into())
+        Err(OperationRefusal::IdempotencyKeyInUse.into())
     }
 }
 
@@ -403,7 +403,7 @@ impl Operations {
         {
             Ok(())
         } else {
-            Err(OperationRefusal::TooManyRequests.into())
+            Err(OperationRefusal::TooManyApprovalRequests.into())
         }
     }
 

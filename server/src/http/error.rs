@@ -77,14 +77,14 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::Overlaps
         | RefusalCode::Taken
         | RefusalCode::NotTaken
-        | RefusalCode::OwnerAlive
+        | RefusalCode::ConsumerAlive
         | RefusalCode::Exists
         | RefusalCode::RecipeExists => StatusCode::CONFLICT,
         RefusalCode::NotHolder
         | RefusalCode::HolderWaits
         | RefusalCode::NotItem
         | RefusalCode::NotAllowed
-        | RefusalCode::NothingKept
+        | RefusalCode::NothingToRestore
         | RefusalCode::NotConfirmed
         | RefusalCode::NoReason
         | RefusalCode::NoTicket

@@ -40,7 +40,7 @@ pub(super) async fn require_key(
     };
 
     response.unwrap_or_else(|| {
-        let refusal = Refusal::from(SignInRefusal::KeyNeeded);
+        let refusal = Refusal::from(SignInRefusal::SignInLinkRequired);
         if accepts(headers, "text/html") {
             (StatusCode::UNAUTHORIZED, refusal.to_string()).into_response()
         } else {

@@ -349,7 +349,7 @@ impl Recorder {
             return Err(ReadRefusal::TimeInFuture.into());
         }
         if !self.wait_until_written(at).await && !self.periods.lock().files.is_empty() {
-            return Err(ReadRefusal::MomentNotWritten.into());
+            return Err(ReadRefusal::MomentNotRecordedYet.into());
         }
 
         let periods = self.periods.lock();

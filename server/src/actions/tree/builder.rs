@@ -162,7 +162,7 @@ impl TreeBuilder {
         if let ChangeKind::Create { acl, .. } | ChangeKind::SetAcl { acl, .. } = &change.kind
             && !is_complete(acl)
         {
-            return Err(TreeRefusal::HashesMissing { path: path() }.into());
+            return Err(TreeRefusal::PasswordHashesMissing { path: path() }.into());
         }
         let limit = self.preflight.limit();
         if change.transaction_bytes(limit) > limit.max_bytes {
@@ -178,7 +178,7 @@ impl TreeBuilder {
         path: &ZnodePath,
         parent: &ZnodePath,
     ) -> Checked<Option<ZnodePath>> {
-        let cannot_create = || TreeRefusal::CannotCreateIn {
+        let cannot_create = || TreeRefusal::CreatePermissionMissing {
             directory: parent.into(),
         };
 

@@ -217,7 +217,7 @@ pub(super) fn conflict(
 
     let stat = match stat {
         Ok(stat) => stat,
-        Err(Error::NoNode) => return Some(TreeRefusal::DeletedByOthers { path }.into()),
+        Err(Error::NoNode) => return Some(TreeRefusal::AlreadyDeleted { path }.into()),
         Err(_) => return None,
     };
 

@@ -228,7 +228,7 @@ impl<'a> TreeRun<'a> {
             ChangeKind::Create { .. } => parent_missing(path.parent()?)?,
             ChangeKind::RaiseCounter { .. } => parent_missing(path.clone())?,
             ChangeKind::Delete { .. } if change.copy.is_some() && self.vanished.contains(path) => {
-                TreeRefusal::DeletedByOthers { path: path.into() }
+                TreeRefusal::AlreadyDeleted { path: path.into() }
             }
             ChangeKind::Delete { .. } if self.not_empty.contains(path) => {
                 TreeRefusal::HasOtherChildren { path: path.into() }

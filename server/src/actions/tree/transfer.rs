@@ -431,7 +431,7 @@ impl<'a> TransferPlanner<'a> {
             return Err(unreadable(path));
         }
         if self.exposure.reveals(&source_path, path) {
-            return Err(TreeRefusal::LeavesItsMask { path: path.into() }.into());
+            return Err(TreeRefusal::CopyUnmasksData { path: path.into() }.into());
         }
         if path.depth() > Tree::MAX_DEPTH {
             return Err(TreeRefusal::TargetTooDeep { path: path.into() }.into());
@@ -877,7 +877,7 @@ async fn check_deletable(preflight: &mut Preflight, deletions: &[Change]) -> Res
             && preflight.grants(&acl, DELETE).await? == Some(false)
         {
             let directory = directory.into();
-            return Err(TreeRefusal::CannotDeleteIn { directory }.into());
+            return Err(TreeRefusal::DeletePermissionMissing { directory }.into());
         }
     }
 

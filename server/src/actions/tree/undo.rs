@@ -223,7 +223,7 @@ impl ActionContext {
         if draft.job.parts.is_empty() {
             return Err(match draft.into_first_refusal() {
                 Some(refusal) => refusal,
-                None if was_undone => RestoreRefusal::RestoredAlready.into(),
+                None if was_undone => RestoreRefusal::AlreadyRestored.into(),
                 None => RestoreRefusal::NothingToUndo.into(),
             });
         }
@@ -746,7 +746,9 @@ impl ClusterUndo {
         let (current, expected) = match self.builder.preflight.acl(&path).await? {
             Ok(read) => read,
             Err(Error::NoAuth) => {
-                return Ok(Err(TreeRefusal::AdminLost { path: path.into() }.into()));
+                return Ok(Err(
+                    TreeRefusal::AdminPermissionLost { path: path.into() }.into()
+                ));
             }
             Err(_) => return Ok(Err(ZnodeRefusal::TargetDeleted { path: path.into() }.into())),
         };

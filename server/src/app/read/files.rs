@@ -25,7 +25,10 @@ const MAX_NAMING_TIME: Duration = Duration::from_millis(500);
 
 impl Read for FilesRequest {
     async fn answer(self, source: Source) -> Result<FilesSummary, Refusal> {
-        let files = source.unredacted.files().ok_or(ReadRefusal::NoFiles)?;
+        let files = source
+            .unredacted
+            .files()
+            .ok_or(ReadRefusal::NotDataDirectory)?;
         Ok(files.directory().summary().clone())
     }
 }
@@ -61,7 +64,10 @@ fn logged_changes(
     request: LoggedChangesRequest,
     limit: usize,
 ) -> Result<ChangePage, Refusal> {
-    let (files, end) = source.visible.files().ok_or(ReadRefusal::NoFiles)?;
+    let (files, end) = source
+        .visible
+        .files()
+        .ok_or(ReadRefusal::NotDataDirectory)?;
     let directory = files.directory();
     let until = match request.before {
         Some(before) => directory.at_zxid(Zxid(before.0.saturating_sub(1))),
@@ -101,7 +107,10 @@ fn logged_changes(
 
 /// The sums of all changes, the largest first. Paths are cut after `depth` names. Blocks.
 fn totals(source: &Source, by: TotalsBy, depth: usize) -> Result<Vec<Total>, Refusal> {
-    let (files, end) = source.visible.files().ok_or(ReadRefusal::NoFiles)?;
+    let (files, end) = source
+        .visible
+        .files()
+        .ok_or(ReadRefusal::NotDataDirectory)?;
     let directory = files.directory();
     let filter = ChangeFilter {
         until: Some(end),

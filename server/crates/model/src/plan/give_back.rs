@@ -38,7 +38,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         .and_then(|client| client.connected);
     let is_disconnected = connected == Some(false);
     if !is_disconnected && !action.force {
-        return Err(owner_alive(session, connected));
+        return Err(consumer_alive(session, connected));
     }
 
     let version = claim_znode.stat().version;
@@ -105,7 +105,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     })
 }
 
-fn owner_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
+fn consumer_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
     let certain = connected == Some(true);
     match session {
         Some(session) => ItemRefusal::ConsumerAlive { session, certain }.into(),

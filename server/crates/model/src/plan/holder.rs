@@ -188,7 +188,7 @@ impl<'a> LockMember<'a> {
                 let parent = path
                     .parent()
                     .and_then(|path| Some((state.tree.get(&path)?.stat().czxid, path)));
-                let (czxid, path) = parent.ok_or(LockRefusal::NoParentToPin)?;
+                let (czxid, path) = parent.ok_or(LockRefusal::DirectoryDeleted)?;
                 vec![Step::Pin { path, czxid }, delete]
             }
             IdentityPin::Never => {

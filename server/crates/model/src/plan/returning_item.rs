@@ -39,7 +39,7 @@ pub(super) fn follow(
         return Ok(None);
     }
     if item.away_since.is_some() {
-        return Err(ItemRefusal::ItemAway.into());
+        return Err(ItemRefusal::PoisonItemTaken.into());
     }
 
     let path = old

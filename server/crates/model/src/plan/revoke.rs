@@ -26,7 +26,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     let stat = holder.znode.stat();
     let was_asked = data == Step::REVOKE_MESSAGE.as_bytes();
     if !was_asked && stat.data_length > 0 {
-        return Err(LockRefusal::HolderHasData.into());
+        return Err(LockRefusal::HolderNotRevocable.into());
     }
 
     let mut draft = holder.draft();

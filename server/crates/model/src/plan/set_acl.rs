@@ -164,7 +164,7 @@ fn check_entry(entry: &AclEntry) -> Result<(), Refusal> {
         "world" if id != "anyone" => AclRefusal::BadWorldId,
         "ip" if !is_ip_range(id) => AclRefusal::BadIpId,
         "digest" => return check_digest(entry),
-        "auth" => AclRefusal::AuthScheme,
+        "auth" => AclRefusal::AuthSchemeNotAllowed,
         "" | "super" | "password" => AclRefusal::UnusableScheme,
         scheme if !scheme.chars().all(is_word) => AclRefusal::BadSchemeName,
         _ if id.is_empty() || id.chars().any(char::is_control) => AclRefusal::BadAclId,

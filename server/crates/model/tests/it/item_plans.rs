@@ -353,7 +353,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
         let return_item = |revision: &Revision, to, force| give_back(revision, queue, 0, to, force);
         assert_eq!(
             return_item(&recorded, Same, false),
-            Err(RefusalCode::OwnerAlive),
+            Err(RefusalCode::ConsumerAlive),
             "{file}: no report"
         );
         assert_eq!(
@@ -376,7 +376,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
 
         assert_eq!(
             return_item(&with_connection(true), Same, false),
-            Err(RefusalCode::OwnerAlive),
+            Err(RefusalCode::ConsumerAlive),
             "{file}: the consumer is connected"
         );
 
@@ -438,7 +438,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
 
         assert_eq!(
             return_item(&later, Same, false),
-            Err(RefusalCode::OwnerAlive),
+            Err(RefusalCode::ConsumerAlive),
             "{file}"
         );
     }

@@ -18,7 +18,7 @@ reasons!(
         BadIpId => BadRequest,
         BadDigestId => BadRequest,
         BadAclId => BadRequest,
-        AuthScheme => BadRequest,
+        AuthSchemeNotAllowed => BadRequest,
         UnusableScheme => BadRequest,
         BadSchemeName => BadRequest,
         HashWithheld { grantee: Verbatim } => NoAuth,

@@ -76,11 +76,11 @@ pub enum RefusalCode {
     /// No consumer has taken the item.
     NotTaken,
     /// The consumer that has taken the item may still run. The item is returned only by force.
-    OwnerAlive,
+    ConsumerAlive,
     /// A znode of the required name exists already.
     Exists,
     /// The audit log has no snapshot to restore.
-    NothingKept,
+    NothingToRestore,
     /// The recipe does not allow it. The detail says why.
     NotAllowed,
     /// The plan or the operation does not exist or has expired.

@@ -14,13 +14,13 @@ reasons!(
         ItemTooLarge => DataTooLarge,
         ItemTaken { claim: FactPath, session: Option<SessionId> } => Taken,
         /// A returning item has no znode at the moment.
-        ItemAway => Taken,
+        PoisonItemTaken => Taken,
         NoSequenceGroup => NotAllowed,
         QueueWithoutClaims => NotAllowed,
         ItemNotTaken => NotTaken,
-        ConsumerUnknown => OwnerAlive,
+        ConsumerUnknown => ConsumerAlive,
         /// `certain` is false if not every server has reported its connections.
-        ConsumerAlive { session: SessionId, certain: bool } => OwnerAlive,
+        ConsumerAlive { session: SessionId, certain: bool } => ConsumerAlive,
         HeadWithOptions => BadRequest,
         AlreadyFirst => NotAllowed,
         NoLowerNumber { first: FactPath } => NotAllowed,

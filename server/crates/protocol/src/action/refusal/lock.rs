@@ -30,11 +30,11 @@ reasons!(
         /// The watches contradict the detected recipe.
         HolderWaits { client: Client, recipe: Verbatim, lock: FactPath } => HolderWaits,
         LikelyLock { lock: FactPath } => NotAllowed,
-        NoParentToPin => NotAllowed,
+        DirectoryDeleted => NotAllowed,
         /// `description` is from the recipe.
         NotRevocable { description: Verbatim } => NotAllowed,
         /// Curator writes no data for a revocable lock.
-        HolderHasData => NotAllowed,
+        HolderNotRevocable => NotAllowed,
         HolderNotListening => NotAllowed,
         NoCure => NotAllowed,
         /// Stopping the client would not release the lock.

@@ -4,12 +4,12 @@ reasons!(
     #[code(RestoreRefusalKind)]
     /// Why the audit log does not allow to undo an action.
     pub enum RestoreRefusal {
-        ActionNotLogged => NothingKept,
-        ActionInOtherCluster => NothingKept,
-        ActionNotDone => NothingKept,
-        NothingSaved => NothingKept,
-        NothingToUndo => NothingKept,
-        RestoredAlready => NothingKept,
-        RestoreRunning => NothingKept,
+        ActionNotLogged => NothingToRestore,
+        ActionInOtherCluster => NothingToRestore,
+        ActionNotDone => NothingToRestore,
+        NothingSaved => NothingToRestore,
+        NothingToUndo => NothingToRestore,
+        AlreadyRestored => NothingToRestore,
+        RestoreRunning => NothingToRestore,
     }
 );

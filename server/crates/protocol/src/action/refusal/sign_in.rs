@@ -8,7 +8,7 @@ reasons!(
     /// Why a user is not authenticated.
     pub enum SignInRefusal {
         Anonymous => NotSignedIn,
-        KeyNeeded => NotSignedIn,
+        SignInLinkRequired => NotSignedIn,
         TokenAndCookie => NotSignedIn,
         TokenUnknown => NotSignedIn,
         NoProxyRole => Forbidden,

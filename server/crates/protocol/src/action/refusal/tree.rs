@@ -20,15 +20,15 @@ reasons!(
         NotCompared { path: FactPath } => NoAuth,
         TargetDiffers { path: FactPath } => Exists,
         SchemeUnknown { path: FactPath, scheme: Verbatim } => NotAllowed,
-        LeavesItsMask { path: FactPath } => Forbidden,
+        CopyUnmasksData { path: FactPath } => Forbidden,
         TargetTooDeep { path: FactPath } => NotAllowed,
         /// Below `path` are znodes that the mirror lacks.
         TooDeepToRead { path: FactPath, max_depth: u32 } => NotAllowed,
-        CannotDeleteIn { directory: FactPath } => NoAuth,
+        DeletePermissionMissing { directory: FactPath } => NoAuth,
         LastCopy { path: FactPath } => Changed,
-        HashesMissing { path: FactPath } => NoAuth,
+        PasswordHashesMissing { path: FactPath } => NoAuth,
         RequestTooLarge { path: FactPath } => DataTooLarge,
-        CannotCreateIn { directory: FactPath } => NoAuth,
+        CreatePermissionMissing { directory: FactPath } => NoAuth,
         WouldJoinLock { lock: FactPath } => NotAllowed,
         ParentLeftOut { parent: FactPath } => Changed,
         HasOtherChildren { path: FactPath } => NotEmpty,
@@ -40,9 +40,9 @@ reasons!(
         /// A move could not delete a source after its copy was written.
         AlreadyCopied { copy: FactPath, refusal: Refusal } => refusal.code,
         OtherEnsemble { path: FactPath } => NotAllowed,
-        DeletedByOthers { path: FactPath } => NoNode,
+        AlreadyDeleted { path: FactPath } => NoNode,
         ChangedSinceCreation { path: FactPath } => Changed,
         AclChangedAgain { path: FactPath } => Changed,
-        AdminLost { path: FactPath } => NoAuth,
+        AdminPermissionLost { path: FactPath } => NoAuth,
     }
 );

@@ -30,7 +30,7 @@ reasons!(
         PathExists { path: FactPath } => Exists,
         EphemeralParent { parent: FactPath, session: SessionId } => NotAllowed,
         BadTtl => BadRequest,
-        NoSavedZnodes => NothingKept,
+        NoSavedZnodes => NothingToRestore,
         EditedAgain { path: FactPath } => Changed,
         NameReused { path: FactPath } => Exists,
         ParentDeleted { parent: FactPath } => NotAllowed,

@@ -27,7 +27,7 @@ impl Wording for AclRefusal {
             Self::BadIpId => "the id of the scheme `ip` must be an address, such as `10.0.0.7` or `10.0.0.0/8`".into(),
             Self::BadDigestId => "the id of the scheme `digest` must be `USER:HASH`; use the scheme `password` with `USER:PASSWORD`".into(),
             Self::BadAclId => "the id must not be empty or contain control characters".into(),
-            Self::AuthScheme => "the scheme `auth` would stand for the console itself; name the user instead".into(),
+            Self::AuthSchemeNotAllowed => "the scheme `auth` would stand for the console itself; name the user instead".into(),
             Self::UnusableScheme => "the scheme must be `world`, `digest`, `sasl`, `ip`, `x509` or one of the server's own".into(),
             Self::BadSchemeName => "the scheme may contain only letters, digits, `-`, `_` and `.`".into(),
             Self::HashWithheld { grantee } => format!(

@@ -23,7 +23,7 @@ impl Wording for ItemRefusal {
             Self::ItemHasChildren => "the item has children, although items of this recipe have none; look at them first".into(),
             Self::ItemTooLarge => "the item's data is too large to be moved in one transaction".into(),
             Self::ItemTaken { claim, session } => item_taken(claim, *session),
-            Self::ItemAway => "a consumer has this poison item at the moment; try again when it has returned".into(),
+            Self::PoisonItemTaken => "a consumer has this poison item at the moment; try again when it has returned".into(),
             Self::NoSequenceGroup => "the console cannot give the item a new number, because its name does not end with one, or the group \
                  `sequence` is missing in `members` of the declared recipe".into(),
             Self::QueueWithoutClaims => "consumers of this queue do not record the items that they have taken: they delete an item before they \

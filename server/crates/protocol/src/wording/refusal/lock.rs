@@ -57,9 +57,9 @@ impl Wording for LockRefusal {
                  deleted. If you know the program, declare its recipe",
                 lock.text()
             ),
-            Self::NoParentToPin => "the znode's directory no longer exists; plan again".into(),
+            Self::DirectoryDeleted => "the znode's directory no longer exists; plan again".into(),
             Self::NotRevocable { description } => description.text().to_owned(),
-            Self::HolderHasData => "this client does not support release requests. Stop it, or release the lock by force".into(),
+            Self::HolderNotRevocable => "this client does not support release requests. Stop it, or release the lock by force".into(),
             Self::HolderNotListening => "this client does not listen for release requests: its session does not watch its own znode. Stop it, or \
                  release the lock by force".into(),
             Self::NoCure => "deleting this znode resolves no known problem. A cure exists only for a wedged or blocked semaphore, a holder \

@@ -15,7 +15,9 @@ impl Wording for OperationRefusal {
             Self::ReplacesMaskedData => {
                 "you cannot see the data of this znode, so you cannot replace it"
             }
-            Self::InvalidKey => "`idempotency_key` must have 1 to 64 letters, digits, '-' and '_'",
+            Self::InvalidIdempotencyKey => {
+                "`idempotency_key` must have 1 to 64 letters, digits, '-' and '_'"
+            }
             Self::InvalidTicket => "`ticket` must be one line of at most 100 characters",
             Self::WrongConfirmation { prompt } => &format!(
                 "`confirm` does not match {}; nothing was done",
@@ -30,20 +32,22 @@ impl Wording for OperationRefusal {
             Self::NoSuchChange => {
                 "the plan has no such change; only jobs on trees list their changes"
             }
-            Self::KeyOfOtherPlan => {
+            Self::IdempotencyKeyReused => {
                 "this `idempotency_key` was already used for another plan; choose a new one"
             }
-            Self::KeyInUse => {
+            Self::IdempotencyKeyInUse => {
                 "the request with this `idempotency_key` is still running; repeat it to get the result"
             }
-            Self::RequestMissing => "this request does not exist, or it is older than ten minutes",
-            Self::RequestOutdated => {
+            Self::ApprovalRequestMissing => {
+                "this request does not exist, or it is older than ten minutes"
+            }
+            Self::ApprovalRequestOutdated => {
                 "the plan has changed since the request; request approval again"
             }
-            Self::RequestRejected { by, reason: None } => {
+            Self::ApprovalRequestRejected { by, reason: None } => {
                 &format!("{} rejected this; nothing was done", by.text())
             }
-            Self::RequestRejected {
+            Self::ApprovalRequestRejected {
                 by,
                 reason: Some(reason),
             } => &format!(
@@ -57,10 +61,10 @@ impl Wording for OperationRefusal {
             Self::OtherPlanReviewed => {
                 "the plan of this request has changed since you opened it; review it again"
             }
-            Self::OwnRequest => "another person must decide your own request",
+            Self::OwnApprovalRequest => "another person must decide your own request",
             Self::NotApprover => "only administrators and approvers can decide requests",
             Self::DecisionReasonTooLong => "`reason` must have at most 500 characters",
-            Self::TooManyRequests => {
+            Self::TooManyApprovalRequests => {
                 "too many requests for approval are open; try again when some were executed or have expired"
             }
             Self::UnsupportedSelection => {

@@ -48,7 +48,7 @@ impl Wording for ReadRefusal {
             ),
             Self::TooManyClients => "this time range has too many clients; choose a shorter one",
             Self::TimeInFuture => "`at` is in the future",
-            Self::MomentNotWritten => "this moment is not recorded yet; try again",
+            Self::MomentNotRecordedYet => "this moment is not recorded yet; try again",
             Self::BeforeRecording { since } => &format!("nothing was recorded before {since:#}"),
             Self::RecordingEmpty => "nothing has been recorded yet; try again in a moment",
             Self::RecordingDisabled => {
@@ -61,7 +61,7 @@ impl Wording for ReadRefusal {
             Self::TreeNotRecorded => {
                 "the earlier znodes of a running cluster are not recorded; open its data directory with `zooscope open`"
             }
-            Self::NoFiles => {
+            Self::NotDataDirectory => {
                 "this is a running cluster; open its data directory with `zooscope open`"
             }
             Self::ZxidOutsideFiles { zxid } => {

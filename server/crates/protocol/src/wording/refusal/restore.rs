@@ -17,7 +17,7 @@ impl Wording for RestoreRefusal {
             Self::NothingToUndo => {
                 "there is nothing to undo: the znodes are as they were before this action"
             }
-            Self::RestoredAlready => "this was already restored; see the audit log",
+            Self::AlreadyRestored => "this was already restored; see the audit log",
             Self::RestoreRunning => {
                 "this is being restored right now, or the outcome is not known yet; see the audit log"
             }

@@ -7,7 +7,7 @@ impl Wording for SignInRefusal {
     fn sentence(&self) -> String {
         let sentence = match self {
             Self::Anonymous => "sign in first",
-            Self::KeyNeeded => {
+            Self::SignInLinkRequired => {
                 "open the newest link that Zooscope has printed, in its terminal or in the log of its container; each link works once"
             }
             Self::TokenAndCookie => "send either a token or a session cookie, not both",

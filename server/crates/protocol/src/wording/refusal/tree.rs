@@ -21,7 +21,7 @@ impl Wording for TreeRefusal {
                 path.text(),
                 scheme.text()
             ),
-            Self::LeavesItsMask { path } => format!(
+            Self::CopyUnmasksData { path } => format!(
                 "a rule or mask protects the source of `{}`, and none would protect the copy; add the same rule for the target first",
                 path.text()
             ),
@@ -30,14 +30,14 @@ impl Wording for TreeRefusal {
                 "the console does not mirror znodes below level {max_depth}, so the result would lack those below `{}`; choose a subtree without them",
                 path.text()
             ),
-            Self::CannotDeleteIn { directory } => format!("the ACL of `{}` gives the console no DELETE permission; copy the znodes instead", directory.text()),
+            Self::DeletePermissionMissing { directory } => format!("the ACL of `{}` gives the console no DELETE permission; copy the znodes instead", directory.text()),
             Self::LastCopy { path } => format!("`{}` stays, because its original does not come back", path.text()),
-            Self::HashesMissing { path } => format!(
+            Self::PasswordHashesMissing { path } => format!(
                 "the ACL for `{}` lacks its password hashes, because it was read without ADMIN permission or by a user who is no administrator; an import or a copy can let new znodes inherit the ACL of their parent instead",
                 path.text()
             ),
             Self::RequestTooLarge { path } => format!("`{}` is too large for one request to ZooKeeper", path.text()),
-            Self::CannotCreateIn { directory } => format!("the ACL of `{}` gives the console no CREATE permission", directory.text()),
+            Self::CreatePermissionMissing { directory } => format!("the ACL of `{}` gives the console no CREATE permission", directory.text()),
             Self::WouldJoinLock { lock } => format!("a new znode in the lock `{}` could become its holder, or block its clients", lock.text()),
             Self::ParentLeftOut { parent } => format!("its parent `{}` is left out", parent.text()),
             Self::HasOtherChildren { path } => format!("`{}` stays, because it has children that are not deleted", path.text()),
@@ -50,13 +50,13 @@ impl Wording for TreeRefusal {
                 "`{}` stays, because nothing shows that the action ran on this ZooKeeper; connect the cluster to its earlier address and chroot",
                 path.text()
             ),
-            Self::DeletedByOthers { path } => format!("`{}` no longer exists", path.text()),
+            Self::AlreadyDeleted { path } => format!("`{}` no longer exists", path.text()),
             Self::ChangedSinceCreation { path } => format!("`{}` stays, because it was changed after its creation", path.text()),
             Self::AclChangedAgain { path } => format!(
                 "the ACL of `{}` was changed again, and restoring the old one would overwrite that change; edit the ACL instead",
                 path.text()
             ),
-            Self::AdminLost { path } => format!("the ACL of `{}` no longer gives the console ADMIN permission", path.text()),
+            Self::AdminPermissionLost { path } => format!("the ACL of `{}` no longer gives the console ADMIN permission", path.text()),
         }
     }
 }

@@ -44,11 +44,11 @@ fn lock_refusals() {
         LockRefusal::LikelyLock {
             lock: path("locks/pay"),
         },
-        LockRefusal::NoParentToPin,
+        LockRefusal::DirectoryDeleted,
         LockRefusal::NotRevocable {
             description: from_recipe(),
         },
-        LockRefusal::HolderHasData,
+        LockRefusal::HolderNotRevocable,
         LockRefusal::HolderNotListening,
         LockRefusal::NoCure,
         LockRefusal::HolderIsPersistent,
@@ -90,7 +90,7 @@ fn item_refusals() {
             claim: path("jobs/taken/entry-3"),
             session: None,
         },
-        ItemRefusal::ItemAway,
+        ItemRefusal::PoisonItemTaken,
         ItemRefusal::NoSequenceGroup,
         ItemRefusal::QueueWithoutClaims,
         ItemRefusal::ItemNotTaken,
@@ -279,7 +279,7 @@ fn acl_refusals() {
         AclRefusal::BadIpId,
         AclRefusal::BadDigestId,
         AclRefusal::BadAclId,
-        AclRefusal::AuthScheme,
+        AclRefusal::AuthSchemeNotAllowed,
         AclRefusal::UnusableScheme,
         AclRefusal::BadSchemeName,
         AclRefusal::HashWithheld {
@@ -318,17 +318,17 @@ fn tree_refusals() {
         SourceUnreadable { path: config() },
         SourceAclUnknown { path: config() },
         NotCompared { path: config() },
-        LeavesItsMask { path: config() },
+        CopyUnmasksData { path: config() },
         TargetTooDeep { path: config() },
-        HashesMissing { path: config() },
+        PasswordHashesMissing { path: config() },
         RequestTooLarge { path: config() },
         HasOtherChildren { path: config() },
         NotCopied { path: config() },
-        DeletedByOthers { path: config() },
+        AlreadyDeleted { path: config() },
         ChangedSinceCreation { path: config() },
         AclChangedAgain { path: config() },
-        AdminLost { path: config() },
-        CannotCreateIn {
+        AdminPermissionLost { path: config() },
+        CreatePermissionMissing {
             directory: config(),
         },
         WouldJoinLock {
@@ -339,7 +339,7 @@ fn tree_refusals() {
             path: config(),
             max_depth: 256,
         },
-        CannotDeleteIn {
+        DeletePermissionMissing {
             directory: config(),
         },
         LastCopy { path: config() },
@@ -355,7 +355,7 @@ fn tree_refusals() {
         CopyChanged { path: config() },
         AlreadyCopied {
             copy: path("copy"),
-            refusal: DeletedByOthers { path: config() }.into(),
+            refusal: AlreadyDeleted { path: config() }.into(),
         },
         OtherEnsemble { path: config() },
     ];

@@ -1,8 +1,9 @@
 use strum::IntoEnumIterator;
 
 use super::{assert_sentences, path, session};
-use crate::action::{Protection, Warning};
+use crate::action::Warning;
 use crate::fact::{Fact, Verbatim};
+use crate::protection::Protection;
 use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
 
 /// Also checks that JSON returns each reason to its own group, which fails if two groups use the same name.
@@ -152,7 +153,7 @@ fn read_refusals() {
         },
         TooManyClients,
         TimeInFuture,
-        MomentNotWritten,
+        MomentNotRecordedYet,
         BeforeRecording {
             since: Timestamp(1_800_000_000_000),
         },
@@ -161,7 +162,7 @@ fn read_refusals() {
         RecordingDamaged,
         RecordingUnreadable,
         TreeNotRecorded,
-        NoFiles,
+        NotDataDirectory,
         ZxidOutsideFiles {
             zxid: crate::Zxid(0x15e),
         },
@@ -199,7 +200,7 @@ fn sign_in_refusals() {
 
     let examples = vec![
         Anonymous,
-        KeyNeeded,
+        SignInLinkRequired,
         TokenAndCookie,
         TokenUnknown,
         NoProxyRole,
@@ -305,7 +306,7 @@ fn restore_refusals() {
         ActionNotDone,
         NothingSaved,
         NothingToUndo,
-        RestoredAlready,
+        AlreadyRestored,
         RestoreRunning,
     ];
     assert_refusals("restore_refusals", examples);
