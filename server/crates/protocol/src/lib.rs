@@ -27,6 +27,7 @@ pub mod operation;
 pub mod path;
 pub mod path_pattern;
 pub mod problem;
+pub mod protection;
 pub mod queue;
 pub mod recipe;
 pub mod redact;

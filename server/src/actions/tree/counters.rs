@@ -5,7 +5,8 @@ use std::collections::HashMap;
 
 use zooscope_model::{ClusterState, recipe_directory};
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::action::{DirectoryKind, RecipeDirectory, Warning};
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::protection::{DirectoryKind, RecipeDirectory};
 
 /// ZooKeeper 3.9.5 needs about two seconds for this many.
 const MAX_PER_DIRECTORY: u32 = 100_000;

@@ -4,6 +4,7 @@ use crate::action::ReturnPosition;
 use crate::fact::{Excerpt, FactPath, Verbatim, fact};
 use crate::files::Certainty;
 use crate::finding::QuotaUnit;
+use crate::protection::{Protection, RecipeDirectory};
 use crate::{LockKind, SessionId, Timestamp};
 
 fact!(
@@ -249,53 +250,6 @@ fact!(
     pub enum ConsumerLibrary {
         Kazoo,
         Curator,
-    }
-);
-
-fact!(
-    /// Why a change needs a rule of the policy. Each `description` is from the recipe.
-    pub enum Protection {
-        OtherSystem {
-            description: Verbatim,
-        },
-        ContainsOtherSystem {
-            path: FactPath,
-            description: Verbatim,
-        },
-        /// The znode is a member of a directory whose recipe is only likely.
-        LikelyMember {
-            owner: RecipeDirectory,
-        },
-        ContainsLikelyInUse {
-            directory: RecipeDirectory,
-        },
-        LikelyQueue {
-            queue: FactPath,
-        },
-        /// The declaration `recipe` has `actions = false` for `path`.
-        ActionsOff {
-            path: FactPath,
-            recipe: Verbatim,
-            note: Option<Verbatim>,
-        },
-    }
-);
-
-fact!(
-    /// A lock, group or queue.
-    pub struct RecipeDirectory {
-        pub kind: DirectoryKind,
-        pub path: FactPath,
-    }
-);
-
-fact!(
-    /// The purpose of a directory. Semaphores and elections are locks.
-    #[derive(Copy)]
-    pub enum DirectoryKind {
-        Lock,
-        Group,
-        Queue,
     }
 );
 
