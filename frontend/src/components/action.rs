@@ -2,8 +2,10 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition, SessionTarget};
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::finding::CureKind;
 use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
@@ -172,11 +174,11 @@ pub(crate) fn action_button(
 
 /// Why actions are disabled for a protected or uncertain recipe.
 pub(crate) fn recipe_disabled_reason(
-    protection: Option<&String>,
+    protection: Option<&Statement<Protection>>,
     confidence: Confidence,
 ) -> Option<String> {
     let uncertain = || (confidence == Confidence::Likely).then(|| text::UNCERTAIN_LOCK.to_owned());
-    protection.cloned().or_else(uncertain)
+    protection.map(ToString::to_string).or_else(uncertain)
 }
 
 fn release_button(
@@ -209,7 +211,7 @@ pub(crate) fn release_lock(
         };
 
         let recipe_reason =
-            |lock: &Lock| recipe_disabled_reason(lock.protection.as_ref(), lock.confidence);
+            |lock: &Lock| recipe_disabled_reason(lock.protection.as_deref(), lock.confidence);
         lock.as_ref().and_then(recipe_reason).or(holder_reason)
     };
 
@@ -257,7 +259,7 @@ pub(crate) fn release_member(
 
         match lock.read().as_ref() {
             None => Some("No lock at this path".to_owned()),
-            Some(lock) => recipe_disabled_reason(lock.protection.as_ref(), lock.confidence),
+            Some(lock) => recipe_disabled_reason(lock.protection.as_deref(), lock.confidence),
         }
     };
 

@@ -112,7 +112,8 @@ fn current_state(
             .unwrap_or_default()
     });
 
-    let protection = Memo::new(move |_| lock.read().as_ref()?.protection.clone());
+    let protection =
+        Memo::new(move |_| Some(lock.read().as_ref()?.protection.as_ref()?.to_string()));
     let explanation = view
         .select(|detail: &LockDetail| detail.detection_reason.as_ref().map(ToString::to_string));
 

@@ -57,7 +57,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let open_item = Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
     let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
         None => Some("No queue at this path".to_owned()),
-        Some(queue) => recipe_disabled_reason(queue.protection.as_ref(), queue.confidence),
+        Some(queue) => recipe_disabled_reason(queue.protection.as_deref(), queue.confidence),
     });
     let context = QueueContext::new(view, queue_path, queue, disabled_reason);
 
@@ -73,7 +73,8 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let is_unclaimed =
         Memo::new(move |_| !context.records_consumers() && !context.is_dead_letter_queue());
 
-    let protection = Memo::new(move |_| queue.read().as_ref()?.protection.clone());
+    let protection =
+        Memo::new(move |_| Some(queue.read().as_ref()?.protection.as_ref()?.to_string()));
     let explanation = view
         .select(|detail: &QueueDetail| detail.detection_reason.as_ref().map(ToString::to_string));
 

@@ -432,7 +432,7 @@ fn match_row(matched: &TrialMatch) -> impl IntoView + use<> {
                 <span class="num">{text::clients_wait(matched.waiting)}</span>
                 <span><span class="quiet">"Currently "</span> {current_recipe}</span>
             </p>
-            {matched.protection.clone().map(protection_note)}
+            {matched.protection.as_ref().map(ToString::to_string).map(protection_note)}
         </li>
     }
 }

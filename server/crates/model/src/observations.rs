@@ -178,7 +178,7 @@ impl Observations {
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
             // Systems requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
-            let is_ignored = queue.recipe.protection.is_some()
+            let is_ignored = queue.recipe.is_protected()
                 || queue.kind == QueueKind::DeadLetter
                 || queue.has_claims_beside_items();
             if is_ignored || tree.get(&queue.items).is_none() {

@@ -33,7 +33,6 @@ mod set_acl;
 mod subtree;
 mod znodes;
 
-pub(crate) use checks::check_actions_on;
 pub use checks::target;
 pub(crate) use cure::cures;
 pub use holder::unchecked_locks;

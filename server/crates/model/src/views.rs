@@ -2,11 +2,12 @@
 //!
 //! The plain functions of this module are for the actions and the recorder. Their results are not redacted.
 
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::view::{Deadlock, DeadlocksQuery, WaitGraph, WaitsQuery};
 use zooscope_protocol::{Finding, Member, MemberState, ZnodePath};
 
-use crate::plan::check_actions_on;
 use crate::recipes::DetectedRecipe;
 use crate::revision::Revision;
 
@@ -135,10 +136,13 @@ pub fn all_findings(revision: &Revision) -> &[Finding] {
     &revision.findings().all
 }
 
-/// Why actions on a lock or queue are disabled, as a sentence.
-fn protection(revision: &Revision, path: &ZnodePath, recipe: &DetectedRecipe) -> Option<String> {
-    match check_actions_on(revision, path) {
-        Ok(()) => recipe.protection.map(str::to_owned),
-        Err(refusal) => Some(refusal.to_string()),
-    }
+/// Why actions on a lock or queue are disabled.
+fn protection(
+    revision: &Revision,
+    path: &ZnodePath,
+    recipe: &DetectedRecipe,
+) -> Option<Box<Statement<Protection>>> {
+    let actions_off = revision.declarations().actions_off(path);
+    let protection = actions_off.or_else(|| recipe.protection())?;
+    Some(Box::new(protection.into()))
 }

@@ -12,7 +12,7 @@ mod statement;
 mod values;
 
 pub use statement::Statement;
-pub use values::{Client, Excerpt, FactPath, Verbatim};
+pub use values::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 
 /// One kind of fact, such as the warnings of plans.
 pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeOwned {

@@ -4,9 +4,10 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::Client;
+use crate::fact::{Client, Statement};
 use crate::finding::{Harm, HarmLevel};
 use crate::kind::{Confidence, LockKind, RecipeNames};
+use crate::protection::Protection;
 use crate::redact::nothing_to_redact;
 use crate::{Finding, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
@@ -52,8 +53,8 @@ pub struct Lock {
     pub usual_hold_ms: Option<u32>,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
-    /// Why actions on it are disabled, as a sentence. For example, it belongs to a system that a release would harm.
-    pub protection: Option<String>,
+    /// Why actions on it are disabled. For example, it belongs to a system that a release would harm.
+    pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
 }
 

@@ -1,16 +1,24 @@
 //! Why actions on a znode, a lock or a queue are restricted.
 
-use crate::fact::{FactPath, Verbatim, fact};
+use crate::fact::{FactPath, RecipeText, Verbatim, fact};
 
 fact!(
-    /// Why a change needs a rule of the policy. Each `description` is from the recipe.
+    #[code(ProtectionCode)]
+    /// Why actions are disabled, or need a rule of the policy that allows them by name.
     pub enum Protection {
+        /// The znode belongs to a system such as Kafka. `cure` says what to do instead.
         OtherSystem {
-            description: Verbatim,
+            system: Verbatim,
+            cure: RecipeText,
         },
-        ContainsOtherSystem {
+        /// The recipe forbids actions, and no known system owns the znode.
+        ProtectedRecipe {
+            description: RecipeText,
+        },
+        /// `protection` is that of `path`, which is inside the subtree.
+        ContainsProtected {
             path: FactPath,
-            description: Verbatim,
+            protection: Box<Protection>,
         },
         /// The znode is a member of a directory whose recipe is only likely.
         LikelyMember {

@@ -4,8 +4,10 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::Statement;
 use crate::kind::QueueKind;
 use crate::path_pattern::DEAD_LETTER_SUFFIX;
+use crate::protection::Protection;
 use crate::{
     Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid,
 };
@@ -39,8 +41,8 @@ pub struct Queue {
     pub consumers: Option<u32>,
     /// The last 60 depths, one for every five seconds, the newest last.
     pub trend: Vec<u32>,
-    /// Why actions on it are disabled, as a sentence.
-    pub protection: Option<String>,
+    /// Why actions on it are disabled.
+    pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
 }
 

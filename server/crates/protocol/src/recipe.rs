@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::{Verbatim, fact};
+use crate::fact::{RecipeText, Statement, Verbatim, fact};
+use crate::protection::Protection;
 use crate::team_note::TeamNote;
 use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
 
@@ -14,7 +15,7 @@ fact!(
         Layout {
             libraries: Vec<Verbatim>,
             /// The recipe's description of its znodes.
-            layout: Verbatim,
+            layout: RecipeText,
         },
         /// A declared recipe matches it.
         Declared {
@@ -174,8 +175,8 @@ pub struct TrialMatch {
     pub waiting: u32,
     /// The recipe that is recognised without the declaration.
     pub today: Option<RecipeNames>,
-    /// Why actions on it are disabled without the declaration, as a sentence.
-    pub protection: Option<String>,
+    /// Why actions on it are disabled without the declaration.
+    pub protection: Option<Box<Statement<Protection>>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,9 +7,10 @@ use zooscope_cluster::zookeeper::Error;
 use zooscope_model::{
     NewChildren, Revision, check_change, check_reserved, enclosing_lock, new_children,
 };
+use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal, ZnodeRefusal};
-use zooscope_protocol::action::{Protection, Warning};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::counters::{Counters, Shortfall};
@@ -69,7 +70,7 @@ impl TreeBuilder {
     /// `false` for the protection of a system that only an unused import has brought about.
     pub(super) fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
         let Warning::Protection {
-            protection: Protection::OtherSystem { .. },
+            protection: Protection::OtherSystem { .. } | Protection::ProtectedRecipe { .. },
         } = warning
         else {
             return true;

@@ -79,7 +79,7 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
 
 /// A queue that belongs to a system should be left alone. One that is known only by its shape may be a log.
 fn stall_severity(queue: &DetectedQueue) -> Severity {
-    match queue.recipe.protection {
+    match queue.recipe.protection() {
         Some(_) => Severity::Info,
         None if matches!(
             queue.item_kind,
@@ -110,7 +110,7 @@ pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             since,
             first_item: (&item.path).into(),
             created: item.created,
-            protection: queue.recipe.protection.map(Verbatim::new),
+            protection: queue.recipe.protection(),
         };
         let severity = stall_severity(queue);
         found.push(queue_finding(path, fact, severity, vec![item.path]));
@@ -131,7 +131,7 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
         let fact = FindingFact::StuckHead {
             item: (&item.path).into(),
             since,
-            protection: queue.recipe.protection.map(Verbatim::new),
+            protection: queue.recipe.protection(),
         };
         let severity = stall_severity(queue);
         found.push(queue_finding(path, fact, severity, vec![item.path]));
@@ -157,7 +157,7 @@ pub(super) fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             until: last.at,
             added: last.created.wrapping_sub(first.created),
             removed: last.deleted.wrapping_sub(first.deleted),
-            protection: queue.recipe.protection.map(Verbatim::new),
+            protection: queue.recipe.protection(),
         };
         found.push(queue_finding(path, fact, stall_severity(queue), Vec::new()));
     }

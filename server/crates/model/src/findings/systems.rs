@@ -1,6 +1,6 @@
 //! Faults of systems that have lasted: no leader or the wrong one, a blocked queue, and registrations without a session.
 
-use zooscope_protocol::fact::{Client, Excerpt, Verbatim};
+use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
 use zooscope_protocol::finding::OwnedZnode;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
 
@@ -59,7 +59,7 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
 
 fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> FindingFact {
     let system = Verbatim::new(symptom.system);
-    let cure = Verbatim::new(symptom.cure);
+    let cure = RecipeText::new(symptom.cure);
     let evidence = (&symptom.evidence).into();
 
     match &symptom.kind {
@@ -92,6 +92,7 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             is_running,
             waiting,
         } => FindingFact::BlockedQueue {
+            system,
             item: evidence,
             host: Excerpt::new(&symptom.evidence, host.clone()),
             since: *since,

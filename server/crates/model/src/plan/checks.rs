@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::refusal::{TargetChange, ZnodeRefusal};
 use zooscope_protocol::action::{Effect, ExpectedZnode, Guard};
-use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Refusal, SessionId, Target, ZnodePath};
 
 use crate::recipes::DetectedRecipe;
@@ -47,14 +47,14 @@ pub(super) fn check_readable(path: &ZnodePath, znode: &Znode) -> Result<(), Refu
 
 /// Refuses a recipe that forbids actions.
 pub(super) fn check_unprotected(recipe: &DetectedRecipe) -> Result<(), Refusal> {
-    match recipe.protection.map(Verbatim::new) {
-        Some(description) => Err(ZnodeRefusal::ProtectedRecipe { description }.into()),
+    match recipe.protection() {
+        Some(protection) => Err(ZnodeRefusal::ProtectedRecipe { protection }.into()),
         None => Ok(()),
     }
 }
 
 /// Refuses a lock or queue for which a declaration switches actions off.
-pub(crate) fn check_actions_on(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
+pub(super) fn check_actions_on(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
     match state.declarations().actions_off(path) {
         Some(protection) => Err(ZnodeRefusal::ActionsOff { protection }.into()),
         None => Ok(()),

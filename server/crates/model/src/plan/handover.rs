@@ -1,7 +1,7 @@
 //! Who gets a lock when some of its holders are deleted.
 
 use zooscope_protocol::action::{Effect, NamedLock};
-use zooscope_protocol::fact::{Client, Verbatim};
+use zooscope_protocol::fact::{Client, RecipeText};
 use zooscope_protocol::{LockKind, LockMode, Member};
 
 use crate::plan::holder::LockMember;
@@ -34,7 +34,7 @@ pub(super) fn lock_effects(
         .iter()
         .any(|holder| holder.member.session.is_some());
     if has_session && !lock.release.late_release.is_empty() {
-        let description = Verbatim::new(lock.release.late_release);
+        let description = RecipeText::new(lock.release.late_release);
         effects.push(Effect::LateRelease {
             lock: named_lock,
             description,

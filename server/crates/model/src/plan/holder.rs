@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{Confirmation, ExpectedZnode, Guard, Prompt, TouchedZnode};
-use zooscope_protocol::fact::{Client, Excerpt, FactPath, Verbatim};
+use zooscope_protocol::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 use zooscope_protocol::{
     Action, Confidence, LockKind, Member, MemberState, Refusal, Step, Target, Timestamp, ZnodePath,
 };
@@ -59,7 +59,7 @@ impl<'a> LockMember<'a> {
         }
 
         let contender = Self::at(state, path).ok_or_else(|| not_contender(state, path))?;
-        let reaction = || Verbatim::new(lock.release.waiter_deleted);
+        let reaction = || RecipeText::new(lock.release.waiter_deleted);
         let refusal = match contender.member.state {
             MemberState::Holding => return Ok(contender),
             MemberState::Pending => LockRefusal::IsPendingLease {
@@ -112,7 +112,7 @@ impl<'a> LockMember<'a> {
     }
 
     fn reaction_unknown(&self) -> Refusal {
-        let reaction = Verbatim::new(self.lock.release.waiter_deleted);
+        let reaction = RecipeText::new(self.lock.release.waiter_deleted);
         LockRefusal::ReactionUnknown { reaction }.into()
     }
 

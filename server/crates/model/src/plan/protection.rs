@@ -2,15 +2,15 @@
 
 use std::iter::successors;
 
+use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::ZnodeRefusal;
-use zooscope_protocol::action::{DirectoryKind, Protection, RecipeDirectory, Warning};
-use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::protection::{DirectoryKind, Protection, RecipeDirectory};
 use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 
 use super::checks::check_actions_on;
 use super::holder::is_in_inner_lock;
 use crate::members::LOCK_PATH_SUFFIXES;
-use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
+use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, System, outer_directory};
 use crate::state::ClusterState;
 
 #[derive(Clone, Copy)]
@@ -122,9 +122,9 @@ pub fn recipe_directory(
 /// The warning for a znode that belongs to another system, or whose actions are switched off.
 pub(super) fn other_system(state: &ClusterState, znode: &ZnodePath) -> Option<Warning> {
     match owner(state, znode).and_then(|owner| owner.protection()) {
-        Some(protection @ Protection::OtherSystem { .. }) => {
-            Some(Warning::Protection { protection })
-        }
+        Some(
+            protection @ (Protection::OtherSystem { .. } | Protection::ProtectedRecipe { .. }),
+        ) => Some(Warning::Protection { protection }),
         _ => system_warning(state, znode),
     }
 }
@@ -132,13 +132,7 @@ pub(super) fn other_system(state: &ClusterState, znode: &ZnodePath) -> Option<Wa
 /// The warning for a path in the subtree of a known system, with the system's cure, or in one whose actions are switched off. The znode
 /// need not exist.
 pub fn system_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
-    let of_system = state
-        .catalog
-        .systems
-        .owner(path)
-        .map(|system| Protection::OtherSystem {
-            description: Verbatim::new(system.cure),
-        });
+    let of_system = state.catalog.systems.owner(path).map(System::protection);
     let protection = of_system.or_else(|| state.declarations().actions_off(path))?;
 
     Some(Warning::Protection { protection })
@@ -270,9 +264,8 @@ impl Owner<'_> {
 
     /// Why a change needs a policy rule that allows it. `None` if it needs none.
     fn protection(&self) -> Option<Protection> {
-        if let Some(description) = self.lock_or_queue.recipe().protection {
-            let description = Verbatim::new(description);
-            return Some(Protection::OtherSystem { description });
+        if let Some(protection) = self.lock_or_queue.recipe().protection() {
+            return Some(protection);
         }
 
         let is_likely_member = self.is_member && !self.lock_or_queue.is_certain();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::action::{Effect, IrreversibleChange, Warning};
-use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{Refusal, Target, ZnodePath};
 
 use super::checks::current_znode;
@@ -40,7 +40,7 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
 
 pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Warning> {
     let (kind, _) = state.kind_of(&holder.lock_path, holder.lock);
-    let reaction = Verbatim::new(holder.lock.release.reaction);
+    let reaction = RecipeText::new(holder.lock.release.reaction);
     let old_holder = match holder.lock.release.old_holder {
         OldHolder::NotTold => Warning::OldHolderNotNotified { kind, reaction },
         OldHolder::Fenced => Warning::OldHolderFenced { kind, reaction },

@@ -5,7 +5,7 @@
 
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{Effect, MissingWatches, Warning};
-use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{Member, Refusal, Step, Target};
 
 use super::checks::current_znode;
@@ -17,7 +17,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     current_znode(state, target)?;
     let holder = LockMember::holder(state, &target.path)?;
     if let Err(description) = holder.lock.release.revoke {
-        let description = Verbatim::new(description);
+        let description = RecipeText::new(description);
         return Err(LockRefusal::NotRevocable { description }.into());
     }
     holder.check_certain()?;

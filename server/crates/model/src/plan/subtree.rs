@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{
-    Confirmation, Effect, EphemeralOwner, Guard, IrreversibleChange, Prompt, Protection,
-    SubtreeChange, Warning,
+    Confirmation, Effect, EphemeralOwner, Guard, IrreversibleChange, Prompt, SubtreeChange, Warning,
 };
-use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Refusal, SessionId, Step, Target, ZnodePath};
 
 use super::protection::{LockOrQueue, check_change, enclosing_lock};
@@ -211,7 +211,7 @@ fn check_unused(
         let Some(lock_or_queue) = LockOrQueue::at(state, path) else {
             continue;
         };
-        if lock_or_queue.recipe().protection.is_some() || !lock_or_queue.is_in_use() {
+        if lock_or_queue.recipe().is_protected() || !lock_or_queue.is_in_use() {
             continue;
         }
 
@@ -239,11 +239,11 @@ pub(super) fn recipe_warnings(
         let Some(lock_or_queue) = LockOrQueue::at(state, path) else {
             continue;
         };
-        match lock_or_queue.recipe().protection {
+        match lock_or_queue.recipe().protection() {
             Some(_) if state.catalog.systems.owner(path).is_some() => {}
-            Some(description) => protection.push(Protection::ContainsOtherSystem {
+            Some(own) => protection.push(Protection::ContainsProtected {
                 path: path.into(),
-                description: Verbatim::new(description),
+                protection: Box::new(own),
             }),
             None => named.push(lock_or_queue.directory(path)),
         }
@@ -275,9 +275,9 @@ fn contained_systems(state: &ClusterState, top: &ZnodePath) -> Vec<Protection> {
         .within(top)
         .filter(|(_, system)| Some(system.name) != owner);
 
-    let protections = others.map(|(root, system)| Protection::ContainsOtherSystem {
+    let protections = others.map(|(root, system)| Protection::ContainsProtected {
         path: root.into(),
-        description: Verbatim::new(system.cure),
+        protection: Box::new(system.protection()),
     });
     protections.take(MAX_NAMED).collect()
 }

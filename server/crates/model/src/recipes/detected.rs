@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::fact::{RecipeText, Verbatim};
 use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::{
     Confidence, Finding, LockKind, QueueKind, RecipeNames, SessionId, Stat, Timestamp, ZnodePath,
@@ -31,7 +32,7 @@ pub(crate) struct DetectedRecipe {
     pub(crate) declared: Option<Arc<DeclaredRecipe>>,
     pub(crate) confidence: Confidence,
     /// Why the console never acts on it, as a sentence.
-    pub(crate) protection: Option<&'static str>,
+    protection: Option<&'static str>,
     /// The name of the system that owns it.
     pub(crate) system: Option<&'static str>,
     /// See [`Recipe::is_probed`].
@@ -127,6 +128,20 @@ impl DetectedRecipe {
         self.protection = self.protection.or(system.map(|system| system.cure));
     }
 
+    pub(crate) fn is_protected(&self) -> bool {
+        self.protection.is_some()
+    }
+
+    /// Why the console never acts on it.
+    pub(crate) fn protection(&self) -> Option<Protection> {
+        let text = RecipeText::new(self.protection?);
+
+        Some(match self.system.map(Verbatim::new) {
+            Some(system) => Protection::OtherSystem { system, cure: text },
+            None => Protection::ProtectedRecipe { description: text },
+        })
+    }
+
     pub(crate) fn libraries(&self) -> RecipeNames {
         self.declared
             .as_ref()
@@ -137,7 +152,7 @@ impl DetectedRecipe {
         match self.declared.as_deref().map(DeclaredRecipe::declaration) {
             None => DetectionReason::Layout {
                 libraries: self.names.iter().copied().map(Verbatim::new).collect(),
-                layout: Verbatim::new(self.layout),
+                layout: RecipeText::new(self.layout),
             },
             Some(declaration) => DetectionReason::Declared {
                 recipe: Verbatim::new(&declaration.name),

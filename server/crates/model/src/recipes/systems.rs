@@ -5,6 +5,8 @@
 
 use super::Recipe;
 use crate::tree::Znode;
+use zooscope_protocol::fact::{RecipeText, Verbatim};
+use zooscope_protocol::protection::Protection;
 
 mod pattern;
 mod roots;
@@ -156,6 +158,13 @@ impl System {
 
         let has = |mark: &Mark| pattern::any(znode, mark.pattern, MAX_SAMPLED, mark.test);
         self.signatures.iter().any(|marks| marks.iter().all(has))
+    }
+
+    pub(crate) fn protection(&self) -> Protection {
+        Protection::OtherSystem {
+            system: Verbatim::new(self.name),
+            cure: RecipeText::new(self.cure),
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::recipe::{Declaration, RecipeTrial, TrialMatch};
 use zooscope_protocol::redact::{Reader, Redact};
 
@@ -80,7 +81,7 @@ pub fn trial(
         }
 
         let found = TrialMatch {
-            protection: protection.map(str::to_owned),
+            protection: protection.map(|protection| Box::new(protection.into())),
             ..match_directory(revision, declared, &path)
         };
         trial.recognised += u32::from(found.members > 0 || found.others == 0);
@@ -124,7 +125,7 @@ fn annotation_trial(revision: &Revision, declared: &DeclaredRecipe, toml: String
 }
 
 /// Why the console never acts on the lock or queue that is recognised here without the declaration.
-fn protection(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
+fn protection(revision: &Revision, path: &ZnodePath) -> Option<Protection> {
     let znode = revision.tree.get(path)?;
     let mut indexes = revision.catalog.member_indexes.clone();
     if indexes
@@ -136,8 +137,8 @@ fn protection(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
 
     let directory = Directory::at(&revision.tree, &indexes, path)?;
     match detect(&directory, &revision.catalog.systems)? {
-        Detection::Lock(lock) => lock.recipe.protection,
-        Detection::Queue(queue) => queue.recipe.protection,
+        Detection::Lock(lock) => lock.recipe.protection(),
+        Detection::Queue(queue) => queue.recipe.protection(),
     }
 }
 

@@ -127,7 +127,10 @@ fn declaration_switches_actions_off() {
     assert_eq!(eviction.excluded.len(), 1);
 
     let queue = views::queue(&now, &at("/app/billing/q")).unwrap();
-    assert_contains(&queue.protection.unwrap(), "switches actions off");
+    assert_contains(
+        &queue.protection.unwrap().to_string(),
+        "switches actions off",
+    );
     assert!(lock_at(&now, "/app/billing/lock").protection.is_some());
     assert_eq!(lock_at(&now, "/other").protection, None);
 }

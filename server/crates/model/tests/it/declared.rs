@@ -406,7 +406,8 @@ fn unsafe_declaration_refuses_actions() {
     let why = views::lock(&shown, &at("/l"), 1)
         .unwrap()
         .protection
-        .unwrap();
+        .unwrap()
+        .to_string();
     assert!(why.contains("unique_names"), "{why}");
     assert_eq!(
         try_release(nameless, "a-0000000001"),
@@ -557,7 +558,11 @@ fn trial_warns_of_other_systems() {
             ("/kafka/brokers/ids", "/kafka/locks/ids")
         );
         assert!(
-            ids.protection.as_ref().unwrap().contains("A Kafka broker"),
+            ids.protection
+                .as_ref()
+                .unwrap()
+                .to_string()
+                .contains("A Kafka broker"),
             "{ids:?}"
         );
         assert_eq!(ours.protection, None);

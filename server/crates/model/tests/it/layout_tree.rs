@@ -92,7 +92,7 @@ impl LayoutTree {
                 assert!(
                     lock.protection
                         .as_ref()
-                        .is_none_or(|reason| detail == *reason),
+                        .is_none_or(|reason| detail == reason.to_string()),
                     "{detail}"
                 );
             }

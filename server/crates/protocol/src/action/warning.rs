@@ -1,7 +1,7 @@
 //! The risks of plans.
 
 use crate::action::ReturnPosition;
-use crate::fact::{Excerpt, FactPath, Verbatim, fact};
+use crate::fact::{Excerpt, FactPath, RecipeText, fact};
 use crate::files::Certainty;
 use crate::finding::QuotaUnit;
 use crate::protection::{Protection, RecipeDirectory};
@@ -14,17 +14,17 @@ fact!(
         /// The old holder continues. `reaction` is from the recipe.
         OldHolderNotNotified {
             kind: LockKind,
-            reaction: Verbatim,
+            reaction: RecipeText,
         },
         /// The old holder continues, but its writes through the lock fail.
         OldHolderFenced {
             kind: LockKind,
-            reaction: Verbatim,
+            reaction: RecipeText,
         },
         /// The reaction of the old holder's library was not observed.
         OldHolderReactionUnknown {
             kind: LockKind,
-            reaction: Verbatim,
+            reaction: RecipeText,
         },
         NoUndo {
             change: IrreversibleChange,

@@ -1,5 +1,7 @@
 //! The values in facts that a reader may not be allowed to see. They have no `Display`, and no other crate can read them.
 
+use std::borrow::Cow;
+
 use serde::{Deserialize, Serialize};
 
 use crate::redact::{Reader, Redact, nothing_to_redact};
@@ -34,11 +36,16 @@ pub struct Client {
     session: Option<SessionId>,
 }
 
-/// Text that does not come from a znode: a user's name or reason, a setting, a server's address, the description of a recipe.
-/// Every reader gets it unchanged.
+/// Text that is not part of the wording and does not come from a znode: a name, a user's reason, a setting, a server's address, the
+/// message of an error. Every reader gets it unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Verbatim(String);
+
+/// English sentences from the description of a built-in recipe or system. Every reader gets them unchanged.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RecipeText(Cow<'static, str>);
 
 impl FactPath {
     pub(crate) fn is_hidden(&self) -> bool {
@@ -184,4 +191,15 @@ impl Verbatim {
     }
 }
 
-nothing_to_redact!(Verbatim);
+impl RecipeText {
+    /// Accepts only constants, so that it cannot contain a path or data of a znode.
+    pub fn new(text: &'static str) -> Self {
+        Self(text.into())
+    }
+
+    pub(super) fn text(&self) -> &str {
+        &self.0
+    }
+}
+
+nothing_to_redact!(RecipeText, Verbatim);

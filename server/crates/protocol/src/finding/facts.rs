@@ -1,6 +1,7 @@
 //! The fact of each finding, and the advice for a deadlock.
 
-use crate::fact::{Client, Excerpt, FactPath, Verbatim, fact};
+use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim, fact};
+use crate::protection::Protection;
 use crate::{LockKind, SessionId, Timestamp, Zxid};
 
 // The variants are in alphabetical order, because lists of findings are sorted by their codes.
@@ -10,6 +11,7 @@ fact!(
     pub enum FindingFact {
         /// One host does not finish an item of a system's queue, so later items wait.
         BlockedQueue {
+            system: Verbatim,
             item: FactPath,
             host: Excerpt,
             since: Timestamp,
@@ -17,7 +19,7 @@ fact!(
             is_running: bool,
             /// The number of later items that wait for the host.
             waiting: u32,
-            cure: Verbatim,
+            cure: RecipeText,
         },
         /// The first waiter of a semaphore does not take its turn, and blocks all others.
         BlockedSemaphore {
@@ -80,7 +82,7 @@ fact!(
             member: FactPath,
             /// When the console first saw it.
             since: Timestamp,
-            cure: Verbatim,
+            cure: RecipeText,
         },
         /// An election has had many short terms in a row.
         LeaderFlapping {
@@ -123,7 +125,7 @@ fact!(
             first_item: FactPath,
             created: Timestamp,
             /// Why the queue should be left alone, if it belongs to another system.
-            protection: Option<Verbatim>,
+            protection: Option<Protection>,
         },
         /// Members of a system are alive, and none of them leads.
         NoLeader {
@@ -134,7 +136,7 @@ fact!(
             member: FactPath,
             /// When the console first saw it.
             since: Timestamp,
-            cure: Verbatim,
+            cure: RecipeText,
         },
         /// Consumers have claims on items that do not exist.
         OrphanedClaim { count: u32, example: FactPath },
@@ -145,7 +147,7 @@ fact!(
             system: Verbatim,
             example: FactPath,
             count: u32,
-            cure: Verbatim,
+            cure: RecipeText,
         },
         /// A session watches a contender, but has no znode in the lock.
         PhantomWaiter {
@@ -182,7 +184,7 @@ fact!(
             first_candidate: Option<Client>,
             /// When the console first saw it.
             since: Timestamp,
-            cure: Verbatim,
+            cure: RecipeText,
         },
         /// More items arrive than consumers take, so the queue grows steadily.
         QueueGrows {
@@ -194,7 +196,7 @@ fact!(
             /// The number of items that left between them.
             removed: u32,
             /// Why the queue should be left alone, if it belongs to another system.
-            protection: Option<Verbatim>,
+            protection: Option<Protection>,
         },
         /// A voting server is out, and the loss of one more ends the quorum.
         QuorumAtRisk { available: u32, voters: u32 },
@@ -249,7 +251,7 @@ fact!(
             item: FactPath,
             since: Timestamp,
             /// Why the queue should be left alone, if it belongs to another system.
-            protection: Option<Verbatim>,
+            protection: Option<Protection>,
         },
         /// An item has been taken for longer than the threshold.
         TakenLong { claim: ItemClaim },

@@ -59,10 +59,19 @@ pub struct LockDetail {
     pub cures: Vec<Remedy>,
 }
 
-already_restricted!(Member, RecipeTrial);
+already_restricted!(Member);
+
+impl Redact for RecipeTrial {
+    fn redact(&mut self, reader: &dyn Reader) {
+        for found in &mut self.matches {
+            found.protection.redact(reader);
+        }
+    }
+}
 
 impl Redact for Lock {
     fn redact(&mut self, reader: &dyn Reader) {
+        self.protection.redact(reader);
         self.findings.redact(reader);
     }
 }

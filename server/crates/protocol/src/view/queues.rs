@@ -48,6 +48,7 @@ pub struct QueueDetail {
 
 impl Redact for Queue {
     fn redact(&mut self, reader: &dyn Reader) {
+        self.protection.redact(reader);
         self.findings.redact(reader);
     }
 }

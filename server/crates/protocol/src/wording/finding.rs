@@ -7,6 +7,7 @@ use crate::finding::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, Exclusion, FindingCode, FindingFact,
     ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, RetryEvidence,
 };
+use crate::protection::Protection;
 use crate::recipe::DetectionReason;
 use crate::{LockKind, SessionId, Timestamp, Zxid};
 
@@ -15,7 +16,7 @@ impl Wording for FindingFact {
     #[rustfmt::skip]
     fn sentence(&self) -> String {
         match self {
-            Self::BlockedQueue { item, host, since, is_running, waiting, cure } => system::blocked_queue(item, host, *since, *is_running, *waiting, cure),
+            Self::BlockedQueue { item, host, since, is_running, waiting, cure, .. } => system::blocked_queue(item, host, *since, *is_running, *waiting, cure),
             Self::BlockedSemaphore { waiter, znode, since } => blocked_semaphore(waiter, znode, *since),
             Self::ConsumerDisconnected { claim } => taken_item(claim, "is not finished"),
             Self::ContendersGiveUp { holder, since } => contenders_give_up(holder, *since),
@@ -513,15 +514,20 @@ fn herd(znode: &FactPath, session_count: u32) -> String {
 
 // Queues.
 
+/// The usual advice does not apply to a protected queue.
+fn queue_advice(protection: Option<&Protection>, usual: &str) -> String {
+    protection.map_or_else(|| usual.to_owned(), Wording::sentence)
+}
+
 fn no_consumer(
     since: Timestamp,
     first_item: &FactPath,
     created: Timestamp,
-    protection: Option<&Verbatim>,
+    protection: Option<&Protection>,
 ) -> String {
-    let advice = protection.map_or(
+    let advice = queue_advice(
+        protection,
         "Start a consumer, or find out why it does not take this item.",
-        Verbatim::text,
     );
 
     format!(
@@ -535,12 +541,9 @@ fn queue_grows(
     until: Timestamp,
     added: u32,
     removed: u32,
-    protection: Option<&Verbatim>,
+    protection: Option<&Protection>,
 ) -> String {
-    let advice = protection.map_or(
-        "Add consumers, or find out why they are slow.",
-        Verbatim::text,
-    );
+    let advice = queue_advice(protection, "Add consumers, or find out why they are slow.");
 
     format!(
         "Grows by {}. That is the average since {since:#}. {advice}",
@@ -566,10 +569,10 @@ pub(super) fn growth_rate(millis: u64, added: u32, removed: u32) -> String {
     format!("{growth} {unit}: {} in, {out} out", out + growth)
 }
 
-fn stuck_head(item: &FactPath, since: Timestamp, protection: Option<&Verbatim>) -> String {
-    let advice = protection.map_or(
+fn stuck_head(item: &FactPath, since: Timestamp, protection: Option<&Protection>) -> String {
+    let advice = queue_advice(
+        protection,
         "Look at its data, and move it to the end of the queue if it blocks a consumer.",
-        Verbatim::text,
     );
 
     format!(

@@ -1,7 +1,7 @@
 //! The sentences of findings about systems. The cure comes from the description of the system.
 
 use crate::Timestamp;
-use crate::fact::{Client, Excerpt, FactPath, Verbatim};
+use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 use crate::finding::OwnedZnode;
 
 pub(super) fn no_leader(
@@ -9,7 +9,7 @@ pub(super) fn no_leader(
     role: &Verbatim,
     member: &FactPath,
     since: Timestamp,
-    cure: &Verbatim,
+    cure: &RecipeText,
 ) -> String {
     format!(
         "{} has had no {} since at least {since:#}, although members such as {} are alive. {}",
@@ -26,7 +26,7 @@ pub(super) fn published_leader_differs(
     published: &OwnedZnode,
     first_candidate: Option<&Client>,
     since: Timestamp,
-    cure: &Verbatim,
+    cure: &RecipeText,
 ) -> String {
     let election = match first_candidate {
         Some(candidate) => format!(
@@ -52,7 +52,7 @@ pub(super) fn blocked_queue(
     since: Timestamp,
     is_running: bool,
     waiting: u32,
-    cure: &Verbatim,
+    cure: &RecipeText,
 ) -> String {
     let activity = if is_running {
         "has been running"
@@ -76,7 +76,7 @@ pub(super) fn inactive_member(
     system: &Verbatim,
     member: &FactPath,
     since: Timestamp,
-    cure: &Verbatim,
+    cure: &RecipeText,
 ) -> String {
     format!(
         "{} is registered in {}, but has had no session since at least {since:#}. {}",
@@ -90,7 +90,7 @@ pub(super) fn persistent_registration(
     system: &Verbatim,
     example: &FactPath,
     count: u32,
-    cure: &Verbatim,
+    cure: &RecipeText,
 ) -> String {
     let others = match count {
         ..2 => String::new(),

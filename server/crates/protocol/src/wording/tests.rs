@@ -18,6 +18,7 @@ mod finding;
 mod guard;
 mod operation;
 mod plan_refusal;
+mod protection;
 mod refusal;
 mod warning;
 

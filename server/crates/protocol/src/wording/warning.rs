@@ -3,11 +3,12 @@
 use super::{Wording, counted};
 use crate::LockKind;
 use crate::action::{
-    Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
-    Protection, RecipeDirectory, ReturnPosition, SubtreeChange, Warning,
+    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, ReturnPosition,
+    SubtreeChange, Warning,
 };
-use crate::fact::{FactPath, Verbatim};
+use crate::fact::{FactPath, RecipeText};
 use crate::finding::QuotaUnit;
+use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
 
 impl Wording for Warning {
     fn sentence(&self) -> String {
@@ -130,12 +131,13 @@ impl Wording for Blockage {
 impl Wording for Protection {
     fn sentence(&self) -> String {
         match self {
-            Self::OtherSystem { description } => description.text().to_owned(),
-            Self::ContainsOtherSystem { path, description } => {
+            Self::OtherSystem { cure, .. } => cure.text().to_owned(),
+            Self::ProtectedRecipe { description } => description.text().to_owned(),
+            Self::ContainsProtected { path, protection } => {
                 format!(
                     "The subtree contains `{}`. {}",
                     path.text(),
-                    description.text()
+                    protection.sentence()
                 )
             }
             Self::LikelyMember { owner } => format!(
@@ -195,7 +197,7 @@ impl DirectoryKind {
     }
 }
 
-fn old_holder(kind: LockKind, reaction: &Verbatim) -> String {
+fn old_holder(kind: LockKind, reaction: &RecipeText) -> String {
     let risk = match kind {
         LockKind::Semaphore => "More clients than allowed may work at the same time.",
         LockKind::Election => "Two leaders may be active at the same time.",

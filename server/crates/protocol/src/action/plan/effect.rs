@@ -1,7 +1,7 @@
 //! The expected consequences of plans.
 
 use crate::action::{BulkAction, CreateMode, ReturnPosition};
-use crate::fact::{Client, FactPath, Verbatim, fact};
+use crate::fact::{Client, FactPath, RecipeText, Verbatim, fact};
 use crate::{AclEntry, Timestamp};
 
 fact!(
@@ -33,7 +33,7 @@ fact!(
         /// The consequence of a late release by the old holder. `description` is from the recipe.
         LateRelease {
             lock: Option<NamedLock>,
-            description: Verbatim,
+            description: RecipeText,
         },
         /// Released locks that are not described.
         MoreLocksReleased {

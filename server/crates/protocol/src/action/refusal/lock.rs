@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::{Client, Excerpt, FactPath, Verbatim};
+use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 use crate::redact::{Reader, Redact};
 use crate::{Refusal, RefusalCode, SessionId};
 
@@ -18,10 +18,10 @@ reasons!(
         IsBarrierSignal => NotAllowed,
         IsInInnerLock => NotAllowed,
         /// Each `reaction` is from the recipe, and says what a waiter does if its znode is deleted.
-        IsPendingLease { reaction: Verbatim } => NotHolder,
-        IsGroupMember { reaction: Verbatim } => NotAllowed,
-        IsWaiter { reaction: Verbatim } => NotHolder,
-        ReactionUnknown { reaction: Verbatim } => NotAllowed,
+        IsPendingLease { reaction: RecipeText } => NotHolder,
+        IsGroupMember { reaction: RecipeText } => NotAllowed,
+        IsWaiter { reaction: RecipeText } => NotHolder,
+        ReactionUnknown { reaction: RecipeText } => NotAllowed,
         HolderHasChildren => NotAllowed,
         /// `end` is the time in the holder's data.
         LeaseEnded { end: Excerpt } => NotAllowed,
@@ -32,7 +32,7 @@ reasons!(
         LikelyLock { lock: FactPath } => NotAllowed,
         DirectoryDeleted => NotAllowed,
         /// `description` is from the recipe.
-        NotRevocable { description: Verbatim } => NotAllowed,
+        NotRevocable { description: RecipeText } => NotAllowed,
         /// Curator writes no data for a revocable lock.
         HolderNotRevocable => NotAllowed,
         HolderNotListening => NotAllowed,

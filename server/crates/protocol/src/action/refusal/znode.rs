@@ -1,8 +1,8 @@
 //! Why the model cannot plan an action on a znode.
 
 use crate::SessionId;
-use crate::action::{Protection, RecipeDirectory};
-use crate::fact::{FactPath, Verbatim, fact};
+use crate::fact::{FactPath, fact};
+use crate::protection::{Protection, RecipeDirectory};
 
 reasons!(
     #[code(ZnodeRefusalKind)]
@@ -14,7 +14,7 @@ reasons!(
         ReservedByZookeeper { path: FactPath } => NotAllowed,
         ReservedByConsole { path: FactPath } => NotAllowed,
         /// The recipe forbids actions, usually because the znode belongs to another system.
-        ProtectedRecipe { description: Verbatim } => NotAllowed,
+        ProtectedRecipe { protection: Protection } => NotAllowed,
         /// A declaration has `actions = false`.
         ActionsOff { protection: Protection } => NotAllowed,
         /// Members of locks and queues have actions of their own.

@@ -1,6 +1,7 @@
 use crate::action::refusal::{TargetChange, ZnodeRefusal};
-use crate::action::{CreateMode, DirectoryKind, RecipeDirectory, SetData};
+use crate::action::{CreateMode, SetData};
 use crate::fact::FactPath;
+use crate::protection::{DirectoryKind, RecipeDirectory};
 use crate::wording::Wording;
 
 impl Wording for ZnodeRefusal {
@@ -23,8 +24,9 @@ impl Wording for ZnodeRefusal {
                 "`{}` belongs to this console and cannot be changed here",
                 path.text()
             ),
-            Self::ProtectedRecipe { description } => description.text().to_owned(),
-            Self::ActionsOff { protection } => protection.sentence(),
+            Self::ProtectedRecipe { protection } | Self::ActionsOff { protection } => {
+                protection.sentence()
+            }
             Self::MemberOfRecipe { path, owner } => member_of_recipe(path, owner),
             Self::ChildOfRecipe { owner } => child_of_recipe(owner),
             Self::RecipeInUse { directory } => recipe_in_use(directory),

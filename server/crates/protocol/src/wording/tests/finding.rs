@@ -1,11 +1,12 @@
 use strum::IntoEnumIterator as _;
 
 use super::{CLIENT_NAME, DATA_TIME, assert_sentences, client, path, session, znode};
-use crate::fact::{Client, Excerpt, Verbatim};
+use crate::fact::{Client, Excerpt, RecipeText, Verbatim};
 use crate::finding::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, Exclusion, FindingCode, FindingFact,
     ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, QuotaUnit, RetryEvidence,
 };
+use crate::protection::Protection;
 use crate::recipe::DetectionReason;
 use crate::{Finding, FindingScope, LockKind, SessionId, Severity, Timestamp, Zxid};
 
@@ -84,7 +85,7 @@ fn holders() -> Vec<FindingFact> {
         },
         first_candidate,
         since: SINCE,
-        cure: Verbatim::new("Restart its node."),
+        cure: RecipeText::new("Restart its node."),
     };
     let released = |kind, address, is_confirmed| FindingFact::ReleasedHolderAlive {
         lock: path("locks/pay"),
@@ -204,8 +205,9 @@ fn waiters() -> Vec<FindingFact> {
 
 fn systems() -> Vec<FindingFact> {
     let system = || Verbatim::new("Kafka");
-    let cure = || Verbatim::new("Restart it.");
+    let cure = || RecipeText::new("Restart it.");
     let blocked = |is_running, waiting| FindingFact::BlockedQueue {
+        system: system(),
         item: path(ITEM),
         host: Excerpt::new(&znode(ITEM), CLIENT_NAME),
         since: SINCE,
@@ -242,7 +244,12 @@ fn systems() -> Vec<FindingFact> {
 }
 
 fn queues() -> Vec<FindingFact> {
-    let protection = || Some(Verbatim::new("It belongs to another system."));
+    let protection = || {
+        Some(Protection::OtherSystem {
+            system: Verbatim::new("Solr"),
+            cure: RecipeText::new("It belongs to another system."),
+        })
+    };
     let no_consumer = |protection| FindingFact::NoConsumer {
         since: SINCE,
         first_item: path(ITEM),
@@ -485,7 +492,7 @@ fn detection_reasons_have_sentences() {
     let examples = vec![
         DetectionReason::Layout {
             libraries: ["kazoo.Lock", "kazoo.Election"].map(Verbatim::new).into(),
-            layout: Verbatim::new("`<32 hex>__lock__<seq>`: the lowest number holds."),
+            layout: RecipeText::new("`<32 hex>__lock__<seq>`: the lowest number holds."),
         },
         DetectionReason::Declared {
             recipe: Verbatim::new("orders"),

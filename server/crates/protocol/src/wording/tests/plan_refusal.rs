@@ -1,12 +1,13 @@
 use super::refusal::assert_refusals;
 use super::warning::{directory, from_recipe};
 use super::{client, excerpt, path, session, znode};
+use crate::action::ExcludedZnode;
 use crate::action::refusal::{
     AclRefusal, BatchRefusal, DeadLetterRefusal, ItemRefusal, LockRefusal, RefusedZnode,
     TargetChange, TreeRefusal, ZnodeRefusal,
 };
-use crate::action::{DirectoryKind, ExcludedZnode, Protection};
 use crate::fact::Verbatim;
+use crate::protection::{DirectoryKind, Protection};
 
 #[test]
 fn lock_refusals() {
@@ -181,7 +182,9 @@ fn znode_refusals() {
             path: path("config"),
         },
         ZnodeRefusal::ProtectedRecipe {
-            description: from_recipe(),
+            protection: Protection::ProtectedRecipe {
+                description: from_recipe(),
+            },
         },
         ZnodeRefusal::ActionsOff {
             protection: Protection::ActionsOff {

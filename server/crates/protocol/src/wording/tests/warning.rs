@@ -1,18 +1,19 @@
 use super::{assert_sentences, excerpt, path, session};
 use crate::action::{
-    Blockage, ConsumerLibrary, DirectoryKind, EphemeralOwner, IrreversibleChange, MissingWatches,
-    Protection, RecipeDirectory, ReturnPosition, SubtreeChange, Warning,
+    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, ReturnPosition,
+    SubtreeChange, Warning,
 };
-use crate::fact::Verbatim;
+use crate::fact::{RecipeText, Verbatim};
 use crate::files::Certainty;
 use crate::finding::QuotaUnit;
+use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
 use crate::{LockKind, Timestamp};
 
 pub(super) const TIME: Timestamp = Timestamp(1_769_860_800_000);
 
 /// Stands for a sentence of a recipe. The model lists those.
-pub(super) fn from_recipe() -> Verbatim {
-    Verbatim::new("[From the recipe.]")
+pub(super) fn from_recipe() -> RecipeText {
+    RecipeText::new("[From the recipe.]")
 }
 
 pub(super) fn directory(kind: DirectoryKind) -> RecipeDirectory {
@@ -154,12 +155,14 @@ fn znode_warnings() -> Vec<Warning> {
     };
 
     vec![
-        protected(Protection::OtherSystem {
+        protected(Protection::ProtectedRecipe {
             description: from_recipe(),
         }),
-        protected(Protection::ContainsOtherSystem {
+        protected(Protection::ContainsProtected {
             path: path("controller"),
-            description: from_recipe(),
+            protection: Box::new(Protection::ProtectedRecipe {
+                description: from_recipe(),
+            }),
         }),
         protected(Protection::LikelyMember { owner: lock() }),
         protected(Protection::ContainsLikelyInUse { directory: queue() }),

@@ -1,0 +1,38 @@
+use super::warning::{directory, from_recipe};
+use super::{assert_sentences, path};
+use crate::fact::{RecipeText, Verbatim};
+use crate::protection::{DirectoryKind, Protection};
+
+#[test]
+fn protections() {
+    let kafka = Protection::OtherSystem {
+        system: Verbatim::new("Kafka"),
+        cure: RecipeText::new("It belongs to Kafka. Use `kafka-topics`."),
+    };
+
+    let examples = vec![
+        kafka.clone(),
+        Protection::ProtectedRecipe {
+            description: from_recipe(),
+        },
+        Protection::ContainsProtected {
+            path: path("kafka"),
+            protection: Box::new(kafka),
+        },
+        Protection::LikelyMember {
+            owner: directory(DirectoryKind::Lock),
+        },
+        Protection::ContainsLikelyInUse {
+            directory: directory(DirectoryKind::Queue),
+        },
+        Protection::LikelyQueue {
+            queue: path("jobs"),
+        },
+        Protection::ActionsOff {
+            path: path("jobs"),
+            recipe: Verbatim::new("billing"),
+            note: None,
+        },
+    ];
+    assert_sentences("protections", examples);
+}
