@@ -139,7 +139,7 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
         period
             .gaps
             .iter()
-            .any(|gap| gap.cause.contains("set back") && gap.until.is_some())
+            .any(|gap| gap.cause.to_string().contains("set back") && gap.until.is_some())
     };
 
     console.wait_for_json(PERIOD, is_back).await;

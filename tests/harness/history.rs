@@ -45,7 +45,11 @@ pub async fn sessions_at(console: &Console, at: Timestamp) -> Vec<String> {
 pub async fn wait_for_gap(console: &Console, cause: &str) {
     eventually(&format!("a gap says `{cause}`"), TIMEOUT, async || {
         let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
-        if period.gaps.iter().any(|gap| gap.cause.contains(cause)) {
+        if period
+            .gaps
+            .iter()
+            .any(|gap| gap.cause.to_string().contains(cause))
+        {
             Ok(())
         } else {
             Err(period)

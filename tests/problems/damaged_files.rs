@@ -66,7 +66,7 @@ async fn bad_pages_leave_gaps_and_new_files() {
         timeline
             .gaps
             .iter()
-            .any(|gap| gap.cause.contains("damaged")),
+            .any(|gap| gap.cause.to_string().contains("damaged")),
         "{timeline:?}"
     );
 
@@ -74,7 +74,7 @@ async fn bad_pages_leave_gaps_and_new_files() {
     assert!(
         map.gaps
             .iter()
-            .any(|gap| gap.cause.contains("contention map was damaged")),
+            .any(|gap| gap.cause.to_string().contains("contention map was damaged")),
         "{map:?}"
     );
     assert!(folder.join("000001.damaged").exists() && folder.join("summary.db.damaged").exists());

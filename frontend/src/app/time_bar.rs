@@ -281,7 +281,7 @@ fn moment_note(rewind: Rewind, at: Timestamp) -> Option<AnyView> {
     let problems = expect_context::<OpenProblems>();
     if let Some(gap) = rewind.gap_at(at) {
         let note = view! {
-            <span class="strong">"No data."</span> " " {gap.cause} " You see the last known state."
+            <span class="strong">"No data."</span> " " {gap.cause.to_string()} " You see the last known state."
         };
         return Some(note.into_any());
     }

@@ -1,6 +1,8 @@
 //! Moves the page through the recorded past, and loads the chart of the time around the shown moment.
 
 use leptos::prelude::*;
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::gap::GapCauseCode;
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, ContentionRow, Direction, Incident, RecordingGap,
 };
@@ -72,7 +74,10 @@ impl Chart {
             let before_start = RecordingGap {
                 since: map.from.min(range.from),
                 until: start,
-                cause: text::NOTHING_RECORDED.to_owned(),
+                cause: Statement::without_fact(
+                    GapCauseCode::BeforeRecording,
+                    text::NOTHING_RECORDED.to_owned(),
+                ),
             };
             recording_gaps.insert(0, before_start.clone());
 

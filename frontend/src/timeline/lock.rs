@@ -267,6 +267,8 @@ pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timesta
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::fact::Statement;
+    use zooscope_protocol::gap::GapCauseCode;
     use zooscope_protocol::history::{LockDurations, RecordingGap};
     use zooscope_protocol::{LockMode, ZnodePath};
 
@@ -349,7 +351,7 @@ mod tests {
         let gap = RecordingGap {
             since: Timestamp(400),
             until: Some(Timestamp(500)),
-            cause: "restart".to_owned(),
+            cause: Statement::without_fact(GapCauseCode::Disconnected, String::new()),
         };
         let timeline = LockTimeline {
             gaps: vec![gap],

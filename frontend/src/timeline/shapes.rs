@@ -120,6 +120,9 @@ pub fn without_gaps(span: Span, gaps: &[RecordingGap]) -> Vec<Span> {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::fact::Statement;
+    use zooscope_protocol::gap::GapCauseCode;
+
     use super::*;
 
     const RANGE: TimeRange = TimeRange {
@@ -136,7 +139,7 @@ mod tests {
         RecordingGap {
             since: Timestamp(since),
             until,
-            cause: String::new(),
+            cause: Statement::without_fact(GapCauseCode::Disconnected, String::new()),
         }
     }
 

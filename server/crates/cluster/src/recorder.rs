@@ -207,7 +207,7 @@ impl Recorder {
                 ClusterStatus::Live
             },
             since: gap.as_ref().map_or(file.since, |gap| gap.since),
-            error: gap.map(|gap| gap.cause),
+            error: gap.map(|gap| gap.cause.to_string()),
             server_version: None,
             session: None,
             expected: 0,

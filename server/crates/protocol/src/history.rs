@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use crate::ensemble::EnsembleMark;
 use crate::event::{ContenderEnd, EventNote};
 use crate::fact::Statement;
+use crate::gap::GapCause;
+use crate::redact::{Reader, Redact};
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
 /// In which direction the nearest change is searched.
@@ -38,8 +40,13 @@ pub struct RecordingGap {
     pub since: Timestamp,
     /// Its end. `None` if it continues.
     pub until: Option<Timestamp>,
-    /// Why, as a sentence for people.
-    pub cause: String,
+    pub cause: Statement<GapCause>,
+}
+
+impl Redact for RecordingGap {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.cause.redact(reader);
+    }
 }
 
 impl RecordingGap {

@@ -17,6 +17,7 @@ pub mod fact;
 pub mod files;
 pub mod finding;
 pub mod frame;
+pub mod gap;
 pub mod history;
 pub mod ids;
 pub mod kind;

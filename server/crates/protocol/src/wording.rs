@@ -10,6 +10,7 @@ mod ensemble;
 mod event;
 mod files;
 mod finding;
+mod gap;
 mod guard;
 mod problem;
 mod refusal;

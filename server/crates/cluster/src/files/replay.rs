@@ -250,7 +250,7 @@ impl Replay {
 
         self.info.status = ClusterStatus::Stale;
         self.info.since = gap.since;
-        self.info.error = Some(gap.cause);
+        self.info.error = Some(gap.cause.to_string());
     }
 
     pub(super) fn set_status(&mut self, status: ClusterStatus) {

@@ -8,6 +8,7 @@ use std::collections::hash_map::Entry;
 
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use zooscope_model::Revision;
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow, RecordingGap};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
@@ -299,12 +300,11 @@ fn lost_period(connection: &Connection, from: Timestamp) -> rusqlite::Result<Opt
     let until: Option<i64> =
         connection.query_row("SELECT max(at) FROM damage", [], |row| row.get(0))?;
     let until = until.map(Timestamp).filter(|until| *until > from);
-    let cause = "The file with the contention map was damaged.".to_owned();
 
     Ok(until.is_some().then_some(RecordingGap {
         since: from,
         until,
-        cause,
+        cause: GapCause::ContentionMapDamaged.into(),
     }))
 }
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 use zooscope_host::storage::{FileError, open_database, private_file};
 use zooscope_model::{MissedCount, RecordedZnode, ZnodeChange};
 use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
@@ -86,7 +87,7 @@ impl RecordingFile {
     pub(super) fn create(
         path: &Path,
         since: Timestamp,
-        cause: Option<&str>,
+        cause: Option<&GapCause>,
     ) -> Result<Self, Error> {
         private_file()
             .append(true)
@@ -103,7 +104,7 @@ impl RecordingFile {
             written_until: since,
         };
         let sql = "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)";
-        file.execute(sql, params![since.0, since.0, cause])?;
+        file.execute(sql, params![since.0, since.0, cause.map(to_json)])?;
         Ok(file)
     }
 
@@ -326,7 +327,10 @@ impl RecordingFile {
     pub(super) fn add_gap(&self, gap: &RecordingGap) -> rusqlite::Result<()> {
         let until = gap.until.unwrap_or(gap.since);
         let sql = "INSERT INTO gap (since, until, cause) VALUES (?, ?, ?)";
-        self.execute(sql, params![gap.since.0, until.0, gap.cause])
+        self.execute(
+            sql,
+            params![gap.since.0, until.0, to_json(&gap.cause.fact())],
+        )
     }
 
     pub(super) fn add_missed(&self, missed: &MissedCount) -> rusqlite::Result<()> {

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::fs::read_dir;
 use std::path::{Path, PathBuf};
 
+use rusqlite::types::Type;
 use rusqlite::{Connection, ErrorCode};
 use zooscope_host::storage::{FORMAT, database_format, open_read_only};
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 
 use crate::options::HistoryLimits;
@@ -16,8 +18,6 @@ const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// The extension of files that cannot be read.
 const DAMAGED_EXTENSION: &str = "damaged";
-
-pub(super) const DAMAGED_CAUSE: &str = "A file of the recording is missing or damaged.";
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
@@ -38,7 +38,7 @@ pub(super) struct RecordedFile {
     pub(super) since: Timestamp,
     pub(super) until: Timestamp,
     /// The cause of the gap before this file.
-    pub(super) cause: Option<String>,
+    pub(super) cause: Option<GapCause>,
     /// The gaps within its period.
     pub(super) gaps: Vec<RecordingGap>,
     /// Whether it was set aside. Its whole period is then a gap.
@@ -130,7 +130,7 @@ impl Periods {
             vec![RecordingGap {
                 since: file.since,
                 until: Some(file.until),
-                cause: DAMAGED_CAUSE.to_owned(),
+                cause: GapCause::FileDamaged.into(),
             }]
         });
 
@@ -166,12 +166,12 @@ impl Periods {
             .cause
             .clone()
             .filter(|_| is_next)
-            .unwrap_or_else(|| DAMAGED_CAUSE.to_owned());
+            .unwrap_or(GapCause::FileDamaged);
 
         Some(RecordingGap {
             since: since.map_or(start, |since| since.max(start)),
             until: Some(until),
-            cause,
+            cause: cause.into(),
         })
     }
 
@@ -252,7 +252,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
         Ok(RecordingGap {
             since: time(row, 0)?,
             until: Some(time(row, 1)?),
-            cause: row.get(2)?,
+            cause: parse_cause(&row.get::<_, String>(2)?)?.into(),
         })
     })?;
 
@@ -260,7 +260,8 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
     file.query_row("SELECT since, until, cause FROM period", [], |row| {
         let since = time(row, 0)?;
         let until = time(row, 1)?;
-        let cause = row.get(2)?;
+        let cause: Option<String> = row.get(2)?;
+        let cause = cause.as_deref().map(parse_cause).transpose()?;
         Ok(Some(RecordedFile {
             path: path.to_owned(),
             since,
@@ -269,6 +270,14 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
             gaps,
             is_damaged: false,
         }))
+    })
+}
+
+fn parse_cause(json: &str) -> rusqlite::Result<GapCause> {
+    const COLUMN: usize = 2;
+
+    serde_json::from_str(json).map_err(|error| {
+        rusqlite::Error::FromSqlConversionFailure(COLUMN, Type::Text, error.into())
     })
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use zooscope_model::views::Query;
 use zooscope_model::{MissedCount, Record, RecordedChanges, Revision, Tree, views};
 use zooscope_protocol::fact::Wording as _;
+use zooscope_protocol::gap::{GapCause, GapCauseCode};
 use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::redact::Unrestricted;
@@ -221,7 +222,7 @@ fn queue_columns_keep_peaks_and_leave_gaps_empty() {
     let gap = RecordingGap {
         since: Timestamp(20_000),
         until: Some(Timestamp(30_000)),
-        cause: String::new(),
+        cause: GapCause::Disconnected.into(),
     };
     let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(60_000), vec![gap]);
     columns.read(&db, &path("/q"), Timestamp(60_000)).unwrap();
@@ -412,12 +413,12 @@ fn damaged_files_are_deleted_to_make_room() {
     assert_eq!(exist(), [false, true], "the newest one stays");
 }
 
-fn file(since: i64, until: i64, cause: Option<&str>) -> RecordedFile {
+fn file(since: i64, until: i64, cause: Option<GapCause>) -> RecordedFile {
     RecordedFile {
         path: "000001.db".into(),
         since: Timestamp(since),
         until: Timestamp(until),
-        cause: cause.map(str::to_owned),
+        cause,
         gaps: Vec::new(),
         is_damaged: false,
     }
@@ -428,8 +429,8 @@ fn gaps_lie_between_files_that_do_not_continue_each_other() {
     let files = vec![
         file(100, 200, None),
         file(200, 300, None),
-        file(400, 500, Some("restarted")),
-        file(450, 600, Some("clock set back")),
+        file(400, 500, Some(GapCause::ConsoleNotRunning)),
+        file(450, 600, Some(GapCause::ClockSet { drift_ms: -50 })),
     ];
     let periods = Periods {
         files,
@@ -438,11 +439,14 @@ fn gaps_lie_between_files_that_do_not_continue_each_other() {
     let gaps = periods.gaps();
     let gaps: Vec<_> = gaps
         .iter()
-        .map(|gap| (gap.since.0, gap.until.unwrap().0, &*gap.cause))
+        .map(|gap| (gap.since.0, gap.until.unwrap().0, gap.cause.code()))
         .collect();
     assert_eq!(
         gaps,
-        [(300, 400, "restarted"), (450, 450, "clock set back")]
+        [
+            (300, 400, GapCauseCode::ConsoleNotRunning),
+            (450, 450, GapCauseCode::ClockSet)
+        ]
     );
 
     let since = |at: i64| periods.file_at(Timestamp(at)).map(|file| file.since.0);

@@ -15,6 +15,8 @@ use zooscope_host::storage::create_private_folder;
 use zooscope_model::{MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
 use zooscope_protocol::audit::{AuditKind, AuditOutcome};
 use zooscope_protocol::event::{ContenderEnd, EventNote};
+use zooscope_protocol::fact::{Verbatim, Wording as _};
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
@@ -23,12 +25,10 @@ use zooscope_protocol::{
 
 use super::Recorder;
 use super::file::{Error, RecordingFile, ZnodeRow};
-use super::periods::{DAMAGED_CAUSE, RecordedFile, remove_file};
+use super::periods::{RecordedFile, remove_file};
 use crate::demand::Demand;
 use crate::files::Ends;
 use crate::mirror::Mirror;
-
-const FILES_GAP_CAUSE: &str = "The files do not show the exact tree of this time.";
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// A thread that woke up for each revision would compete with the stream for a processor.
@@ -55,7 +55,7 @@ pub(crate) struct RecordingThread {
     seen_until: Timestamp,
     recording: Option<Recording>,
     /// The cause of the gap before the next file.
-    cause: Option<String>,
+    cause: Option<GapCause>,
     next_attempt: Instant,
     last_tick: ClockReading,
     ticks: u64,
@@ -94,14 +94,14 @@ impl RecordingThread {
         demand: Demand,
         masks: Vec<PathPattern>,
     ) -> Self {
-        let cause = "The console was not running.".to_owned();
+        let cause = GapCause::ConsoleNotRunning;
         let now = recorder.clock.read();
         let mut periods = recorder.periods.lock();
         let last = periods.file_at(now.time).map(|file| file.until);
         periods.open_gap = last.map(|since| RecordingGap {
             since,
             until: None,
-            cause: cause.clone(),
+            cause: cause.clone().into(),
         });
         drop(periods);
 
@@ -226,13 +226,13 @@ impl RecordingThread {
                 .and_then(|ms| i64::try_from(ms).ok());
             let since = Timestamp(at.0 - stale_ms.unwrap_or_default()).max(recording.since);
             let cause = match &self.recorder.files {
-                Some(_) => FILES_GAP_CAUSE.to_owned(),
-                None => "The console was not connected to ZooKeeper.".to_owned(),
+                Some(_) => GapCause::FilesNotExact,
+                None => GapCause::Disconnected,
             };
             periods.open_gap.get_or_insert(RecordingGap {
                 since,
                 until: None,
-                cause,
+                cause: cause.into(),
             });
 
             return Ok(());
@@ -241,7 +241,7 @@ impl RecordingThread {
         let slow = (missed > 0).then(|| RecordingGap {
             since: recording.revision.at,
             until: None,
-            cause: format!("The disk was too slow to record {missed} revisions."),
+            cause: GapCause::DiskTooSlow { revisions: missed }.into(),
         });
         let gap = periods.open_gap.take().or(slow).map(|gap| RecordingGap {
             until: Some(at),
@@ -391,7 +391,7 @@ impl RecordingThread {
             .map(|full| full.file.take_rows())
             .unwrap_or_default();
 
-        let mut file = RecordingFile::create(path, since, self.cause.as_deref())?;
+        let mut file = RecordingFile::create(path, since, self.cause.as_ref())?;
         let RecordedChanges { znodes, acquired } = RecordedChanges::all(&revision);
         for change in znodes {
             let existing = || ZnodeRow::existing(since, acquired.contains(&change.path));
@@ -440,10 +440,9 @@ impl RecordingThread {
     }
 
     fn fail(&mut self, error: &Error) {
-        let cause = format!(
-            "The recording could not be written: {}.",
-            error_chain(error)
-        );
+        let cause = GapCause::WriteFailed {
+            error: Verbatim::new(error_chain(error)),
+        };
         if self.cause.as_ref() != Some(&cause) {
             let cluster = &self.newest.info.name;
             tracing::error!(cluster, error = %error_chain(error), "cannot record the history; trying again");
@@ -457,7 +456,7 @@ impl RecordingThread {
         periods.open_gap = Some(RecordingGap {
             since,
             until: None,
-            cause: cause.clone(),
+            cause: cause.clone().into(),
         });
 
         drop(periods);
@@ -472,12 +471,12 @@ impl RecordingThread {
         if periods.files.last().is_some_and(|file| file.is_damaged)
             && let Some(recording) = self.recording.take()
         {
-            let cause = DAMAGED_CAUSE.to_owned();
+            let cause = GapCause::FileDamaged;
             self.cause = Some(cause.clone());
             periods.open_gap.get_or_insert(RecordingGap {
                 since: recording.until,
                 until: None,
-                cause,
+                cause: cause.into(),
             });
         }
     }
@@ -490,7 +489,7 @@ impl RecordingThread {
         };
         if let Some(mut recording) = self.recording.take_if(is_new) {
             recording.file.commit(recording.until).ok();
-            self.cause = Some("ZooKeeper went back to an earlier state.".to_owned());
+            self.cause = Some(GapCause::Rollback);
         }
     }
 
@@ -505,14 +504,11 @@ impl RecordingThread {
             return;
         }
 
-        let direction = if drift > 0 { "forward" } else { "back" };
-        let cause = format!(
-            "The clock of the console was set {direction} by {} s.",
-            drift.abs() / 1_000
-        );
+        let cause = GapCause::ClockSet { drift_ms: drift };
         tracing::warn!(
             cluster = self.newest.info.name,
-            "{cause} The recording continues in a new file."
+            "{} The recording continues in a new file.",
+            cause.sentence()
         );
 
         if let Some(mut recording) = self.recording.take() {
@@ -520,7 +516,7 @@ impl RecordingThread {
             let gap = RecordingGap {
                 since: recording.until,
                 until: None,
-                cause: cause.clone(),
+                cause: cause.clone().into(),
             };
             self.recorder.periods.lock().open_gap.get_or_insert(gap);
         }

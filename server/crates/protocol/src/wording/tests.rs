@@ -15,6 +15,7 @@ mod event;
 mod file;
 mod files;
 mod finding;
+mod gap;
 mod guard;
 mod operation;
 mod plan_refusal;

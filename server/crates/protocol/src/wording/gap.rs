@@ -1,0 +1,30 @@
+//! The causes of gaps in a recording.
+
+use super::Wording;
+use crate::gap::GapCause;
+
+impl Wording for GapCause {
+    // A table with one line for each cause.
+    #[rustfmt::skip]
+    fn sentence(&self) -> String {
+        match self {
+            Self::BeforeRecording => "The recording starts later.".into(),
+            Self::ConsoleNotRunning => "The console was not running.".into(),
+            Self::Disconnected => "The console was not connected to ZooKeeper.".into(),
+            Self::FilesNotExact => "The files do not show the exact tree of this time.".into(),
+            Self::DiskTooSlow { revisions } => format!("The disk was too slow to record {revisions} revisions."),
+            Self::WriteFailed { error } => format!("The recording could not be written: {}.", error.text()),
+            Self::FileDamaged => "A file of the recording is missing or damaged.".into(),
+            Self::ContentionMapDamaged => "The file with the contention map was damaged.".into(),
+            Self::Rollback => "ZooKeeper went back to an earlier state.".into(),
+            Self::ClockSet { drift_ms } => clock_set(*drift_ms),
+        }
+    }
+}
+
+fn clock_set(drift_ms: i64) -> String {
+    let direction = if drift_ms > 0 { "forward" } else { "back" };
+    let seconds = drift_ms.unsigned_abs() / 1_000;
+
+    format!("The clock of the console was set {direction} by {seconds} s.")
+}

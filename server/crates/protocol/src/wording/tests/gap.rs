@@ -1,0 +1,25 @@
+use super::assert_sentences;
+use crate::fact::Verbatim;
+use crate::gap::GapCause;
+
+#[test]
+fn gap_causes() {
+    let examples = vec![
+        GapCause::BeforeRecording,
+        GapCause::ConsoleNotRunning,
+        GapCause::Disconnected,
+        GapCause::FilesNotExact,
+        GapCause::DiskTooSlow { revisions: 12 },
+        GapCause::WriteFailed {
+            error: Verbatim::new("disk I/O error"),
+        },
+        GapCause::FileDamaged,
+        GapCause::ContentionMapDamaged,
+        GapCause::Rollback,
+        GapCause::ClockSet {
+            drift_ms: 3_600_000,
+        },
+        GapCause::ClockSet { drift_ms: -2_500 },
+    ];
+    assert_sentences("gap_causes", examples);
+}
