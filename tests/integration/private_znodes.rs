@@ -249,10 +249,7 @@ async fn lock_follows_after_its_acls_are_tightened() {
         .get("/clusters/test/locks/at?path=/lock")
         .await
         .error_response();
-    assert!(
-        problem.detail.contains("no READ permission"),
-        "{error_response:?}"
-    );
+    assert!(problem.detail.contains("no READ permission"), "{problem:?}");
 
     owner.delete(&waiter, None).await.unwrap();
     loosen(&owner, "/lock").await;
@@ -319,7 +316,7 @@ async fn unreadable_root_is_named_as_the_cause() {
         let cause = eventually("the console has failed", TIMEOUT, async || {
             let info = console.cluster_info().await.info;
             if info.status == ClusterStatus::Failed {
-                Ok(info.error.unwrap())
+                Ok(info.error.unwrap().to_string())
             } else {
                 Err(info)
             }

@@ -55,7 +55,7 @@ async fn wait_for_status(
     eventually("the mirror has the expected status", limit, async || {
         let cluster = console.cluster_info().await;
         if expected(cluster.info.status) {
-            Ok(cluster.info.error)
+            Ok(cluster.info.error.as_ref().map(ToString::to_string))
         } else {
             Err(cluster)
         }

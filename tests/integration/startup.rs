@@ -136,7 +136,7 @@ async fn unreachable_zookeeper_is_shown_and_retried() {
         let names_port = info
             .error
             .as_ref()
-            .is_some_and(|error| error.contains(&port.to_string()));
+            .is_some_and(|error| error.to_string().contains(&port.to_string()));
         if names_port && info.status == ClusterStatus::Connecting {
             Ok(())
         } else {

@@ -426,7 +426,7 @@ async fn release_lock(console: &Console, app: &Client) {
 async fn connection_error(console: &Console) -> String {
     eventually("an error is shown", TIMEOUT, async || {
         let info = console.cluster_info().await.info;
-        info.error.clone().ok_or(info)
+        info.error.as_ref().map(ToString::to_string).ok_or(info)
     })
     .await
 }

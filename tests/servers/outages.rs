@@ -70,8 +70,9 @@ async fn follower_that_is_cut_off_makes_the_mirror_stale() {
     ));
     assert!(
         info.error
-            .as_deref()
+            .as_ref()
             .unwrap()
+            .to_string()
             .contains("cut off from its leader"),
         "{info:?}"
     );
@@ -108,7 +109,7 @@ async fn throttled_console_keeps_its_session() {
     let is_overloaded = |info: &ClusterInfo| {
         info.error
             .as_ref()
-            .is_some_and(|cause| cause.contains("throttles"))
+            .is_some_and(|cause| cause.to_string().contains("throttles"))
     };
 
     let info = wait_for_info(console, "the status names the overload", is_overloaded).await;

@@ -139,7 +139,8 @@ fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
         ClusterStatus::ReadOnly => ("ZooKeeper is read-only", text::READ_ONLY_CAUSE),
     };
 
-    let cause = text::as_sentence(info.error.as_deref().unwrap_or(usual_cause));
+    let error = info.error.as_ref().map(ToString::to_string);
+    let cause = text::as_sentence(error.as_deref().unwrap_or(usual_cause));
 
     Some(Outage {
         title,

@@ -164,15 +164,16 @@ fn connection_status(
     // The data also ages while the console is silent.
     let age = stale_ms.map(|stale_ms| stale_ms + stream.ms_since_heartbeat());
 
+    let error = info.error.as_ref().map(ToString::to_string);
     match info.status {
         ClusterStatus::Connecting => ConnectionStatus::ConnectingToZooKeeper,
         ClusterStatus::Scanning => ConnectionStatus::Scanning(info.znodes, info.expected),
         ClusterStatus::Live => ConnectionStatus::Live(age.unwrap_or(0)),
         ClusterStatus::Stale => ConnectionStatus::Stale {
             age_ms: age,
-            cause: text::as_sentence(info.error.as_deref().unwrap_or(text::NO_ANSWER_CAUSE)),
+            cause: text::as_sentence(error.as_deref().unwrap_or(text::NO_ANSWER_CAUSE)),
         },
         ClusterStatus::ReadOnly => ConnectionStatus::ReadOnly,
-        ClusterStatus::Failed => ConnectionStatus::Failed(info.error.clone().unwrap_or_default()),
+        ClusterStatus::Failed => ConnectionStatus::Failed(error.unwrap_or_default()),
     }
 }

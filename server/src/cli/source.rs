@@ -178,7 +178,9 @@ impl Source {
     }
 
     fn cause(&self) -> String {
-        let error = self.info.as_ref().and_then(|info| info.error.as_deref());
+        let error = self.info.as_ref().and_then(|info| info.error.as_ref());
+        let error = error.map(ToString::to_string);
+        let error = error.as_deref();
         let cause = match self.freshness.status {
             DataStatus::Mirror(ClusterStatus::ReadOnly) => {
                 "The server is read-only: it has lost its quorum, and may have missed changes."

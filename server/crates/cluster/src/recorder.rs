@@ -34,6 +34,7 @@ use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
 
@@ -207,7 +208,7 @@ impl Recorder {
                 ClusterStatus::Live
             },
             since: gap.as_ref().map_or(file.since, |gap| gap.since),
-            error: gap.map(|gap| gap.cause.to_string()),
+            error: gap.map(|gap| MirrorError::RecordingGap { cause: gap.cause }.into()),
             server_version: None,
             session: None,
             expected: 0,

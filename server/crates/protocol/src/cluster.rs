@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::{Statement, Verbatim, fact};
 use crate::files::FilesInfo;
+use crate::gap::GapCause;
 use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.
@@ -27,8 +29,8 @@ pub struct ClusterInfo {
     pub revision: RevisionId,
     /// When its status last changed.
     pub since: Timestamp,
-    /// The last problem and what to do, as a sentence.
-    pub error: Option<String>,
+    /// Why the mirror is not live, and what to do.
+    pub error: Option<Statement<MirrorError>>,
     pub environment: Environment,
     /// Set if the server has no usable recursive watch.
     pub fallback: Option<Fallback>,
@@ -90,6 +92,42 @@ impl Default for Capabilities {
         Self::ZOOKEEPER
     }
 }
+
+fact!(
+    #[code(MirrorErrorCode)]
+    /// Why a mirror is not live. A `chroot` is that of the connect string.
+    pub enum MirrorError {
+        ChrootMissing {
+            chroot: Verbatim,
+        },
+        ChrootUnreadable {
+            chroot: Verbatim,
+        },
+        /// `error` has the address and the cause for each server that was tried.
+        ConnectFailed {
+            error: Verbatim,
+        },
+        /// Credentials are missing, or ZooKeeper has refused them.
+        LoginFailed {
+            error: Verbatim,
+        },
+        /// The connection was lost, or a request has failed.
+        SessionFailed {
+            error: Verbatim,
+        },
+        /// The server keeps the connection and does not answer.
+        Unresponsive,
+        Throttled,
+        /// The tree is scanned again after a lost connection.
+        Rescanning,
+        /// The tree changes faster than the read rate allows.
+        FallingBehind,
+        /// The shown moment of the past has no recording.
+        RecordingGap {
+            cause: Statement<GapCause>,
+        },
+    }
+);
 
 /// The mirror works without a recursive watch: it watches the directories of locks and queues, and scans the rest periodically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
+use crate::cluster::MirrorError;
 use crate::fact::{Client, Statement, Verbatim, fact};
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{ClusterStatus, LockKind, SessionId, Timestamp, ZnodePath, Zxid};
@@ -60,7 +61,7 @@ fact!(
         },
         Status {
             status: ClusterStatus,
-            error: Option<Verbatim>,
+            error: Option<MirrorError>,
         },
         /// An entry of the audit log.
         Action {

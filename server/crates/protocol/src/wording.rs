@@ -12,6 +12,7 @@ mod files;
 mod finding;
 mod gap;
 mod guard;
+mod mirror;
 mod problem;
 mod refusal;
 mod servers;

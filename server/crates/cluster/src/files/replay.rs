@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use zooscope_model::{Record, Revision, SessionReport, Tree};
+use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::files::{Certainty, FilesInfo};
 use zooscope_protocol::history::RecordingGap;
@@ -250,7 +251,7 @@ impl Replay {
 
         self.info.status = ClusterStatus::Stale;
         self.info.since = gap.since;
-        self.info.error = Some(gap.cause.to_string());
+        self.info.error = Some(MirrorError::RecordingGap { cause: gap.cause }.into());
     }
 
     pub(super) fn set_status(&mut self, status: ClusterStatus) {

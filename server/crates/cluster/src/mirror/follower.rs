@@ -13,7 +13,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 use zooscope_model::{SessionReport, Tree, diff};
+use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::{EventNote, ZxidRollback};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     Capabilities, ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp,
     ZnodePath, Zxid,
@@ -231,8 +233,8 @@ impl Follower {
     async fn scan(&mut self, active: &ActiveSession) -> Result<BTreeSet<ZnodePath>, Error> {
         let has_tree = self.has_tree;
         if has_tree {
-            let why = "The console is catching up after a lost connection.".to_owned();
-            self.writer.set_status(ClusterStatus::Stale, Some(why));
+            self.writer
+                .set_status(ClusterStatus::Stale, Some(MirrorError::Rescanning));
         } else {
             self.writer.set_status(ClusterStatus::Scanning, None);
         }
@@ -328,9 +330,8 @@ impl Follower {
         }
     }
 
-    /// The status after an error, and its cause as a sentence.
-    fn describe_error(&self, error: &Error) -> (ClusterStatus, String) {
-        let chroot = self.options.access.connect.chroot();
+    /// The status after an error, and its cause.
+    fn describe_error(&self, error: &Error) -> (ClusterStatus, MirrorError) {
         let is_misconfigured = matches!(error, Error::NoNode | Error::NoAuth)
             || error.reaction() == Reaction::Reconfigure;
         let status = if is_misconfigured {
@@ -341,25 +342,16 @@ impl Follower {
             ClusterStatus::Connecting
         };
 
-        let sentence = match error {
-            Error::NoNode => format!(
-                "There is no znode `{chroot}`: create it, or correct the chroot in the connect string."
-            ),
-            Error::NoAuth => format!(
-                "The console may not read `{chroot}`: give it READ permission there, set [cluster.auth] in the configuration, or add a \
-                 readable chroot to the connect string."
-            ),
-            Error::Connect(causes) => format!("Cannot connect to {causes}."),
-            error => {
-                let mut sentence = format!("{error}.");
-                sentence
-                    .get_mut(..1)
-                    .into_iter()
-                    .for_each(str::make_ascii_uppercase);
-                sentence
-            }
+        let chroot = Verbatim::new(self.options.access.connect.chroot().as_str());
+        let message = Verbatim::new(error.to_string());
+        let cause = match error {
+            Error::NoNode => MirrorError::ChrootMissing { chroot },
+            Error::NoAuth => MirrorError::ChrootUnreadable { chroot },
+            Error::Connect(_) => MirrorError::ConnectFailed { error: message },
+            _ if is_misconfigured => MirrorError::LoginFailed { error: message },
+            _ => MirrorError::SessionFailed { error: message },
         };
-        (status, sentence)
+        (status, cause)
     }
 }
 

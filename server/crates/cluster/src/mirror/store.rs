@@ -10,8 +10,9 @@ use zooscope_host::clock::Clock;
 use zooscope_model::{
     Declarations, Record, ReleasedHolder, Revision, SessionReport, Tree, UsualHolds, Znode,
 };
+use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::EventNote;
-use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{
     Bytes, ClusterInfo, ClusterStatus, Node, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
 };
@@ -379,21 +380,21 @@ impl Writer {
     }
 
     /// Publishes the status if it has changed.
-    pub(super) fn set_status(&mut self, status: ClusterStatus, error: Option<String>) {
-        if self.info.status == status && self.info.error == error {
+    pub(super) fn set_status(&mut self, status: ClusterStatus, error: Option<MirrorError>) {
+        let statement = error.clone().map(Statement::from);
+        if self.info.status == status && self.info.error == statement {
             return;
         }
 
         if self.info.status != status {
             self.info.since = self.mirror.clock().now();
-            let error = error.as_ref().map(Verbatim::new);
             self.mirror
                 .journal()
                 .record(None, EventNote::Status { status, error });
         }
 
         self.info.status = status;
-        self.info.error = error;
+        self.info.error = statement;
         self.publish();
     }
 

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock;
 use zooscope_model::{PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
+use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
 use super::Writer;
@@ -537,15 +538,11 @@ impl<'a> Updater<'a> {
 
         let is_behind = self.lag() > MAX_LAG;
         let cause = match self.health {
-            Health::Unresponsive => {
-                "ZooKeeper accepts the connection and does not answer. The server is paused, overloaded or cut off from its leader."
-            }
-            Health::Throttling => THROTTLING,
+            Health::Unresponsive => MirrorError::Unresponsive,
+            Health::Throttling => MirrorError::Throttled,
             Health::Healthy if is_behind && self.scan.is_some() => return,
-            Health::Healthy if is_behind && self.reader.is_throttled() => THROTTLING,
-            Health::Healthy if is_behind => {
-                "The tree changes faster than the console may read it; catching up."
-            }
+            Health::Healthy if is_behind && self.reader.is_throttled() => MirrorError::Throttled,
+            Health::Healthy if is_behind => MirrorError::FallingBehind,
             Health::Healthy => {
                 let is_read_only =
                     self.reader.session.connection_state() == ConnectionState::ReadOnly;
@@ -557,9 +554,6 @@ impl<'a> Updater<'a> {
                 return self.writer.set_status(status, None);
             }
         };
-        self.writer
-            .set_status(ClusterStatus::Stale, Some(cause.to_owned()));
+        self.writer.set_status(ClusterStatus::Stale, Some(cause));
     }
 }
-
-const THROTTLING: &str = "ZooKeeper is overloaded and throttles the console's requests.";

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Deadlock;
 use crate::finding::FindingCount;
-use crate::redact::{Reader, Redact, already_restricted};
+use crate::redact::{Reader, Redact};
 use crate::{ClusterInfo, Finding, Lock, Queue};
 
 /// The state of the cluster's mirror.
@@ -37,7 +37,11 @@ pub struct Overview {
     pub top_queues: Vec<Queue>,
 }
 
-already_restricted!(ClusterInfo);
+impl Redact for ClusterInfo {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.error.redact(reader);
+    }
+}
 
 impl Redact for Overview {
     fn redact(&mut self, reader: &dyn Reader) {

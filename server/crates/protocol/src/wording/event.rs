@@ -16,7 +16,8 @@ impl Wording for EventNote {
                 rollback,
             } => gap(*duration_ms, *changed_znodes, rollback.as_ref()),
             Self::Status { status, error } => {
-                with_cause(status_name(*status), error.as_ref().map(Verbatim::text))
+                let error = error.as_ref().map(Wording::sentence);
+                with_cause(status_name(*status), error.as_deref())
             }
             Self::Action {
                 kind,

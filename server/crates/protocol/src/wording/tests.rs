@@ -17,6 +17,7 @@ mod files;
 mod finding;
 mod gap;
 mod guard;
+mod mirror;
 mod operation;
 mod plan_refusal;
 mod protection;

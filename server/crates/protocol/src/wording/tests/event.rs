@@ -2,6 +2,7 @@ use strum::IntoEnumIterator as _;
 
 use super::assert_sentences;
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
+use crate::cluster::MirrorError;
 use crate::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
 use crate::fact::{Client, Verbatim};
 use crate::{ActionKind, ClusterStatus, LockKind, SessionId, ZnodePath, Zxid};
@@ -18,7 +19,9 @@ fn gaps_and_statuses() -> Vec<EventNote> {
     };
     let status = |status, error: Option<&str>| EventNote::Status {
         status,
-        error: error.map(Verbatim::new),
+        error: error.map(|error| MirrorError::ConnectFailed {
+            error: Verbatim::new(error),
+        }),
     };
 
     vec![
@@ -30,7 +33,10 @@ fn gaps_and_statuses() -> Vec<EventNote> {
         status(ClusterStatus::Live, None),
         status(ClusterStatus::Stale, None),
         status(ClusterStatus::ReadOnly, None),
-        status(ClusterStatus::Failed, Some("connection refused")),
+        status(
+            ClusterStatus::Failed,
+            Some("zk1:2181: the connection was refused"),
+        ),
     ]
 }
 

@@ -1,0 +1,31 @@
+use super::assert_sentences;
+use crate::cluster::MirrorError;
+use crate::fact::Verbatim;
+use crate::gap::GapCause;
+
+#[test]
+fn mirror_errors() {
+    let chroot = || Verbatim::new("/app");
+
+    let examples = vec![
+        MirrorError::ChrootMissing { chroot: chroot() },
+        MirrorError::ChrootUnreadable { chroot: chroot() },
+        MirrorError::ConnectFailed {
+            error: Verbatim::new("zk1:2181: the connection was refused"),
+        },
+        MirrorError::LoginFailed {
+            error: Verbatim::new("ZooKeeper refused the console's credentials"),
+        },
+        MirrorError::SessionFailed {
+            error: Verbatim::new("the session has ended"),
+        },
+        MirrorError::Unresponsive,
+        MirrorError::Throttled,
+        MirrorError::Rescanning,
+        MirrorError::FallingBehind,
+        MirrorError::RecordingGap {
+            cause: GapCause::ConsoleNotRunning.into(),
+        },
+    ];
+    assert_sentences("mirror_errors", examples);
+}
