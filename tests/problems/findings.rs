@@ -253,8 +253,8 @@ async fn watchers_are_unknown_without_wchp() {
 
     let watchers = wait_for_watchers(&fixture.console, "/zookeeper").await;
     assert!(!watchers.is_complete);
-    let problem = watchers.missing[0].problem.as_deref().unwrap();
-    assert!(problem.contains("`wchp`: not allowed"), "{error_response}");
+    let problem = watchers.missing[0].problem_text().unwrap();
+    assert!(problem.contains("`wchp`: not allowed"), "{problem}");
 }
 
 async fn wait_for_watchers(console: &Console, path: &str) -> Watchers {

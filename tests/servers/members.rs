@@ -49,8 +49,7 @@ async fn wait_for_sources(console: &Console, expected: &[(String, bool)]) -> Vec
 
             let is_pending = |source: &SessionSource| {
                 source
-                    .problem
-                    .as_ref()
+                    .problem_text()
                     .is_some_and(|problem| problem.contains("yet"))
             };
 
@@ -196,8 +195,7 @@ async fn learning_of_addresses_can_be_switched_off() {
     };
     for source in console.wait_for_json(&url, is_complete).await {
         let is_pending = source
-            .problem
-            .as_ref()
+            .problem_text()
             .is_some_and(|problem| problem.contains("yet"));
         assert_eq!(
             source.by != SourceKind::Nothing || is_pending,
@@ -244,8 +242,7 @@ async fn unreached_server_is_named_and_not_judged() {
     .await;
     assert!(
         sources[2]
-            .problem
-            .as_ref()
+            .problem_text()
             .unwrap()
             .contains("no client port"),
         "{sources:?}"
@@ -333,10 +330,7 @@ async fn unreadable_member_list_is_explained() {
         REPORTS_TIMEOUT,
         async || {
             let detail: ClientSessionDetail = console.get_json(&session_url(&client)).await;
-            let problem = detail
-                .sources
-                .first()
-                .and_then(|source| source.problem.as_ref());
+            let problem = detail.sources.first().and_then(SessionSource::problem_text);
             let is_explained =
                 problem.is_some_and(|problem| problem.contains("may have more servers"));
 
@@ -382,7 +376,7 @@ async fn local_sessions_show_the_expiry_or_the_reason() {
                 let mut problems = detail
                     .sources
                     .iter()
-                    .filter_map(|source| source.problem.as_ref());
+                    .filter_map(SessionSource::problem_text);
                 let has_reason = problems.any(|problem| problem.contains("localSessionsEnabled"));
                 let found = (detail.session.expires_in_ms.is_some(), has_reason);
 

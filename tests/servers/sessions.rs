@@ -133,7 +133,10 @@ async fn assert_client_matches_socket(
                 ephemerals,
                 ..
             } = &detail.session;
-            let all_replied = detail.sources.iter().all(|source| source.problem.is_none());
+            let all_replied = detail
+                .sources
+                .iter()
+                .all(|source| source.problems.is_empty());
             client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && all_replied
         };
 
@@ -162,8 +165,8 @@ async fn assert_client_matches_socket(
     assert!(remaining <= 5_000, "{remaining}");
     assert_eq!(detail.sources.len(), 1);
     assert_eq!(
-        (detail.sources[0].by, &detail.sources[0].problem),
-        (kind, &None)
+        (detail.sources[0].by, detail.sources[0].problem_text()),
+        (kind, None)
     );
     assert_eq!(detail.sources[0].server, zookeeper.connect());
     assert_eq!(detail.ephemerals.len(), 1, "{detail:?}");
@@ -328,10 +331,7 @@ async fn disabled_commands_are_explained() {
 
     let (detail, problem) = eventually("an explanation is shown", TIMEOUT, async || {
         let detail = get_session(&console, &id).await.ok_or("no session")?;
-        let problem = detail
-            .sources
-            .first()
-            .and_then(|source| source.problem.clone());
+        let problem = detail.sources.first().and_then(SessionSource::problem_text);
         let problem = problem
             .filter(|problem| problem.contains("cons"))
             .ok_or("nothing")?;
@@ -352,7 +352,7 @@ async fn disabled_commands_are_explained() {
         "zoo.cfg",
         "admin.enableServer",
     ] {
-        assert!(problem.contains(part), "{error_response}");
+        assert!(problem.contains(part), "{problem}");
     }
 }
 
@@ -601,7 +601,7 @@ async fn assert_hanging_server_is_skipped(
     .await;
 
     assert!(
-        found.iter().any(|source| source.problem.is_some()),
+        found.iter().any(|source| !source.problems.is_empty()),
         "{found:?}"
     );
 

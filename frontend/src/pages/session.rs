@@ -328,19 +328,19 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
             <span class="source">
                 <span class="mono">{source.server.clone()}</span> " "
                 <span class="quiet">{text::source_name(source.by)}</span>
-                {(source.problem.is_some() || has_no_data).then(|| level_mark(Level::Info))}
+                {(!source.problems.is_empty() || has_no_data).then(|| level_mark(Level::Info))}
             </span>
         }
     };
 
     // Servers often lack the same permission.
-    let mut problems: Vec<&str> = sources
+    let mut problems: Vec<String> = sources
         .iter()
-        .filter_map(|source| source.problem.as_deref())
+        .filter_map(SessionSource::problem_text)
         .collect();
     problems.dedup();
 
-    let problem = |sentence: &str| view! { <li>{prose(sentence)}</li> };
+    let problem = |sentence: String| view! { <li>{prose(&sentence)}</li> };
     let problems: Vec<_> = problems.into_iter().map(problem).collect();
     let details = (!problems.is_empty()).then(|| {
         view! {

@@ -72,7 +72,7 @@ fn watcher_row(watcher: &Watcher) -> AnyView {
 /// Why the list is incomplete.
 fn notes(watchers: &Watchers) -> Vec<AnyView> {
     let missing = |source: &SessionSource| {
-        let problem = source.problem.as_deref().unwrap_or_default();
+        let problem = source.problem_text().unwrap_or_default();
         format!("The clients of {} are not listed. {problem}", source.server)
     };
 

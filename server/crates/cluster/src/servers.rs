@@ -31,6 +31,8 @@ use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 use zooscope_host::clock::ClockReading;
 use zooscope_model::{LockWatches, SessionReport, ZnodeWatches};
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::session::SourceProblem;
 use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
 
 use crate::demand::{Demand, RequestedInfo};
@@ -62,12 +64,6 @@ const PARTIAL_RESULTS_AFTER: Duration = Duration::from_secs(1);
 /// When a report is discarded: by then, its addresses may belong to other clients.
 const MAX_AGE: Duration = Duration::from_secs(60);
 const OWN_SESSION_TIMEOUT: Duration = Duration::from_millis(500);
-
-const MEMBERS_UNKNOWN: &str = "The ensemble may have more servers: /zookeeper/config is missing (before ZooKeeper 3.5) or unreadable. \
-                               List all servers in the connect string. No session is shown as disconnected.";
-const LOCAL_SESSIONS: &str = "Session expiry is unknown because the ensemble uses local sessions (localSessionsEnabled): the console \
-                              needs its own session to read a server's clock, and this server does not track it. Expiry is shown \
-                              while the console is connected to the leader.";
 
 /// Counts the AdminServer commands and four-letter words that were sent for session details, since the start.
 #[derive(Debug, Default)]
@@ -108,7 +104,7 @@ pub(crate) struct SessionPoller {
     /// The result of the query at `watches_at`.
     watches: BTreeMap<ZnodePath, LockWatches>,
     /// Why the watches of a server are unknown, by its name.
-    watch_errors: BTreeMap<String, String>,
+    watch_errors: BTreeMap<String, SourceProblem>,
     znode_watches_at: Option<Instant>,
     znode_watches: ZnodeWatches,
     owners_at: Option<ClockReading>,
@@ -423,13 +419,13 @@ impl SessionPoller {
         };
 
         let missing_source = |answer: &ServerAnswer| {
-            let problem = if answer.can_list_watches() {
-                Some(found.errors.get(&answer.source.server)?.clone())
+            let problems = if answer.can_list_watches() {
+                vec![found.errors.get(&answer.source.server)?.clone().into()]
             } else {
-                answer.source.problem.clone()
+                answer.source.problems.clone()
             };
             Some(SessionSource {
-                problem,
+                problems,
                 ..answer.source.clone()
             })
         };
@@ -552,13 +548,11 @@ impl SessionPoller {
 
     /// The source of an answer, with everything that the console cannot learn from this server.
     fn source(&self, answer: &ServerAnswer) -> SessionSource {
-        let SessionSource {
-            server, problem, ..
-        } = &answer.source;
+        let mut source = answer.source.clone();
         let watch_error = self
             .watch_errors
-            .get(server)
-            .filter(|_| !self.watches.is_empty());
+            .get(&source.server)
+            .filter(|_| source.problems.is_empty() && !self.watches.is_empty());
 
         let lacks_clock = self
             .own
@@ -566,16 +560,14 @@ impl SessionPoller {
             .is_some_and(|own| self.merger.lacks_clock(answer, own, Instant::now()));
         let lacks_members = *self.ensemble.membership() == Membership::Unknown;
 
-        let problems = [
-            problem.as_ref().or(watch_error).map(String::as_str),
-            lacks_clock.then_some(LOCAL_SESSIONS),
-            lacks_members.then_some(MEMBERS_UNKNOWN),
+        let more = [
+            watch_error.cloned(),
+            lacks_clock.then_some(SourceProblem::LocalSessions),
+            lacks_members.then_some(SourceProblem::MembersUnknown),
         ];
-        let problems: Vec<&str> = problems.into_iter().flatten().collect();
-
-        SessionSource {
-            problem: (!problems.is_empty()).then(|| problems.join(" ")),
-            ..answer.source.clone()
-        }
+        source
+            .problems
+            .extend(more.into_iter().flatten().map(Statement::from));
+        source
     }
 }

@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::{Statement, Verbatim, fact};
+use crate::redact::{Reader, Redact};
 use crate::{SessionId, Timestamp, ZnodePath};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,9 +54,125 @@ pub struct SessionSource {
     pub server: String,
     /// The interface through which it answered.
     pub by: SourceKind,
-    /// Names the missing details and the setting that enables them.
-    pub problem: Option<String>,
+    /// The missing details, with the settings that enable them.
+    pub problems: Vec<Statement<SourceProblem>>,
 }
+
+impl SessionSource {
+    /// The sentences of all its problems in one paragraph. `None` if it has none.
+    pub fn problem_text(&self) -> Option<String> {
+        let sentences: Vec<String> = self.problems.iter().map(ToString::to_string).collect();
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+}
+
+impl Redact for SessionSource {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.problems.redact(reader);
+    }
+}
+
+fact!(
+    #[code(SourceProblemCode)]
+    /// Why details about the sessions of a server are missing. `admin` is why its AdminServer is no alternative.
+    pub enum SourceProblem {
+        NotAnsweredYet,
+        /// `/zookeeper/config` has no usable client address for the server.
+        NoClientAddress,
+        /// The address leads to the same server as `other`.
+        DuplicateServer {
+            other: Verbatim,
+        },
+        /// The address leads to several servers.
+        LoadBalanced,
+        /// `/zookeeper/config` is missing or unreadable.
+        MembersUnknown,
+        /// The server does not track the console's session, so its clock is unknown.
+        LocalSessions,
+        WatchesUnknown {
+            failure: FailedQuery,
+        },
+        /// Four-letter words cannot be sent to a TLS port.
+        WordsOverTls {
+            admin: AdminProblem,
+        },
+        /// The console's configuration has turned four-letter words off.
+        WordsTurnedOff {
+            admin: AdminProblem,
+        },
+        /// At least one four-letter word is missing in the server's whitelist.
+        WordsNotAllowed {
+            failures: Vec<FailedQuery>,
+            admin: AdminProblem,
+        },
+        WordsFailed {
+            failures: Vec<FailedQuery>,
+            admin: AdminProblem,
+            address: AddressOrigin,
+        },
+    }
+);
+
+fact!(
+    /// Why the AdminServer of a server is not used.
+    pub enum AdminProblem {
+        TurnedOff,
+        NotQueried {
+            url: Verbatim,
+        },
+        QueryFailed {
+            url: Verbatim,
+            error: QueryError,
+        },
+        /// It belongs to the server with the client port `port`.
+        OtherServer {
+            url: Verbatim,
+            port: u32,
+        },
+    }
+);
+
+fact!(
+    /// A query that a server did not answer.
+    pub struct FailedQuery {
+        /// A four-letter word, or a command of the AdminServer.
+        pub command: Verbatim,
+        pub error: QueryError,
+    }
+);
+
+fact!(
+    /// Why a server did not answer a query.
+    #[derive(Copy)]
+    pub enum QueryError {
+        NotAllowed,
+        /// The console's configuration has turned the interface off.
+        TurnedOff,
+        /// The server has no quorum.
+        NotServing,
+        Unreachable,
+        Timeout,
+        AnswerTooLong {
+            max_mib: u64,
+        },
+        InvalidAnswer,
+        TooManyWatches {
+            count: u64,
+        },
+    }
+);
+
+fact!(
+    /// Where the console has the address of a server from.
+    #[derive(Copy)]
+    pub enum AddressOrigin {
+        ConnectString,
+        /// `/zookeeper/config`.
+        EnsembleConfig,
+        /// `/zookeeper/config`, with the port of the connect string.
+        GuessedPort,
+    }
+);
 
 /// How a server reports its sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ mod mirror;
 mod problem;
 mod refusal;
 mod servers;
+mod session;
 mod stop_reason;
 mod system;
 #[cfg(all(test, feature = "facts"))]

@@ -13,10 +13,11 @@ use hyper_util::rt::TokioExecutor;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{SessionId, Zxid};
 
 use super::responses::{
-    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter, QueryError,
+    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter,
     ServerStatus, SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
 };
 use super::statistics::Fields;
@@ -109,7 +110,7 @@ impl AdminServer {
         let count = |answer: WatchSummary| answer.num_total_watches;
         let total = self.query("watch_summary", MAX_ANSWER_MIB, count).await?;
         if total > MAX_WATCHES {
-            return Err(QueryError::TooManyWatches(total));
+            return Err(QueryError::TooManyWatches { count: total });
         }
 
         let filter = filter.clone();
@@ -144,7 +145,9 @@ impl AdminServer {
         while let Some(chunk) = chunks.next().await {
             body.extend_from_slice(&chunk.map_err(|_| QueryError::Unreachable)?);
             if body.len() > max_mib * 1024 * 1024 {
-                return Err(QueryError::AnswerTooLong(max_mib));
+                return Err(QueryError::AnswerTooLong {
+                    max_mib: max_mib as u64,
+                });
             }
         }
 
@@ -355,7 +358,9 @@ mod tests {
         let server = start_server(StatusCode::OK, vec![b' '; 17 * 1024 * 1024]).await;
         assert_eq!(
             server.dump(&OwnerFilter::default()).await,
-            Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB))
+            Err(QueryError::AnswerTooLong {
+                max_mib: MAX_ANSWER_MIB as u64
+            })
         );
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, Stream};
+use zooscope_protocol::session::SourceProblem;
 use zooscope_protocol::{SessionId, Zxid};
 
 use super::QueryCounts;
@@ -39,7 +40,7 @@ pub(super) struct EnsembleWatches {
     /// See [`zooscope_model::LockWatches::reported`].
     pub(super) reported: BTreeMap<SessionId, Zxid>,
     /// Why the watches of a server are unknown, by its name.
-    pub(super) errors: BTreeMap<String, String>,
+    pub(super) errors: BTreeMap<String, SourceProblem>,
 }
 
 impl PolledEnsemble {
@@ -171,7 +172,7 @@ pub(super) fn sessions<'a>(
 }
 
 impl EnsembleWatches {
-    fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, String>)>) -> Self {
+    fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, SourceProblem>)>) -> Self {
         let mut merged = Self::default();
         // A server keeps the connection of a client that has moved until it notices. The client's watches are on the other server.
         let mut moved = BTreeSet::new();
@@ -390,7 +391,7 @@ mod tests {
         let results = vec![
             (&empty, first),
             (&empty, watches(&[], &[(5, "c:55")])),
-            (&third, Err(String::new())),
+            (&third, Err(SourceProblem::NotAnsweredYet)),
         ];
 
         assert_eq!(

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zooscope_model::{Record, Tree};
+use zooscope_protocol::session::SourceProblem;
 use zooscope_protocol::{SessionId, SessionSource, SourceKind, ZnodePath};
 
 use super::members::Origin;
@@ -119,14 +120,18 @@ pub(super) fn answer(
         source: SessionSource {
             server: server.to_owned(),
             by: SourceKind::AdminServer,
-            problem: None,
+            problems: Vec::new(),
         },
         connections: Some(connections.iter().map(connection).collect()),
         dump: Some(SessionDump {
             expiries,
             ..SessionDump::default()
         }),
-        ..ServerAnswer::missing(String::new(), Origin::Unmatched, String::new())
+        ..ServerAnswer::missing(
+            String::new(),
+            Origin::Unmatched,
+            SourceProblem::NotAnsweredYet,
+        )
     }
 }
 

@@ -5,10 +5,11 @@
 
 use chrono::NaiveDateTime;
 use tokio::io::{AsyncBufReadExt, BufReader};
+use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 use super::responses::{
-    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter, QueryError,
+    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter,
     ServerStatus, SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
 };
 use super::statistics::Fields;
@@ -89,7 +90,7 @@ pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Wat
     }
 
     if let Some(total) = total.filter(|total| *total > MAX_WATCHES) {
-        return Err(QueryError::TooManyWatches(total));
+        return Err(QueryError::TooManyWatches { count: total });
     }
 
     let mut parser = WatchesParser::new(filter);
@@ -129,7 +130,9 @@ async fn query(
 
     match (first, answer.into_inner().limit()) {
         (true, _) => Err(QueryError::Unreachable),
-        (_, 0) => Err(QueryError::AnswerTooLong(max_mib)),
+        (_, 0) => Err(QueryError::AnswerTooLong {
+            max_mib: max_mib as u64,
+        }),
         _ => Ok(()),
     }
 }
@@ -475,7 +478,9 @@ mod tests {
         let server = start_server(vec![b'x'; 17 * 1024 * 1024]).await;
         assert_eq!(
             dump(&server, &OwnerFilter::default()).await,
-            Err(QueryError::AnswerTooLong(MAX_ANSWER_MIB))
+            Err(QueryError::AnswerTooLong {
+                max_mib: MAX_ANSWER_MIB as u64
+            })
         );
     }
 

@@ -69,27 +69,6 @@ pub(super) struct WatchFilter {
     pub(super) znodes: Vec<ZnodePath>,
 }
 
-/// Why a server did not answer a query.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum QueryError {
-    #[error("not allowed")]
-    NotAllowed,
-    #[error("turned off in the console's configuration")]
-    TurnedOff,
-    #[error("the server has no quorum")]
-    NotServing,
-    #[error("no answer")]
-    Unreachable,
-    #[error("timed out")]
-    Timeout,
-    #[error("the answer is longer than {0} MiB")]
-    AnswerTooLong(usize),
-    #[error("the answer is not ZooKeeper's")]
-    InvalidAnswer,
-    #[error("the server has too many watches to list ({0})")]
-    TooManyWatches(u64),
-}
-
 impl WatchFilter {
     /// Returns the path below the chroot if it is selected.
     pub(super) fn matching_path(&self, server_path: &str) -> Option<ZnodePath> {

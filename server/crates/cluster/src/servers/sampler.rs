@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use zooscope_protocol::ensemble::{BlindSpot, ServerRole};
+use zooscope_protocol::session::QueryError;
 
 use super::QueryCounts;
 use super::ensemble::{Membership, PolledEnsemble};
-use super::responses::QueryError;
 use super::server::{OwnSession, PolledServer};
 use super::statistics::Statistics;
 use crate::options::Options;
@@ -126,9 +126,9 @@ async fn sample_server(server: &mut PolledServer) -> Sample {
         QueryError::Unreachable | QueryError::Timeout => Failure::Silent,
         QueryError::TurnedOff => Failure::Blind(BlindSpot::NoInterface),
         QueryError::NotAllowed
-        | QueryError::AnswerTooLong(_)
+        | QueryError::AnswerTooLong { .. }
         | QueryError::InvalidAnswer
-        | QueryError::TooManyWatches(_) => Failure::Blind(BlindSpot::NoStatistics),
+        | QueryError::TooManyWatches { .. } => Failure::Blind(BlindSpot::NoStatistics),
     });
 
     Sample {

@@ -7,6 +7,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::time::timeout;
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::session::{
+    AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem,
+};
 use zooscope_protocol::{SessionId, SessionSource, SourceKind, Zxid};
 
 use super::QueryCounts;
@@ -14,7 +18,7 @@ use super::admin_server::AdminServer;
 use super::four_letter;
 use super::members::{Member, Origin, Target};
 use super::responses::{
-    ClientConnection, OwnerFilter, QueryError, ServerStatus, SessionDump, WatchFilter, Watchers,
+    ClientConnection, OwnerFilter, ServerStatus, SessionDump, WatchFilter, Watchers,
 };
 use super::statistics::{Fields, Statistics};
 use crate::options::Options;
@@ -27,8 +31,6 @@ const STATISTICS_TIMEOUT: Duration = Duration::from_millis(1_500);
 const MNTR_RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// How long an unavailable AdminServer is not tried again if four-letter words can be used.
 const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
-const BALANCED: &str = "This address leads to several servers, so its watches are not used. Let the console reach each server at its \
-                        address in /zookeeper/config, or list all servers in the connect string.";
 
 #[derive(Debug)]
 pub(super) struct PolledServer {
@@ -55,7 +57,7 @@ enum AdminStatus {
     Unknown,
     Available,
     /// Since when, and why.
-    Unavailable(Instant, String),
+    Unavailable(Instant, AdminProblem),
 }
 
 /// The session of the mirror.
@@ -98,8 +100,15 @@ impl Admin {
         matches!(self.status, AdminStatus::Unavailable(since, _) if since.elapsed() < ADMIN_RETRY_PAUSE)
     }
 
-    fn describe(&self, error: QueryError) -> String {
-        format!("AdminServer at {}: {error}.", self.server.url)
+    fn url(&self) -> Verbatim {
+        Verbatim::new(&self.server.url)
+    }
+
+    fn describe(&self, error: QueryError) -> AdminProblem {
+        AdminProblem::QueryFailed {
+            url: self.url(),
+            error,
+        }
     }
 }
 
@@ -116,7 +125,7 @@ impl OwnSession {
 
 impl ServerAnswer {
     pub(super) fn pending(target: &Target) -> Self {
-        let problem = "The server has not answered yet.".to_owned();
+        let problem = SourceProblem::NotAnsweredYet;
         let missing = Self::missing(target.server.to_string(), target.origin, problem);
         Self {
             address: Some(target.server.clone()),
@@ -130,30 +139,28 @@ impl ServerAnswer {
             .as_ref()
             .map(|host| format!(" ({host})"))
             .unwrap_or_default();
-        let problem = "/zookeeper/config has no client address for this server that the console can use. Add the address to the \
-                       connect string, and allow `conf` so that the console can tell the servers apart.";
 
         Self::missing(
             format!("server.{}{host}", member.id),
             Origin::Learned(member.id),
-            problem.to_owned(),
+            SourceProblem::NoClientAddress,
         )
     }
 
     /// Replaces an answer that came from another member.
     pub(super) fn misdirected(&self, other: &str) -> Self {
-        let problem = format!(
-            "This address leads to the same server as {other}. Add the right address to the connect string."
-        );
+        let problem = SourceProblem::DuplicateServer {
+            other: Verbatim::new(other),
+        };
         Self::missing(self.source.server.clone(), self.origin, problem)
     }
 
-    pub(super) fn missing(server: String, origin: Origin, problem: String) -> Self {
+    pub(super) fn missing(server: String, origin: Origin, problem: SourceProblem) -> Self {
         Self {
             source: SessionSource {
                 server,
                 by: SourceKind::Nothing,
-                problem: Some(problem),
+                problems: vec![problem.into()],
             },
             address: None,
             origin,
@@ -256,9 +263,14 @@ impl PolledServer {
             ];
             let errors: Vec<_> = errors
                 .into_iter()
-                .filter_map(|(word, error)| Some((word, *error?)))
+                .filter_map(|(word, error)| {
+                    Some(FailedQuery {
+                        command: Verbatim::new(word),
+                        error: *error?,
+                    })
+                })
                 .collect();
-            problem = (!errors.is_empty()).then(|| self.describe_problem(&errors));
+            problem = (!errors.is_empty()).then(|| self.describe_problem(errors));
             dump = dump_answer.ok();
 
             // Since 3.5, `dump` lists the connections too, without timeouts and operations.
@@ -266,7 +278,7 @@ impl PolledServer {
                 .ok()
                 .or_else(|| dump.as_ref()?.connections.clone());
         } else if !is_complete {
-            problem = Some(self.describe_problem(&[]));
+            problem = Some(self.describe_problem(Vec::new()));
         }
 
         if connections.is_none() && dump.is_none() {
@@ -277,7 +289,7 @@ impl PolledServer {
             .as_ref()
             .is_some_and(|connections| self.is_balanced(connections, own));
         let problem = if is_balanced {
-            Some(BALANCED.to_owned())
+            Some(SourceProblem::LoadBalanced)
         } else {
             problem
         };
@@ -285,7 +297,7 @@ impl PolledServer {
         let source = SessionSource {
             server: self.target.server.to_string(),
             by,
-            problem,
+            problems: Statement::all(problem),
         };
 
         ServerAnswer {
@@ -367,13 +379,12 @@ impl PolledServer {
         }
     }
 
-    /// Lists the connections before and after the watches, because a client takes its watches along when it moves. The error is a
-    /// sentence.
+    /// Lists the connections before and after the watches, because a client takes its watches along when it moves.
     pub(super) async fn watches(
         &self,
         filter: &WatchFilter,
         own: Option<&OwnSession>,
-    ) -> Result<ServerWatches, String> {
+    ) -> Result<ServerWatches, SourceProblem> {
         let explain = |word: &'static str, command: &'static str| {
             let name = if self.available_admin().is_some() {
                 command
@@ -381,14 +392,11 @@ impl PolledServer {
                 word
             };
 
-            move |error: QueryError| {
-                let advice = match error {
-                    QueryError::NotAllowed => {
-                        " To allow it, add it to 4lw.commands.whitelist in zoo.cfg."
-                    }
-                    _ => "",
-                };
-                format!("The watches are unknown. `{name}`: {error}.{advice}")
+            move |error| SourceProblem::WatchesUnknown {
+                failure: FailedQuery {
+                    command: Verbatim::new(name),
+                    error,
+                },
             }
         };
 
@@ -412,7 +420,7 @@ impl PolledServer {
             .map_err(explain("cons", "connections"))?;
 
         if self.is_balanced(&before, own) || self.is_balanced(&after, own) {
-            return Err(BALANCED.to_owned());
+            return Err(SourceProblem::LoadBalanced);
         }
         Ok(ServerWatches::new(status.zxid, &before, watchers, &after))
     }
@@ -471,19 +479,18 @@ impl PolledServer {
         Some((connections.ok(), dump.ok()))
     }
 
-    /// Checks that the AdminServer belongs to this server. The error is a sentence.
-    async fn verify(&self, admin: &Admin) -> Result<(), String> {
+    /// Checks that the AdminServer belongs to this server.
+    async fn verify(&self, admin: &Admin) -> Result<(), AdminProblem> {
         if admin.status == AdminStatus::Available || admin.is_verified {
             return Ok(());
         }
 
         match self.query(admin.server.client_port()).await {
             Ok(Some(port)) if port != self.target.server.port && !self.target.server.tls => {
-                Err(format!(
-                    "The AdminServer at {} belongs to the server on port {port}. Set `admin` in the console's \
-                 configuration to the address of this server's.",
-                    admin.server.url
-                ))
+                Err(AdminProblem::OtherServer {
+                    url: admin.url(),
+                    port: port.into(),
+                })
             }
             Ok(_) => Ok(()),
             Err(error) => Err(admin.describe(error)),
@@ -588,59 +595,38 @@ impl PolledServer {
         answer
     }
 
-    /// Describes the failure and its fix. `errors` come from the four-letter words.
-    fn describe_problem(&self, errors: &[(&str, QueryError)]) -> String {
+    /// Why neither interface has answered. `failures` are those of the four-letter words.
+    fn describe_problem(&self, failures: Vec<FailedQuery>) -> SourceProblem {
         let admin = match &self.admin {
-            None => {
-                "`admin` in the console's configuration is \"off\", or has no {host}.".to_owned()
-            }
+            None => AdminProblem::TurnedOff,
             Some(Admin {
                 status: AdminStatus::Unavailable(_, problem),
                 ..
             }) => problem.clone(),
-            Some(Admin { server, .. }) => {
-                format!("The AdminServer at {} was not queried.", server.url)
-            }
+            Some(admin) => AdminProblem::NotQueried { url: admin.url() },
         };
+
         if self.target.server.tls {
-            return format!(
-                "{admin} Four-letter words cannot be sent over TLS. Set admin.enableServer=true in zoo.cfg, and `admin` in \
-                 the console's configuration to the address of the AdminServer."
-            );
+            return SourceProblem::WordsOverTls { admin };
         }
-
         if !self.uses_four_letter_words {
-            return format!(
-                "{admin} Four-letter words are turned off in the console's configuration (`four_letter_words`)."
-            );
+            return SourceProblem::WordsTurnedOff { admin };
         }
 
-        let words: Vec<_> = errors
-            .iter()
-            .map(|(word, error)| format!("`{word}`: {error}"))
-            .collect();
-        let words = words.join(", ");
-        if errors
-            .iter()
-            .any(|(_, error)| *error == QueryError::NotAllowed)
-        {
-            return format!(
-                "{words}. To allow them, set 4lw.commands.whitelist=srvr,cons,dump,wchs,wchp in zoo.cfg and restart the \
-                 server, or enable its AdminServer (admin.enableServer=true). {admin}"
-            );
+        let is_not_allowed = |failure: &FailedQuery| failure.error == QueryError::NotAllowed;
+        if failures.iter().any(is_not_allowed) {
+            return SourceProblem::WordsNotAllowed { failures, admin };
         }
 
-        let advice = match self.target.origin {
-            Origin::Configured(_) | Origin::Unmatched => "Check that the server runs.",
-            Origin::Learned(_) => {
-                "Check that the server runs, and that the console can reach this address from /zookeeper/config. If the connect string \
-                 has the server under another address, allow `conf` there."
-            }
-            Origin::GuessedPort(_) => {
-                "/zookeeper/config has no client port for this server, so the console tried that of the connect string. If the port is \
-                 wrong, add the server to the connect string."
-            }
+        let address = match self.target.origin {
+            Origin::Configured(_) | Origin::Unmatched => AddressOrigin::ConnectString,
+            Origin::Learned(_) => AddressOrigin::EnsembleConfig,
+            Origin::GuessedPort(_) => AddressOrigin::GuessedPort,
         };
-        format!("{words}. {admin} {advice}")
+        SourceProblem::WordsFailed {
+            failures,
+            admin,
+            address,
+        }
     }
 }

@@ -5,8 +5,9 @@ use std::time::Instant;
 
 use zooscope_protocol::Zxid;
 use zooscope_protocol::ensemble::ServerRole;
+use zooscope_protocol::session::QueryError;
 
-use super::responses::{QueryError, printable_word};
+use super::responses::printable_word;
 use crate::zookeeper::short_version;
 
 /// The labels of `srvr`, with the keys of `monitor`. Only `srvr` has the zxid.

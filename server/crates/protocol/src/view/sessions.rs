@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::redact::{already_restricted, nothing_to_redact};
+use crate::redact::{Reader, Redact};
 use crate::session::{Session, SessionSource};
 use crate::{LockKind, Member, SessionId, ZnodePath};
 
@@ -61,5 +61,16 @@ pub struct LockMembership {
     pub waiter_count: u32,
 }
 
-already_restricted!(SessionList, SessionDetail);
-nothing_to_redact!(SessionSource);
+/// The restricted revision has removed hidden znodes and masked data.
+impl Redact for SessionList {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.sources.redact(reader);
+    }
+}
+
+/// The restricted revision has removed hidden znodes and masked data.
+impl Redact for SessionDetail {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.sources.redact(reader);
+    }
+}

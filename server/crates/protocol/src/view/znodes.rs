@@ -94,7 +94,13 @@ pub struct ChildPage {
     pub next: Option<String>,
 }
 
-already_restricted!(ChildList, ChildPage, SearchPage, Watchers);
+already_restricted!(ChildList, ChildPage, SearchPage);
+
+impl Redact for Watchers {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.missing.redact(reader);
+    }
+}
 
 /// Removes masked data. A znode may also have been read from ZooKeeper instead of a restricted revision.
 impl Redact for Node {

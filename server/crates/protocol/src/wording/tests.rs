@@ -22,6 +22,7 @@ mod operation;
 mod plan_refusal;
 mod protection;
 mod refusal;
+mod session;
 mod warning;
 
 const ROOT: &str = "/shop";

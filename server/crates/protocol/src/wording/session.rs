@@ -1,0 +1,127 @@
+//! Why details about the sessions of a server are missing, and which setting enables them.
+
+use super::Wording;
+use crate::session::{AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem};
+
+const NO_CLIENT_ADDRESS: &str = "/zookeeper/config has no client address for this server that the console can use. Add the address to \
+                                 the connect string, and allow `conf` so that the console can tell the servers apart.";
+const LOAD_BALANCED: &str = "This address leads to several servers, so its watches are not used. Let the console reach each server at \
+                             its address in /zookeeper/config, or list all servers in the connect string.";
+const MEMBERS_UNKNOWN: &str = "The ensemble may have more servers: /zookeeper/config is missing (before ZooKeeper 3.5) or unreadable. \
+                               List all servers in the connect string. No session is shown as disconnected.";
+const LOCAL_SESSIONS: &str = "Session expiry is unknown because the ensemble uses local sessions (localSessionsEnabled): the console \
+                              needs its own session to read a server's clock, and this server does not track it. Expiry is shown \
+                              while the console is connected to the leader.";
+
+impl Wording for SourceProblem {
+    fn sentence(&self) -> String {
+        match self {
+            Self::NotAnsweredYet => "The server has not answered yet.".into(),
+            Self::NoClientAddress => NO_CLIENT_ADDRESS.into(),
+            Self::DuplicateServer { other } => format!(
+                "This address leads to the same server as {}. Add the right address to the connect string.",
+                other.text()
+            ),
+            Self::LoadBalanced => LOAD_BALANCED.into(),
+            Self::MembersUnknown => MEMBERS_UNKNOWN.into(),
+            Self::LocalSessions => LOCAL_SESSIONS.into(),
+            Self::WatchesUnknown { failure } => watches_unknown(failure),
+            Self::WordsOverTls { admin } => format!(
+                "{} Four-letter words cannot be sent over TLS. Set admin.enableServer=true in zoo.cfg, and `admin` in the console's \
+                 configuration to the address of the AdminServer.",
+                admin.sentence()
+            ),
+            Self::WordsTurnedOff { admin } => format!(
+                "{} Four-letter words are turned off in the console's configuration (`four_letter_words`).",
+                admin.sentence()
+            ),
+            Self::WordsNotAllowed { failures, admin } => format!(
+                "{}. To allow them, set 4lw.commands.whitelist=srvr,cons,dump,wchs,wchp in zoo.cfg and restart the server, or enable \
+                 its AdminServer (admin.enableServer=true). {}",
+                failed_queries(failures),
+                admin.sentence()
+            ),
+            Self::WordsFailed {
+                failures,
+                admin,
+                address,
+            } => format!(
+                "{}. {} {}",
+                failed_queries(failures),
+                admin.sentence(),
+                address_advice(*address)
+            ),
+        }
+    }
+}
+
+impl Wording for AdminProblem {
+    // A table with one line for each problem.
+    #[rustfmt::skip]
+    fn sentence(&self) -> String {
+        match self {
+            Self::TurnedOff => "`admin` in the console's configuration is \"off\", or has no {host}.".into(),
+            Self::NotQueried { url } => format!("The AdminServer at {} was not queried.", url.text()),
+            Self::QueryFailed { url, error } => format!("AdminServer at {}: {}.", url.text(), query_error(*error)),
+            Self::OtherServer { url, port } => format!(
+                "The AdminServer at {} belongs to the server on port {port}. Set `admin` in the console's configuration to the address \
+                 of this server's.",
+                url.text()
+            ),
+        }
+    }
+}
+
+fn watches_unknown(failure: &FailedQuery) -> String {
+    let advice = match failure.error {
+        QueryError::NotAllowed => " To allow it, add it to 4lw.commands.whitelist in zoo.cfg.",
+        _ => "",
+    };
+
+    format!(
+        "The watches are unknown. {}.{advice}",
+        failed_query(failure)
+    )
+}
+
+fn failed_queries(failures: &[FailedQuery]) -> String {
+    let parts: Vec<String> = failures.iter().map(failed_query).collect();
+    parts.join(", ")
+}
+
+fn failed_query(failure: &FailedQuery) -> String {
+    format!(
+        "`{}`: {}",
+        failure.command.text(),
+        query_error(failure.error)
+    )
+}
+
+fn query_error(error: QueryError) -> String {
+    match error {
+        QueryError::NotAllowed => "not allowed".into(),
+        QueryError::TurnedOff => "turned off in the console's configuration".into(),
+        QueryError::NotServing => "the server has no quorum".into(),
+        QueryError::Unreachable => "no answer".into(),
+        QueryError::Timeout => "timed out".into(),
+        QueryError::AnswerTooLong { max_mib } => format!("the answer is longer than {max_mib} MiB"),
+        QueryError::InvalidAnswer => "the answer is not ZooKeeper's".into(),
+        QueryError::TooManyWatches { count } => {
+            format!("the server has too many watches to list ({count})")
+        }
+    }
+}
+
+fn address_advice(address: AddressOrigin) -> &'static str {
+    match address {
+        AddressOrigin::ConnectString => "Check that the server runs.",
+        AddressOrigin::EnsembleConfig => {
+            "Check that the server runs, and that the console can reach this address from /zookeeper/config. If the connect string has \
+             the server under another address, allow `conf` there."
+        }
+        AddressOrigin::GuessedPort => {
+            "/zookeeper/config has no client port for this server, so the console tried that of the connect string. If the port is \
+             wrong, add the server to the connect string."
+        }
+    }
+}
