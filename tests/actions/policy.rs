@@ -433,6 +433,7 @@ async fn freeze_survives_restart() {
             .json::<UserBody>()
             .frozen
             .unwrap()
+            .to_string()
             .contains("an incident")
     );
     assert_eq!(

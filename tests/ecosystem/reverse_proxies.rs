@@ -149,7 +149,7 @@ impl Site {
             .await
             .unwrap();
         assert!(
-            user["role"] == "operator" && user["frozen"].is_string(),
+            user["role"] == "operator" && user["frozen"].is_object(),
             "{user}"
         );
 

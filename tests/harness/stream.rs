@@ -94,7 +94,7 @@ impl StreamClient {
                     _ => continue,
                 };
                 if let Ok(ServerFrame::Bye { reason: text }) = self.codec.decode(&message) {
-                    reason = Some(text);
+                    reason = Some(text.to_string());
                 }
             }
 

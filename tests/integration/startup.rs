@@ -119,7 +119,8 @@ async fn freeze_applies_on_full_disk() {
         .get_json::<UserBody>("/session")
         .await
         .frozen
-        .unwrap();
+        .unwrap()
+        .to_string();
 
     assert!(
         frozen.contains("an incident") && frozen.contains("not saved"),

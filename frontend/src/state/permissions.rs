@@ -65,7 +65,11 @@ impl Permissions {
             .permissions
             .iter()
             .find(|known| known.permission == permission)?;
-        found.denial_reason.clone().filter(|_| !found.allowed)
+        found
+            .denial_reason
+            .as_ref()
+            .map(ToString::to_string)
+            .filter(|_| !found.allowed)
     }
 
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {

@@ -68,7 +68,8 @@ impl CurrentUser {
     }
 
     pub(crate) fn freeze_reason(self) -> Option<String> {
-        self.with(|session| session.frozen.clone()).flatten()
+        self.with(|session| session.frozen.as_ref().map(ToString::to_string))
+            .flatten()
     }
 
     /// Milliseconds since the last step-up; `None` if it is never required. Reactive.

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use zooscope_host::error_chain;
 use zooscope_host::storage::{FileError, private_file, write_atomic};
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::api::FreezeNotice;
+use zooscope_protocol::fact::Verbatim;
 
 use crate::clock;
 
@@ -27,6 +29,19 @@ pub struct FreezeRecord {
     /// The file could not be written, so a restart may lift the freeze.
     #[serde(skip)]
     pub unsaved: bool,
+}
+
+impl FreezeRecord {
+    pub fn notice(&self) -> FreezeNotice {
+        let by = Verbatim::new(&self.by);
+        let reason = Verbatim::new(&self.reason);
+
+        if self.unsaved {
+            FreezeNotice::FrozenUnsaved { by, reason }
+        } else {
+            FreezeNotice::Frozen { by, reason }
+        }
+    }
 }
 
 impl FreezeSwitch {

@@ -46,18 +46,7 @@ pub(super) async fn current_session(
         mode: principal.mode,
         proved_ms: authenticated
             .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
-        frozen: frozen.map(|frozen| {
-            let unsaved = if frozen.unsaved {
-                " (not saved to disk, so a restart may lift the freeze)"
-            } else {
-                ""
-            };
-
-            format!(
-                "{} froze all actions: {}{unsaved}",
-                frozen.by, frozen.reason
-            )
-        }),
+        frozen: frozen.map(|frozen| frozen.notice().into()),
         read_only: app.config.read_only,
         version: VERSION.to_owned(),
     })

@@ -25,7 +25,7 @@ use tokio_tungstenite::{WebSocketStream, tungstenite};
 use zooscope_cluster::{ChangeReceiver, MirrorStats, Problems};
 use zooscope_host::error_chain;
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
-use zooscope_protocol::frame::ClusterHeartbeat;
+use zooscope_protocol::frame::{CloseReason, ClusterHeartbeat};
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::{
     Capabilities, Content, Refusal, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
@@ -159,7 +159,7 @@ enum Disconnect {
     /// The browser does not read.
     Stalled,
     /// The server closes it for this reason.
-    Bye(&'static str),
+    Bye(CloseReason),
 }
 
 struct Connection<'a> {
@@ -194,18 +194,14 @@ pub(super) async fn serve(
         &principal,
         app.config.limits.streams_per_person,
     ) else {
-        return connection
-            .say_bye("you have too many pages of this console open; close one")
-            .await;
+        return connection.say_bye(CloseReason::TooManyPages).await;
     };
 
     if app.metrics.stream_clients.inc()
         >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX)
     {
         app.metrics.stream_clients.dec();
-        return connection
-            .say_bye("too many browsers are connected; close one")
-            .await;
+        return connection.say_bye(CloseReason::TooManyBrowsers).await;
     }
 
     let Err(disconnect) = connection.run(&streams).await;
@@ -255,7 +251,7 @@ impl Connection<'_> {
         loop {
             let update_due = self.flow.delay(update_interval.due());
             tokio::select! {
-                () = app.stop.cancelled() => return Err(Disconnect::Bye("the console is being stopped")),
+                () = app.stop.cancelled() => return Err(Disconnect::Bye(CloseReason::ConsoleStopping)),
                 message = self.socket.next() => {
                     last_received = Instant::now();
                     let message = match message {
@@ -298,7 +294,7 @@ impl Connection<'_> {
                 }
                 _ = heartbeats.tick() => {
                     if !app.authenticator.is_valid(principal) {
-                        return Err(Disconnect::Bye("your session has ended; sign in again"));
+                        return Err(Disconnect::Bye(CloseReason::SignedOut));
                     }
                     if last_received.elapsed() > IDLE_TIMEOUT {
                         return Err(Disconnect::Stalled);
@@ -346,9 +342,9 @@ impl Connection<'_> {
         Ok(Some(received))
     }
 
-    async fn say_bye(&mut self, reason: &str) {
+    async fn say_bye(&mut self, reason: CloseReason) {
         self.send(&ServerFrame::Bye {
-            reason: reason.to_owned(),
+            reason: reason.into(),
         })
         .await
         .ok();
@@ -422,7 +418,7 @@ impl Connection<'_> {
     ) -> Result<(), Disconnect> {
         let message = message.map_err(|error| {
             tracing::error!(error = %error_chain(&error), "cannot encode a frame");
-            Disconnect::Bye("the console cannot encode a frame; see its log")
+            Disconnect::Bye(CloseReason::EncodingFailed)
         })?;
 
         match timeout(

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::Statement;
+use crate::fact::{Statement, Verbatim, fact};
 use crate::operation::Requirements;
 use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::redact::{Reader, Redact};
@@ -14,7 +14,8 @@ use crate::view::{LockDetail, QueueDetail, SessionDetail};
 use crate::znode::{ChildSort, Watchers};
 use crate::{
     AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Node,
-    Permission, Plan, Queue, RefusalCode, RevisionId, Role, SessionId, Timestamp, ZnodePath, Zxid,
+    Permission, Plan, Queue, Refusal, RefusalCode, RevisionId, Role, SessionId, Timestamp,
+    ZnodePath, Zxid,
 };
 
 /// The header of every request that changes something, with the value `1`. Pages of other sites cannot set it.
@@ -260,8 +261,8 @@ pub struct PermissionBody {
     pub permission: Permission,
     /// Whether the user has it.
     pub allowed: bool,
-    /// Why the user does not have it, as a sentence.
-    pub denial_reason: Option<String>,
+    /// Why the user does not have it.
+    pub denial_reason: Option<Refusal>,
     /// The requirements for its use.
     pub requirements: Requirements,
 }
@@ -321,11 +322,27 @@ pub struct UserBody {
     pub proved_ms: Option<u64>,
     /// Whether the server is in read-only mode.
     pub read_only: bool,
-    /// The author and reason of a freeze, as a sentence.
-    pub frozen: Option<String>,
+    /// The author and reason of a freeze.
+    pub frozen: Option<Statement<FreezeNotice>>,
     /// The version of the server.
     pub version: String,
 }
+
+fact!(
+    #[code(FreezeNoticeCode)]
+    /// Who has stopped all actions, and why.
+    pub enum FreezeNotice {
+        Frozen {
+            by: Verbatim,
+            reason: Verbatim,
+        },
+        /// The freeze could not be written to disk, so a restart may lift it.
+        FrozenUnsaved {
+            by: Verbatim,
+            reason: Verbatim,
+        },
+    }
+);
 
 /// A sign-in of the current user, in `GET /sign-ins`. `POST /sign-ins/ID/end` ends it, `POST /sign-ins/end-others` ends all
 /// others.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::{Statement, fact};
 use crate::{Content, Delta, RefusalCode, RevisionId, Timestamp, View};
 
 /// A number that the client chooses for a subscription.
@@ -92,11 +93,24 @@ pub enum ServerFrame {
         notice: u64,
     },
     /// The server closes the connection.
-    Bye {
-        /// The reason, for people.
-        reason: String,
-    },
+    Bye { reason: Statement<CloseReason> },
 }
+
+fact!(
+    #[code(CloseReasonCode)]
+    /// Why the server closes a stream.
+    #[derive(Copy)]
+    pub enum CloseReason {
+        ConsoleStopping,
+        /// The user's session has ended.
+        SignedOut,
+        EncodingFailed,
+        /// The user has reached `limits.streams_per_person`.
+        TooManyPages,
+        /// The console has reached `limits.connections`.
+        TooManyBrowsers,
+    }
+);
 
 /// The age of what a client was sent about a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

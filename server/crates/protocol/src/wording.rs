@@ -5,6 +5,7 @@
 
 mod advice;
 mod audit;
+mod console;
 mod effect;
 mod ensemble;
 mod event;

@@ -48,7 +48,7 @@ impl Read for PermissionsRequest {
             PermissionBody {
                 permission,
                 allowed: check.is_ok(),
-                denial_reason: check.as_ref().err().map(|refusal| refusal.to_string()),
+                denial_reason: check.as_ref().err().cloned(),
                 requirements: check.map(Into::into).unwrap_or_default(),
             }
         });

@@ -6,7 +6,7 @@ use super::Request;
 use crate::ZnodePath;
 use crate::api::{JournalPage, PermissionsBody};
 use crate::ensemble::Ensemble;
-use crate::redact::{Reader, Redact, already_restricted};
+use crate::redact::{Reader, Redact};
 
 /// The health of the ZooKeeper servers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -50,7 +50,13 @@ impl Request for PermissionsRequest {
     type Answer = PermissionsBody;
 }
 
-already_restricted!(PermissionsBody);
+impl Redact for PermissionsBody {
+    fn redact(&mut self, reader: &dyn Reader) {
+        for permission in &mut self.permissions {
+            permission.denial_reason.redact(reader);
+        }
+    }
+}
 
 impl Redact for JournalPage {
     fn redact(&mut self, reader: &dyn Reader) {
