@@ -12,7 +12,8 @@ use zooscope_protocol::api::{
 use zooscope_protocol::audit::{AuditAction, AuditPage};
 use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
-use zooscope_protocol::files::ChangePage;
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::files::{ChangePage, FilesNote};
 use zooscope_protocol::history::{IncidentPage, MuteRequest, RecordedPeriod};
 use zooscope_protocol::operation::{
     ApprovalDecision, Operation, OperationPlanBody, PlanRequest, Requirements,
@@ -144,7 +145,7 @@ fn at_parameter(at: Option<Timestamp>) -> String {
 }
 
 /// The period of a data directory, the result of the digest check, and each doubt, as sentences.
-pub(crate) async fn files_summary(cluster: &str) -> Result<Vec<String>> {
+pub(crate) async fn files_summary(cluster: &str) -> Result<Vec<Statement<FilesNote>>> {
     get(&format!("{}/files/summary", cluster_url(cluster))).await
 }
 

@@ -378,7 +378,9 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
     })?;
 
     let directory = zooscope::open::load(&flags.folders)?;
-    print(directory.summary().sentences().join("\n") + "\n")?;
+    let notes = directory.summary().notes();
+    let sentences: Vec<String> = notes.iter().map(ToString::to_string).collect();
+    print(sentences.join("\n") + "\n")?;
 
     // The recording has the data of locks and queues.
     let folder = tempfile::Builder::new()

@@ -26,7 +26,11 @@ pub(super) fn files_summary() -> AnyView {
         summary.with(|load| match load {
             Load::Pending => vec![skeleton(1)],
             Load::Failed(error) => vec![footnote(error.message())],
-            Load::Ready(sentences) => sentences.iter().cloned().map(footnote).collect(),
+            Load::Ready(sentences) => sentences
+                .iter()
+                .map(ToString::to_string)
+                .map(footnote)
+                .collect(),
         })
     };
 

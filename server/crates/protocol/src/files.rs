@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "facts")]
+use crate::fact::Statement;
+use crate::fact::fact;
 use crate::redact::nothing_to_redact;
 use crate::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
@@ -40,7 +43,7 @@ pub enum Certainty {
 }
 
 /// One transaction on the timeline.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LogMoment {
     pub zxid: Zxid,
@@ -70,8 +73,91 @@ pub struct FilesSummary {
     pub clock_steps: Vec<ClockStep>,
 }
 
+fact!(
+    #[code(FilesNoteCode)]
+    /// One part of the summary of a data directory.
+    pub enum FilesNote {
+        Period {
+            first: LogMoment,
+            last: LogMoment,
+            transactions: u64,
+            logs: u64,
+            snapshots: u64,
+        },
+        NoDigestChecked,
+        DigestsMatch {
+            checked: u64,
+        },
+        DigestsDiffer {
+            checked: u64,
+            wrong: u64,
+        },
+        NoGaps,
+        Uncertain {
+            range: UncertainRange,
+        },
+        Uncommitted {
+            range: UncommittedRange,
+        },
+        Damaged {
+            damage: Damage,
+        },
+        ClockWentBack {
+            step: ClockStep,
+        },
+    }
+);
+
+nothing_to_redact!(
+    ClockStep,
+    Damage,
+    LogMoment,
+    UncertainRange,
+    UncommittedRange
+);
+
+#[cfg(feature = "facts")]
+impl FilesSummary {
+    /// The period, the result of the digest check, and each doubt.
+    pub fn notes(&self) -> Vec<Statement<FilesNote>> {
+        let period = FilesNote::Period {
+            first: self.first,
+            last: self.last,
+            transactions: self.transactions,
+            logs: self.logs,
+            snapshots: self.snapshots,
+        };
+        let digests = match (self.digests_checked, self.digests_wrong) {
+            (0, _) => FilesNote::NoDigestChecked,
+            (checked, 0) => FilesNote::DigestsMatch { checked },
+            (checked, wrong) => FilesNote::DigestsDiffer { checked, wrong },
+        };
+        let mut notes = vec![period, digests];
+
+        let is_gap = |range: &UncertainRange| range.certainty == Certainty::Gap;
+        if !self.uncertain.iter().any(is_gap) {
+            notes.push(FilesNote::NoGaps);
+        }
+
+        for &range in &self.uncertain {
+            notes.push(FilesNote::Uncertain { range });
+        }
+        for &range in &self.uncommitted {
+            notes.push(FilesNote::Uncommitted { range });
+        }
+        for damage in &self.damage {
+            let damage = damage.clone();
+            notes.push(FilesNote::Damaged { damage });
+        }
+        for &step in &self.clock_steps {
+            notes.push(FilesNote::ClockWentBack { step });
+        }
+        Statement::all(notes)
+    }
+}
+
 /// Moments with the same reason for doubt. Both ends are included; for a gap they are the transactions around it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UncertainRange {
     pub certainty: Certainty,
@@ -80,7 +166,7 @@ pub struct UncertainRange {
 }
 
 /// Transactions that a former leader logged, and that the next epoch began without. They are in no tree, list or total.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UncommittedRange {
     pub first: Zxid,
@@ -88,7 +174,7 @@ pub struct UncommittedRange {
 }
 
 /// A place from which a file cannot be read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Damage {
     pub file: String,
@@ -112,7 +198,7 @@ pub enum DamageKind {
 }
 
 /// The leader's clock went back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClockStep {
     /// The first transaction with the earlier time.

@@ -36,7 +36,7 @@ impl Read for FilesRequest {
 impl Read for FilesSentencesRequest {
     async fn answer(self, source: Source) -> Result<FilesSentences, Refusal> {
         let summary = FilesRequest {}.answer(source).await?;
-        Ok(FilesSentences(summary.sentences()))
+        Ok(FilesSentences(summary.notes()))
     }
 }
 

@@ -122,8 +122,8 @@ pub(super) fn print_deletion(
 fn load(flags: &LogFlags) -> Result<ManuallyDrop<Arc<DataDirectory>>, Failure> {
     let directory = zooscope::open::load(&flags.from)?;
 
-    for sentence in directory.summary().sentences() {
-        note!("{}", one_line(&sentence));
+    for statement in directory.summary().notes() {
+        note!("{}", one_line(&statement.to_string()));
     }
     Ok(ManuallyDrop::new(directory))
 }

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Request;
-use crate::files::{ChangePage, FilesSummary, Total, TotalsBy};
+use crate::fact::Statement;
+use crate::files::{ChangePage, FilesNote, FilesSummary, Total, TotalsBy};
 use crate::redact::{Reader, Redact, already_restricted, nothing_to_redact};
 use crate::{SessionId, ZnodePath, Zxid};
 
@@ -30,7 +31,7 @@ impl Request for FilesSentencesRequest {
 /// The period, the result of the digest check, and each doubt.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct FilesSentences(pub Vec<String>);
+pub struct FilesSentences(pub Vec<Statement<FilesNote>>);
 
 /// A page of the changes of a znode, a subtree or a session, the newest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -71,8 +72,14 @@ impl Request for TotalsRequest {
     type Answer = Vec<Total>;
 }
 
-nothing_to_redact!(FilesSummary, FilesSentences);
+nothing_to_redact!(FilesSummary);
 already_restricted!(Total);
+
+impl Redact for FilesSentences {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.0.redact(reader);
+    }
+}
 
 impl Redact for ChangePage {
     fn redact(&mut self, reader: &dyn Reader) {

@@ -2,7 +2,7 @@
 
 use super::{Wording, counted};
 use crate::files::{
-    Certainty, ChangeKind, ClockStep, Damage, DamageKind, FilesSummary, UncertainRange,
+    Certainty, ChangeKind, ClockStep, Damage, DamageKind, FilesNote, UncertainRange,
     UncommittedRange,
 };
 
@@ -47,39 +47,39 @@ impl ChangeKind {
     }
 }
 
-impl FilesSummary {
-    /// The period, the result of the digest check, and each doubt, as sentences.
-    pub fn sentences(&self) -> Vec<String> {
-        let period = format!(
-            "{} from {:#} (zxid {:#x}) to {:#} (zxid {:#x}), in {} and {}.",
-            counted(self.transactions, "transaction"),
-            self.first.time,
-            self.first.zxid.0,
-            self.last.time,
-            self.last.zxid.0,
-            counted(self.logs, "log"),
-            counted(self.snapshots, "snapshot"),
-        );
-        let digests = match (self.digests_checked, self.digests_wrong) {
-            (0, _) => "No digest could be checked.".to_owned(),
-            (checked, 0) => format!("The tree matches {}.", counted(checked, "logged digest")),
-            (checked, wrong) => format!(
-                "The tree differs from {wrong} of {}.",
-                counted(checked, "logged digest")
+impl Wording for FilesNote {
+    fn sentence(&self) -> String {
+        match self {
+            Self::Period {
+                first,
+                last,
+                transactions,
+                logs,
+                snapshots,
+            } => format!(
+                "{} from {:#} (zxid {:#x}) to {:#} (zxid {:#x}), in {} and {}.",
+                counted(*transactions, "transaction"),
+                first.time,
+                first.zxid.0,
+                last.time,
+                last.zxid.0,
+                counted(*logs, "log"),
+                counted(*snapshots, "snapshot"),
             ),
-        };
-        let mut sentences = vec![period, digests];
-
-        let is_gap = |range: &UncertainRange| range.certainty == Certainty::Gap;
-        if !self.uncertain.iter().any(is_gap) {
-            sentences.push("There are no gaps.".to_owned());
+            Self::NoDigestChecked => "No digest could be checked.".into(),
+            Self::DigestsMatch { checked } => {
+                format!("The tree matches {}.", counted(*checked, "logged digest"))
+            }
+            Self::DigestsDiffer { checked, wrong } => format!(
+                "The tree differs from {wrong} of {}.",
+                counted(*checked, "logged digest")
+            ),
+            Self::NoGaps => "There are no gaps.".into(),
+            Self::Uncertain { range } => range.sentence(),
+            Self::Uncommitted { range } => range.sentence(),
+            Self::Damaged { damage } => damage.sentence(),
+            Self::ClockWentBack { step } => step.sentence(),
         }
-
-        sentences.extend(self.uncertain.iter().map(Wording::sentence));
-        sentences.extend(self.uncommitted.iter().map(Wording::sentence));
-        sentences.extend(self.damage.iter().map(Wording::sentence));
-        sentences.extend(self.clock_steps.iter().map(Wording::sentence));
-        sentences
     }
 }
 

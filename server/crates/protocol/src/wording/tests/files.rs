@@ -75,7 +75,8 @@ fn data_directories() {
         ChangeKind::Removed,
     ];
 
-    let mut lines = Vec::from_iter(summaries.iter().flat_map(FilesSummary::sentences));
+    let notes = summaries.iter().flat_map(FilesSummary::notes);
+    let mut lines = Vec::from_iter(notes.map(|note| note.to_string()));
     lines.extend(changes.map(|kind| kind.label().to_owned()));
     let listing = lines.join("\n");
 
