@@ -7,7 +7,7 @@ use crate::history::{
     ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
     RecordedPeriod,
 };
-use crate::redact::{Reader, Redact, already_restricted, nothing_to_redact};
+use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{Timestamp, ZnodePath};
 
 /// The start, the size and the gaps of the recording.
@@ -111,8 +111,33 @@ impl Request for ContentionRequest {
     type Answer = ContentionMap;
 }
 
-nothing_to_redact!(HistoryStep, QueueHistory, RecordedPeriod);
-already_restricted!(ContentionMap, LockTimeline);
+nothing_to_redact!(HistoryStep);
+
+impl Redact for RecordedPeriod {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+impl Redact for QueueHistory {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Hidden locks were left out before the rows were counted.
+impl Redact for ContentionMap {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Its contenders are only those that the reader may see.
+impl Redact for LockTimeline {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
 
 impl Redact for NearbyChanges {
     fn redact(&mut self, reader: &dyn Reader) {

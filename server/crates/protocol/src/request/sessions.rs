@@ -66,4 +66,4 @@ impl Request for WaitsRequest {
     type Answer = WaitGraph;
 }
 
-already_restricted!(ClientSessionBody, ClientSessionDetail);
+already_restricted!(ClientSessionBody);

@@ -69,7 +69,7 @@ impl Redact for SessionList {
 }
 
 /// The restricted revision has removed hidden znodes and masked data.
-impl Redact for SessionDetail {
+impl<S> Redact for SessionDetail<S> {
     fn redact(&mut self, reader: &dyn Reader) {
         self.sources.redact(reader);
     }
