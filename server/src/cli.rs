@@ -127,6 +127,9 @@ pub(crate) enum ViewCommand {
         /// Also list the resolved ones.
         #[arg(long)]
         all: bool,
+        /// Also print the meaning and the cure of each problem.
+        #[arg(long, conflicts_with = "json")]
+        explain: bool,
         /// Exit with 3 if an open problem has at least this severity.
         #[arg(long, value_name = "SEVERITY", value_parser = severity_parser())]
         fail_on: Option<Severity>,

@@ -6,13 +6,14 @@ use harness::browser::Browser;
 use harness::zookeeper::options;
 use harness::{Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
-use zooscope_protocol::LockKind;
+use zooscope_protocol::{FindingCode, LockKind};
 
 use crate::appearance::check_appearance;
 use crate::helpers::{PLAN_DIALOG, close_plan, confirm_plan, open_screen, plan_text, row_paths};
 
 const ROW: &str = "[data-testid=problem-row]";
 const PAGE: &str = "[data-testid=problem-page]";
+const EXPLANATION: &str = "[data-testid=problem-explanation]";
 const BANNER: &str = "[data-testid=problem-banner]";
 const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [1, 2, 3]\nreturns = 3\n";
 
@@ -64,6 +65,12 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .await;
     browser
         .wait_for_texts(PAGE, &["Consequences", "Clients"])
+        .await;
+    browser
+        .click_selector(&format!("{EXPLANATION} summary"))
+        .await;
+    browser
+        .wait_for_text(EXPLANATION, &FindingCode::Deadlock.explanation().cure)
         .await;
     check_appearance(&browser, "problem").await;
     assert_report_is_copied(&browser, &["ann", "bob", "/app/mail"]).await;

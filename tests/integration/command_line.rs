@@ -79,6 +79,8 @@ async fn reading_works_directly_and_through_console() {
             problems.starts_with("warning ") && problems.contains("ann"),
             "{problems}"
         );
+        assert!(problems.contains("--explain"), "{problems}");
+        expect("problems --explain", variables, 0, "Cure: ").await;
         expect("problems --fail-on critical", variables, 0, "/app/lock").await;
 
         let root = expect("ls", variables, 0, "/many").await;

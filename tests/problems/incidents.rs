@@ -97,6 +97,8 @@ async fn long_wait_is_alerted_once_and_resolved() {
 
     let link = console.url("/c/test/problem?key=lock%3A%2Flocks%2Fpay");
     assert_eq!(opened["url"], link);
+    let code: FindingCode = opened["code"].as_str().unwrap().parse().unwrap();
+    assert_eq!(opened["explanation"], json!(code.explanation()));
     assert_eq!(opened["clients"][0]["name"], "/locks/pay#holder");
 
     let (headers, body) = receiver.0.lock()[0].clone();
@@ -163,7 +165,7 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
             && problem
                 .sentence
                 .ends_with("blocked 1 client. The local user released it."),
-        "{error_response:?}"
+        "{problem:?}"
     );
 
     for url in [

@@ -282,10 +282,12 @@ async fn poison_report_has_the_data_unless_it_is_masked() {
     let json = vic
         .get(&format!("/clusters/test/problems/at?key={KEY}"))
         .await;
-    assert_eq!(
-        json.json::<ProblemDetail>().problem.item.unwrap().data,
-        None
-    );
+    let detail: ProblemDetail = json.json();
+    assert_eq!(detail.problem.item.unwrap().data, None);
+
+    let explanation = FindingCode::PoisonLoop.explanation();
+    assert!(masked.contains(&explanation.cure), "{masked}");
+    assert_eq!(detail.explanation, explanation);
 }
 
 /// Takes the item and gives it back. The console sees both.

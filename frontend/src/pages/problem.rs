@@ -74,8 +74,8 @@ pub(super) fn problem_page(key: String) -> AnyView {
     .into_any()
 }
 
-/// Loads the incidents with their actions, which are in the audit log. Loads them again when the row shows that they have changed.
-fn fetch_occurrences(problem: ProblemMemo) -> Fetch<ProblemDetail> {
+/// Loads the explanation, and the incidents with their actions. Loads them again when the row shows that they have changed.
+fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
     let router = expect_context::<Router>();
     let clock = expect_context::<Stream>().clock;
 
@@ -83,6 +83,7 @@ fn fetch_occurrences(problem: ProblemMemo) -> Fetch<ProblemDetail> {
         let problem = problem.read();
         let problem = problem.as_ref()?;
         let changes = (
+            problem.finding.code(),
             problem.incident,
             problem.until,
             problem.muted_until,
@@ -103,7 +104,7 @@ fn fetch_occurrences(problem: ProblemMemo) -> Fetch<ProblemDetail> {
 
 fn problem_body(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
-    let detail = fetch_occurrences(problem);
+    let detail = fetch_detail(problem);
 
     let links = move || {
         let problem = problem.read();
@@ -152,10 +153,29 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
         <div class="problem-summary">
             {problem_text(problem)}
             {dynamic(links)}
+            {explanation(detail)}
             <div class="problem-tools">{cure(problem)} {report_button(problem)} {mute_control(problem)}</div>
         </div>
         {dynamic(lists)}
         {section("Occurrences", (), dynamic(occurrences))}
+    }
+    .into_any()
+}
+
+fn explanation(detail: Fetch<ProblemDetail>) -> AnyView {
+    let paragraphs = move || {
+        let explanation = detail.last_value(|detail| detail.explanation.clone())?;
+        Some(view! {
+            <p>{prose(&explanation.meaning)}</p>
+            <p><span class="strong">"Cure:"</span> " " {prose(&explanation.cure)}</p>
+        })
+    };
+
+    view! {
+        <details class="detection" data-testid="problem-explanation">
+            <summary class="quiet">"What this means"</summary>
+            {dynamic(paragraphs)}
+        </details>
     }
     .into_any()
 }

@@ -20,6 +20,7 @@ tests:
             exp_annotations:
               summary: Clients of prod are deadlocked
               description: They wait for each other's locks and cannot continue. The page Waits shows them, and which lock to release.
+              runbook: /usr/share/doc/zooscope/docs/runbooks/deadlock.md
       - eval_time: 90s
         alertname: ZooKeeperDeadlock
         exp_alerts: []
@@ -45,6 +46,7 @@ tests:
             exp_annotations:
               summary: A client of prod has waited 2m 0s for a lock
               description: The page Locks shows who holds it.
+              runbook: /usr/share/doc/zooscope/docs/runbooks/stuck-lock.md
       - eval_time: 2m
         alertname: ZooKeeperQueueStuck
         exp_alerts:
@@ -54,6 +56,7 @@ tests:
             exp_annotations:
               summary: 2 queues of prod do not move
               description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
+              runbook: /usr/share/doc/zooscope/docs/runbooks/stopped-queue.md
       - eval_time: 5m
         alertname: ZooKeeperFinding
         exp_alerts: []
@@ -65,3 +68,4 @@ tests:
             exp_annotations:
               summary: Prometheus gets no metrics from Zooscope
               description: No problems of locks and queues are detected.
+              runbook: /usr/share/doc/zooscope/docs/runbooks/console-unhealthy.md

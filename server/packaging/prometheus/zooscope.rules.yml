@@ -10,6 +10,7 @@ groups:
         annotations:
           summary: Clients of {{ $labels.cluster }} are deadlocked
           description: They wait for each other's locks and cannot continue. The page Waits shows them, and which lock to release.
+          runbook: /usr/share/doc/zooscope/docs/runbooks/deadlock.md
       - alert: ZooKeeperLockWait
         expr: zooscope_lock_longest_wait_seconds > 60
         for: 30s
@@ -18,6 +19,7 @@ groups:
         annotations:
           summary: A client of {{ $labels.cluster }} has waited {{ $value | humanizeDuration }} for a lock
           description: The page Locks shows who holds it.
+          runbook: /usr/share/doc/zooscope/docs/runbooks/stuck-lock.md
       - alert: ZooKeeperQueueStuck
         expr: sum by (cluster) (zooscope_findings{code=~"no_consumer|stuck_head|blocked_queue"}) > 0
         for: 1m
@@ -26,6 +28,7 @@ groups:
         annotations:
           summary: "{{ $value }} queues of {{ $labels.cluster }} do not move"
           description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
+          runbook: /usr/share/doc/zooscope/docs/runbooks/stopped-queue.md
       - alert: ZooKeeperFinding
         expr: sum by (cluster, code) (zooscope_findings{severity="critical", code!~"deadlock|held_long|waiting_long"}) > 0
         for: 1m
@@ -33,7 +36,8 @@ groups:
           severity: critical
         annotations:
           summary: "Critical problem in {{ $labels.cluster }}: {{ $labels.code }}"
-          description: The page Findings explains it.
+          description: Open it on the page Problems, or run `zooscope problems --explain`.
+          runbook: /usr/share/doc/zooscope/docs/reference/findings.md#{{ $labels.code }}
       - alert: ZooKeeperUnreachable
         expr: zooscope_live == 0
         for: 2m
@@ -42,6 +46,7 @@ groups:
         annotations:
           summary: Zooscope cannot follow {{ $labels.cluster }}
           description: ZooKeeper does not answer, or has no quorum.
+          runbook: /usr/share/doc/zooscope/docs/runbooks/zookeeper-unhealthy.md
       - alert: ZooscopeDown
         expr: absent(zooscope_build_info)
         for: 5m
@@ -50,6 +55,7 @@ groups:
         annotations:
           summary: Prometheus gets no metrics from Zooscope
           description: No problems of locks and queues are detected.
+          runbook: /usr/share/doc/zooscope/docs/runbooks/console-unhealthy.md
       - alert: ZooscopeAlertsNotDelivered
         expr: increase(zooscope_alerts_failed_total[5m]) > 0
         for: 5m
@@ -58,3 +64,4 @@ groups:
         annotations:
           summary: Zooscope cannot deliver its own alerts
           description: "`zooscope test-alert` shows why."
+          runbook: /usr/share/doc/zooscope/docs/runbooks/console-unhealthy.md

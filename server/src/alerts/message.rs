@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use zooscope_cluster::IncidentRecord;
 use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::finding::Explanation;
 use zooscope_protocol::problem::{ProblemClient, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{
@@ -50,6 +51,9 @@ pub(super) struct Message<'a> {
     severity: Severity,
     about: Option<FindingScope>,
     sentence: String,
+    /// Only while the incident is open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    explanation: Option<Explanation>,
     clients: &'a [ProblemClient],
     #[serde(skip_serializing_if = "Option::is_none")]
     fact: Option<&'a FindingFact>,
@@ -108,6 +112,7 @@ impl Alert {
             clients: &self.clients,
             about,
             sentence,
+            explanation: self.until.is_none().then(|| self.code.explanation()),
             fact: finding.and_then(|finding| finding.statement.fact()),
             note: finding.and_then(|finding| finding.note.as_deref()),
             since: self.since,
@@ -132,6 +137,7 @@ impl<'a> Message<'a> {
             title: "Test".to_owned(),
             about: Some(about),
             sentence: "This is a test. Nothing is wrong.".to_owned(),
+            explanation: None,
             fact: None,
             note: None,
             since: clock::now(),

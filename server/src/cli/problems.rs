@@ -9,8 +9,9 @@ use super::{Failure, left_out, one_line};
 const TEXT_WIDTH: usize = 88;
 const LABEL_WIDTH: usize = 12;
 const MAX_NAMED_CLIENTS: usize = 5;
+const EXPLAIN_HINT: &str = "\nAdd --explain for the meaning and the cure of each problem.\n";
 
-pub(super) fn describe(list: &ProblemList) -> String {
+pub(super) fn describe(list: &ProblemList, explain: bool) -> String {
     if list.total == 0 {
         let text = if list.incomplete {
             "Problems are unknown: the data is not live."
@@ -20,8 +21,12 @@ pub(super) fn describe(list: &ProblemList) -> String {
         return format!("{text}\n");
     }
 
-    let problems: Vec<String> = list.items.iter().map(describe_problem).collect();
-    problems.join("\n") + &left_out(list.total.saturating_sub(list.items.len() as u32))
+    let describe = |problem| describe_problem(problem, explain);
+    let problems: Vec<String> = list.items.iter().map(describe).collect();
+    let omitted = left_out(list.total.saturating_sub(list.items.len() as u32));
+    let hint = if explain { "" } else { EXPLAIN_HINT };
+
+    format!("{}{omitted}{hint}", problems.join("\n"))
 }
 
 /// The failure for `--fail-on`, if an open problem reaches the threshold or may be missing.
@@ -55,7 +60,7 @@ fn severity(severity: Severity) -> &'static str {
     }
 }
 
-fn describe_problem(problem: &ProblemRow) -> String {
+fn describe_problem(problem: &ProblemRow, explain: bool) -> String {
     let mut label = match problem.state {
         ProblemState::Open => severity(problem.finding.severity),
         ProblemState::Unconfirmed => "unconfirmed",
@@ -67,6 +72,7 @@ fn describe_problem(problem: &ProblemRow) -> String {
     };
 
     let note = problem.finding.note.as_ref();
+    let explanation = explain.then(|| problem.finding.code().explanation());
     let paragraphs = [
         Some(title),
         Some(problem.sentence.clone()),
@@ -75,6 +81,12 @@ fn describe_problem(problem: &ProblemRow) -> String {
         blocked(problem),
         election_hint(problem),
         note.map(|note| format!("Note: {note}")),
+        explanation
+            .as_ref()
+            .map(|text| format!("Meaning: {}", text.meaning)),
+        explanation
+            .as_ref()
+            .map(|text| format!("Cure: {}", text.cure)),
     ];
 
     let mut text = String::new();

@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal as _;
 
+use anyhow::Context as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -98,7 +99,12 @@ pub(super) async fn render(
             let data = client.download(&NodeDataRequest { path, at: None }).await?;
             Content::Bytes(for_output(&data))
         }
-        ViewCommand::Problems { all, fail_on, .. } => {
+        ViewCommand::Problems {
+            all,
+            explain,
+            fail_on,
+            ..
+        } => {
             let request = ProblemsRequest {
                 open: (!all).then_some(true),
                 ..ProblemsRequest::default()
@@ -108,7 +114,7 @@ pub(super) async fn render(
                 failure = problems::check(&list.parse()?, *threshold);
             }
 
-            format(list, as_json, |list| problems::describe(&list))?
+            format(list, as_json, |list| problems::describe(&list, *explain))?
         }
         ViewCommand::History { lock, since } => {
             let request = LockTimelineRequest {
@@ -397,7 +403,9 @@ async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result<String, Fa
     let children = async |path: &ZnodePath, level: u8| {
         let page = read_children(client, path).await?.parse()?.page;
         let entry = |child: Child| {
-            let path = path.child(&child.name).map_err(Failure::runtime)?;
+            let path = path
+                .child(&child.name)
+                .context("the console lists an invalid name")?;
             Ok::<_, Failure>((path, level, child))
         };
         page.items

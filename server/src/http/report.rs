@@ -8,6 +8,7 @@ use zooscope_cluster::ProblemHistory;
 use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::finding::Explanation;
 use zooscope_protocol::history::{Incident, LockTimeline, RecordedContender};
 use zooscope_protocol::problem::{Culprit, ProblemClient, ProblemRow, ProblemState};
 use zooscope_protocol::request::LockTimelineRequest;
@@ -124,6 +125,7 @@ impl Report {
             section("## Order of events", &self.events()),
             section("## Actions", &self.actions()),
             section("## Occurrences", &self.occurrences()),
+            Some(self.explanation()),
         ];
 
         let sections: Vec<String> = sections.into_iter().flatten().collect();
@@ -190,6 +192,11 @@ impl Report {
     fn is_recorded(&self) -> bool {
         let is_whole = |timeline: &LockTimeline| timeline.left_out == 0 && timeline.gaps.is_empty();
         self.timelines.len() == self.lock_count && self.timelines.iter().all(is_whole)
+    }
+
+    fn explanation(&self) -> String {
+        let Explanation { meaning, cure } = self.problem.finding.code().explanation();
+        format!("## What this means\n\n{meaning}\n\n**Cure:** {cure}\n")
     }
 
     fn holders(&self) -> Vec<String> {

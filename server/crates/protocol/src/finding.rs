@@ -79,6 +79,16 @@ pub struct FindingCount {
     pub count: u32,
 }
 
+/// The documentation of a finding's code, for people. Keys and commands are between backticks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Explanation {
+    /// When the finding is reported, and what follows from it.
+    pub meaning: String,
+    /// What an operator should do, the safest way first.
+    pub cure: String,
+}
+
 impl Finding {
     #[cfg(feature = "facts")]
     pub fn new(

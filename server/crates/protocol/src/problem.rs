@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::finding::{CureKind, Evidence, FindingRole, Harm, HarmLevel};
+use crate::finding::{CureKind, Evidence, Explanation, FindingRole, Harm, HarmLevel};
 use crate::history::Incident;
 use crate::redact::{Reader, Redact};
 use crate::{Bytes, Finding, FindingScope, SessionId, Target, Timestamp, ZnodePath, Zxid};
@@ -207,6 +207,8 @@ pub struct ProblemList {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProblemDetail {
     pub problem: ProblemRow,
+    /// Of its cause.
+    pub explanation: Explanation,
     /// The newest first, at most 100.
     pub incidents: Vec<Incident>,
 }

@@ -9,6 +9,8 @@ mod console;
 mod effect;
 mod ensemble;
 mod event;
+#[cfg(feature = "facts")]
+mod explanation;
 mod files;
 mod finding;
 mod gap;

@@ -31,6 +31,7 @@ impl Read for ProblemRequest {
         let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
 
         Ok(ProblemDetail {
+            explanation: history.row.finding.code().explanation(),
             problem: history.row,
             incidents: with_actions(&source.context, history.records).await,
         })
