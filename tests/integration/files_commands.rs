@@ -1,4 +1,4 @@
-//! The commands with `--from`, and the documented way to bring back a deleted subtree.
+//! The commands with `--from`, and the runbooks that use them.
 
 use std::path::Path;
 
@@ -9,7 +9,10 @@ use harness::{Fixture, data_directory};
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 
-const OPERATIONS: &str = include_str!("../../server/docs/install.md");
+const AFTER_AN_INCIDENT: &str = include_str!("../../server/docs/runbooks/after-an-incident.md");
+const DELETED_SUBTREE: &str = include_str!("../../server/docs/runbooks/deleted-subtree.md");
+/// The middle of a hold of `/shop/locks/billing`, from `truth.json` of `incident-3.8`.
+const HELD: Timestamp = Timestamp(1_798_247_067_850);
 
 /// Returns the standard output, followed by the standard error.
 async fn run_on(folder: &Path, command: &str, code: i32) -> String {
@@ -33,11 +36,9 @@ async fn commands_show_any_moment_of_files() {
     let folder = incident.path().join("server");
     let run = async |command: &str, code: i32| run_on(&folder, command, code).await;
 
-    // The middle of a hold in `truth.json`.
-    let held = Timestamp(1_798_247_067_850);
-    let who = run(&format!("who /shop/locks/billing --at {held}"), 0).await;
+    let who = run(&format!("who /shop/locks/billing --at {HELD}"), 0).await;
     assert_has_line(&who, &["holding", "worker-a", "0x01000033e56a0001"]);
-    assert_has_line(&who, &["From files:", &held.to_string(), "exact"]);
+    assert_has_line(&who, &["From files:", &HELD.to_string(), "exact"]);
 
     let locks = run("locks --at 0s", 0).await;
     assert_has_line(&locks, &["/shop/locks/right", "worker-b"]);
@@ -109,12 +110,8 @@ async fn missing_logs_are_never_silent() {
     assert_has_line(&run_on(&folder, "ls /", 0).await, &["Warning", "log.ff"]);
 }
 
-/// The shell blocks of the recipe in `OPERATIONS.md`.
-fn documented_steps() -> Vec<&'static str> {
-    let (_, section) = OPERATIONS.split_once("\n## After an incident\n").unwrap();
-    let (section, _) = section.split_once("\n## ").unwrap();
-
-    let blocks = section.split("```sh\n").skip(1);
+fn shell_blocks(page: &str) -> Vec<&str> {
+    let blocks = page.split("```sh\n").skip(1);
     blocks
         .map(|block| block.split_once("```").unwrap().0)
         .collect()
@@ -136,6 +133,29 @@ async fn run_shell(script: &str, folder: &Path, console_url: &str) -> String {
 
     assert!(output.status.success(), "{script}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
+}
+
+#[tokio::test]
+async fn documented_commands_explain_an_incident() {
+    let incident = data_directory("incident-3.8");
+    let data_dir = incident.path().join("server");
+    let page = AFTER_AN_INCIDENT
+        .replace("/var/lib/zookeeper", data_dir.to_str().unwrap())
+        .replace(" /app", " /shop")
+        .replace("03:12", &HELD.to_string())
+        .replace("03:20", "0s");
+
+    let folder = tempfile::tempdir().unwrap();
+    let shell = async |script: &str| run_shell(script, folder.path(), "http://127.0.0.1:1").await;
+    let [copy, read, log] = shell_blocks(&page).try_into().unwrap();
+    shell(copy).await;
+
+    // The last command is `diff`, which exits with 3. The shell stops at the first failure.
+    let moments = shell(&format!("trap 'test $? = 3 && exit 0' EXIT\n{read}")).await;
+    assert_has_line(&moments, &["holding", "worker-a"]);
+    assert_has_line(&moments, &["deleted by session"]);
+
+    assert_has_line(&shell(log).await, &["deleted", "/shop/config"]);
 }
 
 #[tokio::test]
@@ -163,7 +183,7 @@ async fn documented_recipe_brings_back_deleted_queue() {
     let folder = tempfile::tempdir().unwrap();
     let url = fixture.console.url("");
     let shell = async |script: &str| run_shell(script, folder.path(), &url).await;
-    let [copy, find, import] = documented_steps().try_into().unwrap();
+    let [copy, find, import] = shell_blocks(DELETED_SUBTREE).try_into().unwrap();
 
     let data_dir = fixture.zookeeper.directory().join("data");
     shell(&copy.replace("/var/lib/zookeeper", data_dir.to_str().unwrap())).await;

@@ -12,6 +12,10 @@ for root in tar deb; do
   for part in axum leptos musl 'the font inter'; do
     grep -q "^$part" $root/usr/share/doc/zooscope/THIRD-PARTY-NOTICES
   done
+  # The links of the documents also work where they are installed.
+  grep -roP '\]\(\K[^)#:]+(?=[)#])' $root/usr/share/doc/zooscope/docs | while IFS=: read -r page link; do
+    ls "$(dirname "$page")/$link" >/dev/null
+  done
   cp --parents $libraries /etc/hosts $root
   if [ $root = deb ]; then kill "$console" && wait "$console"; fi
   ZOOSCOPE__OPS_LISTEN=0.0.0.0:9181 chroot $root /usr/bin/zooscope serve --zookeeper zk1:2181 --listen 0.0.0.0:9180 >$root.log &

@@ -7,7 +7,7 @@ start_zookeeper
 share() { sed -i '/^volumes/d' containers.conf; echo "volumes = [$(for path; do printf '"%s:%s:ro",' "$path" "$path"; done)]" >>containers.conf; }
 
 share $libraries
-documented Containers Compose >commands.sh
+documented install/containers.md >commands.sh
 bash -eux commands.sh
 shows_locks podman logs zooscope
 prints 65532 podman top zooscope user
@@ -21,7 +21,7 @@ share /lib /lib64 /usr/lib /usr/share/java /usr/share/maven-repo /etc/java*
 image=$(buildah from scratch)
 buildah config --cmd "${zookeeper_command[*]} /data" "$image"
 buildah commit --quiet "$image" zookeeper:3.9
-documented Compose Kubernetes >commands.sh
+documented install/playground.md >commands.sh
 bash -eux commands.sh
 within 60 prints acquired podman logs playground_clients_1
 within 60 prints 'scanned the tree' podman logs playground_console_1

@@ -22,7 +22,7 @@ spec:
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
 END
 within 30 kubectl get servicemonitors
-documented Kubernetes END >commands.sh
+documented install/kubernetes.md >commands.sh
 source ./commands.sh
 
 pod() { kubectl get deployment zooscope -o "go-template={{with .spec.template.spec}}$1{{end}}"; }

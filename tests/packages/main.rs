@@ -1,4 +1,4 @@
-//! The packages and the commands in `OPERATIONS.md`. The checks are in the scripts beside this file.
+//! The packages and the commands in `server/docs`. The checks are in the scripts beside this file.
 
 mod unprivileged;
 

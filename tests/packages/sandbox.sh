@@ -48,9 +48,11 @@ within() {
 # prints PATTERN COMMAND…
 prints() { grep -q -- "$1" <<<"$("${@:2}" 2>&1)"; }
 
-# documented FIRST NEXT: the commands of OPERATIONS.md from one heading until another.
+# documented PAGE…: the commands of these pages of server/docs. `every_page_with_commands_is_run` reads the calls.
 documented() {
-  sed -n "/^#* $1\$/,/^#* $2\$/p" "$repository/server/docs/install.md" | sed -n '/```sh/,/```$/{/```/!p}' | grep ''
+  for page; do
+    sed -n '/```sh/,/```$/{/```/!p}' "$repository/server/docs/$page" | grep ''
+  done
 }
 
 zookeeper_command=("$(realpath "$(command -v java)")" -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false

@@ -22,7 +22,14 @@ HTTPServer(("10.1.2.3", 80), Receiver).serve_forever()
 END
 within 30 grep -q ready receiver.log
 
-documented Install Containers >commands.sh
+# Each page builds on those before it. The runbooks come before the sign-in, because they use no token.
+{
+  documented install/packages.md
+  documented runbooks/stuck-lock.md runbooks/deadlock.md runbooks/stopped-queue.md
+  documented runbooks/zookeeper-unhealthy.md runbooks/console-unhealthy.md
+  documented subtrees.md configuration.md
+  documented install/sign-in.md scripts.md install/alerts.md install/backup.md install/upgrade.md
+} >commands.sh
 cat >>commands.sh <<'END'
 test -z "$(systemd-analyze verify zooscope.service 2>&1)"
 # The audit log has survived the restore and the upgrade.

@@ -1,4 +1,4 @@
-# Needs the secret `zooscope` with zooscope.toml and the files that it names, see OPERATIONS.md.
+# Needs the secret `zooscope` with zooscope.toml and the files that it names, see docs/install/kubernetes.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
