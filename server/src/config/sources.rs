@@ -392,8 +392,6 @@ mod tests {
         // Includes the keys that are commented out.
         let lines = EXAMPLE
             .lines()
-            .filter(|line| *line != "trusted_proxies = []");
-        let lines = lines
             .map(|line| line.trim_start_matches('#'))
             .filter(|line| line.parse::<Table>().is_ok());
         let text = lines.collect::<Vec<_>>().join("\n");
