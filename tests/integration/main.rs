@@ -17,6 +17,7 @@ mod deployment;
 mod files_commands;
 mod flow_control;
 mod freshness;
+mod generated_pages;
 mod hardening;
 mod holder_check;
 mod import_circles;

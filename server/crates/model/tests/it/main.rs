@@ -30,7 +30,6 @@ mod restricted;
 mod returning_items;
 mod search;
 mod shapes;
-mod software;
 mod stuck_locks;
 mod support;
 mod systems;

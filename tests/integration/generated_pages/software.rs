@@ -1,16 +1,11 @@
-//! Generates the table of libraries and systems. `INSTA_UPDATE=always cargo test --test it software` renews it.
+//! The table of known libraries and systems.
 
 use std::collections::BTreeSet;
-use std::{env, fs};
 
 use zooscope_model::{RecipeAction, Software, known_software};
 use zooscope_protocol::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
-const FILE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../../docs/reference/software.md"
-);
 const HEADER: &str = "| name | type | version | evidence | shown | reported if missing | actions |\n|---|---|---|---|---|---|---|\n";
 
 fn kind_name((kind, confidence): &(RecipeKind, Confidence)) -> String {
@@ -51,16 +46,7 @@ fn row(software: &Software) -> String {
     format!("| {} |\n", cells.join(" | "))
 }
 
-#[test]
-fn table_of_software_is_current() {
-    let current = fs::read_to_string(FILE).unwrap();
-    let (introduction, _) = current.split_once(HEADER).unwrap();
+pub(super) fn generate() -> String {
     let rows: String = known_software().iter().map(row).collect();
-    let expected = format!("{introduction}{HEADER}{rows}");
-
-    if env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
-        fs::write(FILE, expected).unwrap();
-    } else {
-        assert_eq!(current, expected);
-    }
+    format!("{HEADER}{rows}")
 }

@@ -1,0 +1,62 @@
+//! Keeps the generated pages of `server/docs/reference` current. With `INSTA_UPDATE=always` these tests rewrite them.
+
+mod commands;
+mod configuration_keys;
+mod software;
+
+use std::{env, fs};
+
+use harness::requirements::package_file;
+use strum::IntoEnumIterator as _;
+use zooscope_protocol::FindingCode;
+use zooscope_protocol::finding::Explanation;
+
+/// The text before it is written by hand.
+const MARKER: &str = "<!-- Generated from here on: INSTA_UPDATE=always cargo test --test integration generated_pages -->\n";
+
+#[track_caller]
+fn assert_current(page: &str, generated: &str) {
+    let file = package_file("../server/docs/reference").join(page);
+    let current = fs::read_to_string(&file).unwrap();
+    let (introduction, _) = current.split_once(MARKER).expect("the page has the marker");
+    let expected = format!("{introduction}{MARKER}\n{}\n", generated.trim());
+
+    if current != expected {
+        let may_rewrite = env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always");
+        assert!(
+            may_rewrite,
+            "{page} is outdated; run this test with INSTA_UPDATE=always"
+        );
+        fs::write(file, expected).unwrap();
+    }
+}
+
+#[test]
+fn commands_are_current() {
+    assert_current("commands.md", &commands::generate());
+}
+
+#[test]
+fn configuration_keys_are_current() {
+    assert_current("configuration-keys.md", &configuration_keys::generate());
+}
+
+#[test]
+fn findings_are_current() {
+    let section = |code: FindingCode| {
+        let (name, _) = code.names();
+        let (initial, rest) = name.split_at(1);
+        let title = initial.to_uppercase() + rest;
+
+        let Explanation { meaning, cure } = code.explanation();
+        format!("## `{code}`\n\n*{title}.* {meaning}\n\n**Cure:** {cure}\n\n")
+    };
+
+    let sections: String = FindingCode::iter().map(section).collect();
+    assert_current("findings.md", &sections);
+}
+
+#[test]
+fn software_is_current() {
+    assert_current("software.md", &software::generate());
+}

@@ -1,0 +1,42 @@
+//! The help of each command, as the program prints it.
+
+use std::process::Command;
+
+use harness::console::binary;
+
+pub(super) fn generate() -> String {
+    sections(&[])
+}
+
+/// The section of a command, followed by those of its subcommands.
+fn sections(command: &[&str]) -> String {
+    let help = help(command);
+    let title = [&["zooscope"], command].concat().join(" ");
+    let mut text = format!("## `{title}`\n\n```text\n{help}\n```\n\n");
+
+    for name in subcommands(&help) {
+        text += &sections(&[command, &[name]].concat());
+    }
+    text
+}
+
+fn help(command: &[&str]) -> String {
+    // The help shows the current value of each variable.
+    let output = Command::new(binary())
+        .env_clear()
+        .args(command)
+        .arg("-h")
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+
+    let help = String::from_utf8(output.stdout).unwrap();
+    let lines: Vec<&str> = help.lines().map(str::trim_end).collect();
+    lines.join("\n")
+}
+
+fn subcommands(help: &str) -> impl Iterator<Item = &str> {
+    let list = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let names = list.map_while(|line| line.split_whitespace().next());
+    names.filter(|name| *name != "help")
+}
