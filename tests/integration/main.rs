@@ -14,6 +14,7 @@ mod deadlocks;
 mod declared_recipes;
 mod demo;
 mod deployment;
+mod documents;
 mod files_commands;
 mod flow_control;
 mod freshness;

@@ -1,0 +1,138 @@
+//! No link in a Markdown file is dead, and a test runs the commands of each page for operators.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use harness::requirements::package_file;
+
+/// The tests that extract the shell blocks of pages.
+const RUNNERS: [&str; 4] = [
+    "integration/files_commands.rs",
+    "packages/containers.sh",
+    "packages/kubernetes.sh",
+    "packages/server.sh",
+];
+
+fn read(file: &Path) -> String {
+    fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
+}
+
+/// Leaves out Git's own files and the output of builds.
+fn files_below(folder: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+
+    for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+        if !entry.file_type().unwrap().is_dir() {
+            files.push(entry.path());
+        } else if entry.file_name() != ".git" && entry.file_name() != "target" {
+            files.extend(files_below(&entry.path()));
+        }
+    }
+    files
+}
+
+fn pages_below(folder: &Path) -> Vec<PathBuf> {
+    let mut pages = files_below(folder);
+    pages.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
+
+    assert!(!pages.is_empty(), "{} has no pages", folder.display());
+    pages
+}
+
+/// The lines outside of code blocks.
+fn prose(markdown: &str) -> impl Iterator<Item = &str> {
+    let mut is_code = false;
+
+    markdown.lines().filter(move |line| {
+        is_code ^= line.trim_start().starts_with("```");
+        !is_code
+    })
+}
+
+/// The targets of the links and images in a line, except URLs.
+fn relative_links(line: &str) -> impl Iterator<Item = &str> {
+    let starts = line.split("](").skip(1);
+    let targets = starts.filter_map(|start| Some(start.split_once(')')?.0));
+    targets.filter(|target| !target.contains("://"))
+}
+
+/// The anchor that GitHub gives a heading. `None` for other lines.
+fn anchor(line: &str) -> Option<String> {
+    let title = line.strip_prefix('#')?.trim_start_matches('#').trim();
+    let mut anchor = title.to_lowercase().replace(' ', "-");
+
+    anchor.retain(|c| c.is_alphanumeric() || c == '-' || c == '_');
+    Some(anchor)
+}
+
+/// Whether a link on a page leads to a file, and to a heading if it names one.
+fn is_alive(page: &Path, link: &str) -> bool {
+    let (path, heading) = link.split_once('#').unwrap_or((link, ""));
+    let file = match path {
+        "" => page.to_owned(),
+        path => page.with_file_name(path),
+    };
+
+    let has_heading = || {
+        prose(&read(&file))
+            .filter_map(anchor)
+            .any(|own| own == heading)
+    };
+    file.exists() && (heading.is_empty() || has_heading())
+}
+
+#[test]
+fn no_link_is_dead() {
+    let mut dead = Vec::new();
+
+    for page in pages_below(&package_file("..")) {
+        let text = read(&page);
+        let links = prose(&text).flat_map(relative_links);
+        let links = links.filter(|link| !is_alive(&page, link));
+        dead.extend(links.map(|link| format!("{}: {link}", page.display())));
+    }
+
+    assert!(dead.is_empty(), "dead links: {dead:#?}");
+}
+
+#[test]
+fn pages_named_in_packages_exist() {
+    let docs = package_file("../server/docs");
+
+    for file in files_below(&package_file("../server/packaging")) {
+        let text = read(&file);
+        let starts = text.split("docs/").skip(1);
+        let names = starts.filter_map(|start| Some(start.lines().next()?.split_once(".md")?.0));
+
+        for name in names {
+            let page = docs.join(format!("{name}.md"));
+            assert!(page.exists(), "{} names {name}.md", file.display());
+        }
+    }
+}
+
+#[test]
+fn every_page_with_commands_is_run() {
+    let runners = RUNNERS.map(|runner| read(&package_file(runner))).concat();
+    let calls = runners.lines().filter(|line| {
+        line.trim_start().starts_with("documented ") || line.contains("include_str!")
+    });
+    let arguments: Vec<&str> = calls
+        .flat_map(|line| line.split([' ', '"']))
+        .map(|word| word.trim_start_matches("../../server/docs/"))
+        .collect();
+
+    let docs = package_file("../server/docs");
+    for page in pages_below(&docs) {
+        let name = page.strip_prefix(&docs).unwrap().to_str().unwrap();
+        let text = read(&page);
+
+        for fence in ["```bash", "```console", "```shell"] {
+            assert!(!text.contains(fence), "{name}: tests run only ```sh blocks");
+        }
+        assert!(
+            !text.contains("```sh") || arguments.contains(&name),
+            "no test runs the commands of {name}; add it to one of {RUNNERS:?}"
+        );
+    }
+}
