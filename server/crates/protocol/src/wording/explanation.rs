@@ -106,7 +106,7 @@ impl FindingCode {
                 "No action is needed: the next client that requests the lease gets it. If the holder should have renewed it, check that \
                  process.",
             ),
-            Self::LeaseRuns => (
+            Self::LeaseValid => (
                 "A lease with a fixed end is valid, according to the time that its holder wrote. It does not end with the holder's \
                  session, so it also blocks others after a crash.",
                 "No action is needed. If the holder has died, the next client gets the lease after its end.",
@@ -232,7 +232,7 @@ impl FindingCode {
                  slow, or cannot process it.",
                 "Read the item's data. If it blocks a consumer, requeue it, or move it to the dead letters.",
             ),
-            Self::TakenIdle => (
+            Self::ConsumerDisconnected => (
                 "A consumer has taken an item, and its session has no connection to any server. Other consumers skip the item \
                  meanwhile.",
                 "Wait: the item is free again when the session expires. If the consumer is certainly dead, you can return the item to \
@@ -244,13 +244,13 @@ impl FindingCode {
                 "Check the consumer, and stop it if it hangs. You can also return the item to the queue, but a consumer that still \
                  works then processes it too.",
             ),
-            Self::TakenOrphan => (
+            Self::OrphanedClaim => (
                 "A consumer has had a claim on an item that no longer exists, for at least five seconds. Either the item was deleted \
                  while it was processed, or the consumer did not delete its claim.",
                 "The claim blocks no other item, and ends with the consumer's session. If such claims accumulate, check how the \
                  consumer finishes its items.",
             ),
-            Self::TurnedAway => (
+            Self::ContendersGiveUp => (
                 "One holder has kept a lock for `thresholds.held_s` while other clients tried it and gave up, so the lock shows no \
                  waiters. This is never critical, because some programs elect their leader this way.",
                 "If the holder hangs or has forgotten the lock, restart its client. If the others are standbys, mark the lock as an \
@@ -268,7 +268,7 @@ impl FindingCode {
                 "Look at the timeline of the lock. If one holder stays, check its process, and stop it if it hangs. If the holders \
                  change, shorten the work under the lock, or split the lock.",
             ),
-            Self::WatchesLater => (
+            Self::WatchesSuccessor => (
                 "A waiter watches a contender behind it, which in turn waits for it, so neither continues. Readers of kazoo before 2.9 \
                  do this with a later writer.",
                 "End the session of the watched contender, or use Repair if it is offered, which deletes that znode. Then update kazoo.",
