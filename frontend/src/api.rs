@@ -6,23 +6,22 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
-    CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginMethod, LoginRequest,
-    PermissionsBody, SignInSession, StepUpRequest, UserBody, ZnodeValue,
+    CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, PermissionsBody,
+    SignInSession, StepUpRequest, UserBody,
 };
-use zooscope_protocol::audit::{AuditAction, AuditPage};
 use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
-use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource, Upload};
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::files::{ChangePage, FilesNote};
+use zooscope_protocol::compare::{ComparedZnode, TreeSource, Upload};
 use zooscope_protocol::history::{IncidentPage, MuteRequest, RecordedPeriod};
 use zooscope_protocol::operation::{
     ApprovalDecision, Operation, OperationPlanBody, PlanRequest, Requirements,
 };
-use zooscope_protocol::problem::{DismissRequest, ProblemDetail};
+use zooscope_protocol::problem::DismissRequest;
 use zooscope_protocol::recipe::RecipeTrial;
-use zooscope_protocol::request::{ClustersRequest, Download, Request};
+use zooscope_protocol::request::{
+    AuditRequest, ClustersRequest, Download, ProblemRequest, Request,
+};
 use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath};
 
 use crate::router::{encode, redirect_to_sign_in, site_url};
 
@@ -30,7 +29,6 @@ type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 const API: &str = "/api/v1";
 const RECIPES: &str = "/api/v1/recipes";
-const AUDIT: &str = "/api/v1/audit";
 const LOGIN: &str = "/api/v1/login";
 const SIGN_INS: &str = "/api/v1/sign-ins";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
@@ -109,14 +107,15 @@ pub(crate) fn link(cluster: &str, request: &impl Request<Answer = Download>) -> 
     site_url(&format!("{API}{}", request.url(cluster)))
 }
 
+/// The `href` of all entries that match. The request needs a format.
+pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
+    site_url(&format!("{API}{}", request.export_url()))
+}
+
 pub(crate) async fn clusters() -> Result<Vec<String>> {
     let clusters: Vec<ClusterName> = read_part("", &ClustersRequest {}).await?;
     Ok(clusters.into_iter().map(|cluster| cluster.name).collect())
 }
-
-pub(crate) const FIRST_DATA_BYTES: usize = 256 * 1024;
-/// Larger data can only be downloaded.
-pub(crate) const MAX_DATA_BYTES: usize = 16 * 1024 * 1024;
 
 pub(crate) async fn node(
     cluster: &str,
@@ -142,47 +141,6 @@ fn znode_url(cluster: &str, route: &str, path: &str, at: Option<Timestamp>) -> S
 
 fn at_parameter(at: Option<Timestamp>) -> String {
     at.map(|at| format!("&at={at}")).unwrap_or_default()
-}
-
-/// The period of a data directory, the result of the digest check, and each doubt, as sentences.
-pub(crate) async fn files_summary(cluster: &str) -> Result<Vec<Statement<FilesNote>>> {
-    get(&format!("{}/files/summary", cluster_url(cluster))).await
-}
-
-/// The newest first. `filter` is one encoded parameter, which names a path or a session.
-pub(crate) async fn logged_changes(
-    cluster: &str,
-    filter: &str,
-    before: Option<Zxid>,
-    limit: usize,
-) -> Result<ChangePage> {
-    let before = before
-        .map(|zxid| format!("&before={zxid}"))
-        .unwrap_or_default();
-    get(&format!(
-        "{}/files/changes?{filter}&limit={limit}{before}",
-        cluster_url(cluster)
-    ))
-    .await
-}
-
-/// Earlier values that the console has seen, the newest first. Also for a deleted znode.
-pub(crate) async fn earlier_values(cluster: &str, path: &ZnodePath) -> Result<Vec<ZnodeValue>> {
-    get(&format!(
-        "{}/node/values?path={}",
-        cluster_url(cluster),
-        encode(path.as_str(), true)
-    ))
-    .await
-}
-
-/// What an action (`key` is `audit_id`) or a job (`job`) has saved, as an export.
-pub(crate) fn saved_url(cluster: &str, key: &str, id: &str) -> String {
-    site_url(&format!(
-        "{}/saved?{key}={}",
-        cluster_url(cluster),
-        encode(id, false)
-    ))
 }
 
 pub(crate) async fn upload(cluster: &str, content: JsValue) -> Result<Upload> {
@@ -227,26 +185,9 @@ impl ComparedTrees {
     }
 }
 
-/// `acl` and `after` are empty for their defaults.
-pub(crate) async fn compare(
-    trees: ComparedTrees,
-    acl: String,
-    after: String,
-) -> Result<Comparison> {
-    get(&trees.url(
-        "compare",
-        &[("acl", &acl), ("after", &after), ("limit", "200")],
-    ))
-    .await
-}
-
 /// `path` is in the target.
 pub(crate) async fn compared_znode(trees: ComparedTrees, path: String) -> Result<ComparedZnode> {
     get(&trees.url("compare/znode", &[("znode", &path)])).await
-}
-
-pub(crate) fn node_data_url(cluster: &str, path: &str, at: Option<Timestamp>) -> String {
-    site_url(&znode_url(cluster, "node/data", path, at))
 }
 
 pub(crate) async fn search(
@@ -288,26 +229,9 @@ pub(crate) async fn incidents(
     .await
 }
 
-fn problem_url(cluster: &str, key: &str) -> String {
-    format!(
-        "{}/problems/at?key={}",
-        cluster_url(cluster),
-        encode(key, true)
-    )
-}
-
-pub(crate) async fn problem(
-    cluster: &str,
-    key: &str,
-    at: Option<Timestamp>,
-) -> Result<ProblemDetail> {
-    let at = at_parameter(at);
-    get(&format!("{}{at}", problem_url(cluster, key))).await
-}
-
 /// A report for the post-mortem.
-pub(crate) async fn problem_markdown(cluster: &str, key: &str) -> Result<String> {
-    let url = problem_url(cluster, key);
+pub(crate) async fn problem_markdown(cluster: &str, problem: &ProblemRequest) -> Result<String> {
+    let url = format!("{API}{}", problem.url(cluster));
     let (_, text) = request("GET", &url, None, "text/markdown, application/problem+json").await?;
     Ok(text)
 }
@@ -419,10 +343,6 @@ pub(crate) async fn session() -> Result<UserBody> {
     get("/api/v1/session").await
 }
 
-pub(crate) async fn login_method() -> Result<LoginMethod> {
-    get(LOGIN).await
-}
-
 /// The session is a cookie that scripts cannot read.
 pub(crate) async fn sign_in(body: &LoginRequest) -> Result<UserBody> {
     post(LOGIN, body).await
@@ -491,25 +411,6 @@ pub(crate) async fn save_recipe(
 
 pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
     send("DELETE", &recipe_url(name), None).await.map(drop)
-}
-
-/// One entry for each action, newest first, older than number `after`.
-pub(crate) async fn audit(filters: &str, after: Option<u64>, limit: u32) -> Result<AuditPage> {
-    let after = after
-        .map(|after| format!("&after={after}"))
-        .unwrap_or_default();
-    get(&format!(
-        "{AUDIT}?each=action&limit={limit}{after}{filters}"
-    ))
-    .await
-}
-
-pub(crate) async fn audit_action(id: &str) -> Result<AuditAction> {
-    get(&format!("{AUDIT}/{}", encode(id, false))).await
-}
-
-pub(crate) fn audit_export_url(format: &str, filters: &str) -> String {
-    site_url(&format!("{AUDIT}/export?format={format}{filters}"))
 }
 
 fn recipe_url(name: &str) -> String {

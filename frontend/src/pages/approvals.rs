@@ -6,6 +6,7 @@ mod znodes;
 use leptos::prelude::*;
 use zooscope_protocol::action::OperationPlan;
 use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::request::OperationRequest;
 use zooscope_protocol::{Action, ActionKind};
 
 use crate::api::StoredPlan;
@@ -134,12 +135,16 @@ fn section(operations: Operations, group: Group, title: &'static str) -> AnyView
 impl Card {
     fn new(operations: Operations, id: String) -> Option<Self> {
         let original = operations.get(&id)?;
-        let key = (original.cluster.clone(), id.clone());
+        let cluster = original.cluster.clone();
+        let request = OperationRequest {
+            id: id.clone(),
+            ..OperationRequest::default()
+        };
         let current = Memo::new(move |_| operations.get(&id));
 
         let body = use_fetch(
-            move || Some(key.clone()),
-            |(cluster, id)| async move { api::stored_plan(&cluster, &id).await },
+            move || Some((cluster.clone(), request.clone())),
+            |(cluster, request)| async move { api::read_part::<StoredPlan>(&cluster, &request).await },
         );
 
         Some(Self {

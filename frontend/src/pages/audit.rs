@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use strum::IntoEnumIterator as _;
+use zooscope_protocol::Timestamp;
 use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutcome, AuditPage};
+use zooscope_protocol::request::{AuditFormat, AuditGranularity, AuditRequest};
 
 use crate::components::{
     FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
@@ -14,14 +16,12 @@ use crate::components::{
 use crate::format::escape_invisible;
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
 use crate::pages::list::{Column, cells, column_titles, grid, row_attributes, split_page};
-use crate::router::{Page, Router, encode};
+use crate::router::{Page, Router};
 use crate::state::{Stream, use_fetch};
 use crate::{api, text};
 
 const PAGE_SIZE: u32 = 200;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(4);
-/// Query parameters that are passed to the API unchanged.
-const FILTERS: [&str; 5] = ["q", "who", "kind", "outcome", "path"];
 
 const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     Column::new("c-when mono quiet", "Time", |entry| {
@@ -75,7 +75,7 @@ fn lost_lock(entry: &AuditEntry) -> Option<String> {
 struct AuditLog {
     entries: Vec<AuditEntry>,
     /// The query that returned these entries. `None` until the first response.
-    filters: Option<String>,
+    filters: Option<AuditRequest>,
     /// The cursor for older entries.
     next: Option<u64>,
 }
@@ -90,7 +90,7 @@ enum Content {
 
 impl AuditLog {
     /// Keeps the known entries that are older than the page, unless the filters have changed.
-    fn merge_newest(&mut self, filters: String, page: &AuditPage) {
+    fn merge_newest(&mut self, filters: AuditRequest, page: &AuditPage) {
         let is_same_query = self.filters.as_ref() == Some(&filters);
         let is_older = |entry: &AuditEntry| {
             let is_replaced = |newer: &AuditEntry| newer.audit_id == entry.audit_id;
@@ -131,11 +131,17 @@ impl AuditLog {
 /// why that fails.
 fn follow_log(
     log: RwSignal<AuditLog>,
-    filters: Memo<String>,
+    filters: Memo<AuditRequest>,
     is_near_end: Memo<bool>,
 ) -> Memo<Option<String>> {
-    let load = |(filters, after): (String, Option<u64>)| async move {
-        api::audit(&filters, after, PAGE_SIZE).await
+    let load = |(filters, after): (AuditRequest, Option<u64>)| async move {
+        let request = AuditRequest {
+            after,
+            limit: Some(PAGE_SIZE),
+            each: Some(AuditGranularity::Action),
+            ..filters
+        };
+        api::read_console(&request).await
     };
 
     let newest = use_fetch(move || Some((filters.get(), None)), load);
@@ -200,7 +206,7 @@ pub(crate) fn Audit() -> impl IntoView {
     let list = move || match content.get() {
         Content::Loading => skeleton(12),
         Content::Failed(reason) => error_state("Could not load the audit log", reason),
-        Content::Empty if filters.with(String::is_empty) => empty_state(
+        Content::Empty if *filters.read() == AuditRequest::default() => empty_state(
             Icon::AUDIT,
             "No actions yet",
             "Actions appear here with their user, reason and result.",
@@ -347,10 +353,15 @@ fn kind_options(filter: &str) -> impl IntoView + use<> {
     options
 }
 
-fn export_links(filters: Memo<String>) -> impl IntoView {
-    let link = move |format: &'static str, name: &'static str| {
-        let href = move || filters.with(|filters| api::audit_export_url(format, filters));
-        view! { <a class="button small" href=href download="" data-testid=format!("export-{format}")>{name}</a> }
+fn export_links(filters: Memo<AuditRequest>) -> impl IntoView {
+    let link = move |format: AuditFormat, testid: &'static str, label: &'static str| {
+        let href = move || {
+            api::audit_export_link(&AuditRequest {
+                format: Some(format),
+                ..filters.get()
+            })
+        };
+        view! { <a class="button small" href=href download="" data-testid=testid>{label}</a> }
     };
 
     view! {
@@ -360,46 +371,43 @@ fn export_links(filters: Memo<String>) -> impl IntoView {
             aria-label="Export"
             title="Download all entries that match the filters"
         >
-            {link("csv", "Export CSV")} {link("json", "Export JSON")} {link("ndjson", "Export NDJSON")}
+            {link(AuditFormat::Csv, "export-csv", "Export CSV")}
+            {link(AuditFormat::Json, "export-json", "Export JSON")}
+            {link(AuditFormat::Ndjson, "export-ndjson", "Export NDJSON")}
         </div>
     }
 }
 
-/// The query parameters for the API, each with a leading `&`.
-fn query_filters(router: Router) -> String {
-    let mut text = String::new();
-    let mut add = |key: &str, value: &str| {
-        if !value.is_empty() {
-            text.push_str(&format!("&{key}={}", encode(value, true)));
-        }
-    };
+/// The filters in the URL. Reactive.
+fn query_filters(router: Router) -> AuditRequest {
+    let text =
+        |key: &str| Some(router.query(key).trim().to_owned()).filter(|text| !text.is_empty());
 
-    for key in FILTERS {
-        add(key, router.query(key).trim());
+    AuditRequest {
+        q: text("q"),
+        who: text("who"),
+        kind: text("kind"),
+        outcome: text("outcome"),
+        path: text("path"),
+        cluster: (router.query("scope") == "here").then(|| router.cluster()),
+        // The last day is included.
+        from: day_start(&router.query("from"), 0),
+        to: day_start(&router.query("to"), 1),
+        ..AuditRequest::default()
     }
-    if router.query("scope") == "here" {
-        add("cluster", &router.cluster());
-    }
-
-    // Days are in local time, and the last one is included.
-    for (key, days) in [("from", 0), ("to", 1)] {
-        add(
-            key,
-            &day_start(&router.query(key), days).unwrap_or_default(),
-        );
-    }
-
-    text
 }
 
-/// The start of a local day, or of a later one, in UTC.
-fn day_start(day: &str, days_later: u32) -> Option<String> {
+/// The start of a local day, or of a later one.
+fn day_start(day: &str, days_later: u32) -> Option<Timestamp> {
     if day.is_empty() {
         return None;
     }
+
     let date = js_sys::Date::new(&format!("{day}T00:00:00").into());
     date.set_date(date.get_date() + days_later);
-    (!date.get_time().is_nan()).then(|| date.to_iso_string().into())
+
+    let millis = date.get_time();
+    millis.is_finite().then_some(Timestamp(millis as i64))
 }
 
 fn row(

@@ -5,6 +5,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::audit::{AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot};
+use zooscope_protocol::request::{AuditActionRequest, SavedZnodesRequest};
 use zooscope_protocol::{Action, Permission, Plan, Role, ZnodePath};
 
 use crate::components::{
@@ -22,10 +23,10 @@ use crate::{api, text};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) fn audit_entry_page(id: String) -> AnyView {
-    let entry_id = id.clone();
+    let request = AuditActionRequest { id: id.clone() };
     let action = use_fetch(
-        move || Some(entry_id.clone()),
-        |id| async move { api::audit_action(&id).await },
+        move || Some(request.clone()),
+        |request| async move { api::read_console(&request).await },
     );
     action.refresh_every(REFRESH_INTERVAL, move || {
         action.value(is_over) != Some(true)
@@ -86,10 +87,13 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
     let snapshots = (!action.snapshots.is_empty()).then(|| {
         let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
         let restore = (!is_final).then(|| restore_button(action));
-        let download = action
-            .lines
-            .first()
-            .map(|entry| saved_link(entry, "audit_id", &entry.audit_id));
+        let download = action.lines.first().map(|entry| {
+            let request = SavedZnodesRequest {
+                audit_id: Some(entry.audit_id.clone()),
+                job: None,
+            };
+            saved_link(&entry.cluster, &request, "saved-by-audit_id")
+        });
 
         section(
             "Before the action",
@@ -115,13 +119,12 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
 }
 
 /// Only administrators may download it, because it has masked data and the hashes of passwords.
-fn saved_link(entry: &AuditEntry, key: &str, id: &str) -> AnyView {
+fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str) -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let url = api::saved_url(&entry.cluster, key, id);
-    let testid = format!("saved-by-{key}");
+    let url = api::link(cluster, request);
 
     let link = move || {
-        view! { <a class="link" href=url.clone() download="" data-testid=testid.clone()>"Download saved znodes"</a> }
+        view! { <a class="link" href=url.clone() download="" data-testid=testid>"Download saved znodes"</a> }
     };
     when(
         move || user.with(|user| user.role) == Some(Role::Admin),
@@ -150,7 +153,12 @@ fn job_section(action: &AuditAction, is_final: bool) -> Option<AnyView> {
     }
 
     let reviews = expect_context::<Reviews>();
-    let download = (!action.snapshots.is_empty()).then(|| saved_link(entry, "job", &digest));
+    let saved = SavedZnodesRequest {
+        audit_id: None,
+        job: Some(digest.clone()),
+    };
+    let download =
+        (!action.snapshots.is_empty()).then(|| saved_link(&entry.cluster, &saved, "saved-by-job"));
     let disabled_reason = undo_disabled_reason(entry, scope.clone());
     let undo = Review::undo_of_job(entry.cluster.clone(), scope, digest);
 

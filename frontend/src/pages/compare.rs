@@ -2,9 +2,10 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::compare::{Comparison, ComparisonCounts, TreeSource, Upload};
+use zooscope_protocol::request::CompareRequest;
 use zooscope_protocol::{ActionKind, Permission};
 
-use crate::api::{self, ComparedTrees};
+use crate::api::ComparedTrees;
 use crate::components::{
     Icon, absence_state, button, comparison_view, dynamic, empty_state, error_state,
     guarded_button, section, skeleton,
@@ -15,9 +16,10 @@ use crate::pages::transfer::{
     transfer_dialog,
 };
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, Fetch, Load, Reviews, use_fetch};
+use crate::state::{ClusterState, Fetch, Load, Reviews, use_request};
 use crate::text;
 
+const PAGE_SIZE: u32 = 200;
 /// The value of the source field for a file. No cluster has this name.
 const FILE: &str = "";
 
@@ -27,10 +29,7 @@ pub(crate) fn Compare() -> impl IntoView {
     let reviews = expect_context::<Reviews>();
     let trees = Memo::new(move |_| compared_trees(&router.route()?));
 
-    let comparison = use_fetch(
-        move || Some((trees.get()?, router.query("acl"), router.query("after"))),
-        |(trees, acl, after)| api::compare(trees, acl, after),
-    );
+    let comparison = use_request(move || Some(compare_request(trees.get()?, router)));
 
     // A job that was started here has changed the target.
     Effect::new(move |had_job: Option<bool>| {
@@ -85,6 +84,31 @@ fn compared_trees(route: &Route) -> Option<ComparedTrees> {
         source,
         target: parse_path(route.get("target")?).ok()?,
     })
+}
+
+/// The URL has the options and the page. Reactive.
+fn compare_request(trees: ComparedTrees, router: Router) -> CompareRequest {
+    let request = CompareRequest {
+        path: trees.target,
+        source: None,
+        source_cluster: None,
+        upload: None,
+        acl: router.query("acl").parse().ok(),
+        after: router.query("after").parse().ok(),
+        limit: Some(PAGE_SIZE),
+    };
+
+    match trees.source {
+        TreeSource::Upload { upload } => CompareRequest {
+            upload: Some(upload),
+            ..request
+        },
+        TreeSource::Subtree { cluster, path } => CompareRequest {
+            source: Some(path),
+            source_cluster: cluster.filter(|name| !name.is_empty()),
+            ..request
+        },
+    }
 }
 
 fn compare_form(comparison: Fetch<Comparison>) -> AnyView {

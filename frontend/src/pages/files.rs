@@ -2,31 +2,27 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::files::{ChangeKind, LoggedChange};
+use zooscope_protocol::request::{FilesSentences, FilesSentencesRequest, LoggedChangesRequest};
 use zooscope_protocol::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
-use crate::api;
 use crate::components::{
     button, data_diff, date_and_time, dynamic, footnote, path_text, section, skeleton, when,
 };
 use crate::format::{format_size, truncated_text};
-use crate::router::{MOMENT, Page, Router, encode};
-use crate::state::{Load, use_fetch};
+use crate::router::{MOMENT, Page, Router};
+use crate::state::{Load, use_request};
 
-const PAGE_SIZE: usize = 50;
+const PAGE_SIZE: u32 = 50;
 
 /// The period, the result of the digest check, gaps and damage.
 pub(super) fn files_summary() -> AnyView {
-    let router = expect_context::<Router>();
-    let summary = use_fetch(
-        move || Some(router.cluster()),
-        |cluster| async move { api::files_summary(&cluster).await },
-    );
+    let summary = use_request(|| Some(FilesSentencesRequest {}));
 
     let sentences = move || {
         summary.with(|load| match load {
             Load::Pending => vec![skeleton(1)],
             Load::Failed(error) => vec![footnote(error.message())],
-            Load::Ready(sentences) => sentences
+            Load::Ready(FilesSentences(sentences)) => sentences
                 .iter()
                 .map(ToString::to_string)
                 .map(footnote)
@@ -49,18 +45,21 @@ pub(super) enum ChangesOf<'a> {
 pub(super) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
     let router = expect_context::<Router>();
     let is_of_session = matches!(subject, ChangesOf::Session(_));
-    let filter = match subject {
-        ChangesOf::Znode(path) => format!("path={}", encode(path.as_str(), true)),
-        ChangesOf::Session(session) => format!("session={session}"),
+    let (path, session) = match subject {
+        ChangesOf::Znode(path) => (Some(path.clone()), None),
+        ChangesOf::Session(session) => (None, Some(session)),
     };
 
     let before = RwSignal::new(None::<Zxid>);
-    let page = use_fetch(
-        move || Some((router.cluster(), filter.clone(), before.get())),
-        |(cluster, filter, before)| async move {
-            api::logged_changes(&cluster, &filter, before, PAGE_SIZE).await
-        },
-    );
+    let page = use_request(move || {
+        Some(LoggedChangesRequest {
+            path: path.clone(),
+            subtree: false,
+            session,
+            before: before.get(),
+            limit: Some(PAGE_SIZE),
+        })
+    });
 
     let row = move |change: &LoggedChange| change_row(router, change, is_of_session);
     let rows = move || {

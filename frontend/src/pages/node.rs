@@ -8,6 +8,7 @@ mod values;
 mod watchers;
 
 use leptos::prelude::*;
+use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{Node, Stat, Timestamp, View, ZnodePath, Zxid};
 
 pub(crate) use self::acl::access_list;
@@ -51,7 +52,7 @@ pub(crate) fn node_panel(
         path: subscribed_path.clone(),
     });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
-    let max_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
+    let max_bytes = RwSignal::new(NodeRequest::DEFAULT_BYTES);
     let fetched = fetch_node(node, max_bytes);
 
     let state = DetailState::follow(view, node);
@@ -65,7 +66,7 @@ pub(crate) fn node_panel(
 
     let editor = Editor::new(fetched);
     let is_deleted = Signal::derive(move || state.get() == DetailState::Missing);
-    let load_rest = Callback::new(move |()| max_bytes.set(api::MAX_DATA_BYTES));
+    let load_rest = Callback::new(move |()| max_bytes.set(NodeRequest::MAX_BYTES));
 
     let is_files = untrack(shows_files);
     let (changes, absence) = match is_files {
@@ -137,8 +138,12 @@ fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNo
         },
         move |(cluster, path, at)| {
             version.with(|_| ());
-            let max_bytes = max_bytes.get();
-            async move { api::node(&cluster, path.as_str(), at, max_bytes).await }
+            let request = NodeRequest {
+                path,
+                bytes: Some(max_bytes.get()),
+                at,
+            };
+            async move { api::read_part::<Node>(&cluster, &request).await }
         },
     )
 }

@@ -6,6 +6,7 @@ use zooscope_protocol::history::Incident;
 use zooscope_protocol::problem::{
     ProblemClient, ProblemDetail, ProblemKey, ProblemRow, ProblemState,
 };
+use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingScope, Permission, Timestamp, View, ZnodePath};
 
 use crate::components::{
@@ -98,7 +99,8 @@ fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
     };
 
     use_fetch(key, |(cluster, key, at, _)| async move {
-        api::problem(&cluster, key.as_str(), at).await
+        let key = key.to_string();
+        api::read(&cluster, &ProblemRequest { key, at }).await
     })
 }
 
@@ -423,10 +425,13 @@ fn report_button(problem: ProblemMemo) -> AnyView {
 
     let copy = move || {
         let cluster = untrack(|| router.cluster());
-        let key = key.get_untracked();
+        let request = ProblemRequest {
+            key: key.get_untracked(),
+            at: None,
+        };
 
         toasts.run(async move {
-            let markdown = api::problem_markdown(&cluster, &key).await?;
+            let markdown = api::problem_markdown(&cluster, &request).await?;
 
             let (level, message) = match write_clipboard(&markdown).await {
                 true => (Level::Ok, "Copied the report as Markdown."),

@@ -6,9 +6,10 @@ mod context;
 mod menu;
 
 use leptos::prelude::*;
+use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{
-    Action, DeadLetterOrigin, Finding, Item, Queue, Target, Timestamp, View, ZnodePath,
+    Action, DeadLetterOrigin, Finding, Item, Node, Queue, Target, Timestamp, View, ZnodePath,
 };
 
 use crate::browser::has_modifier;
@@ -500,7 +501,8 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     let full_data = use_fetch(
         move || Some((router.cluster(), requested_path.get()?, at.get())),
         |(cluster, path, at)| async move {
-            api::node(&cluster, path.as_str(), at, api::MAX_DATA_BYTES).await
+            let bytes = Some(NodeRequest::MAX_BYTES);
+            api::read_part::<Node>(&cluster, &NodeRequest { path, bytes, at }).await
         },
     );
 

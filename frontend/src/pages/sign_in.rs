@@ -5,6 +5,7 @@ use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{LoginMethod, LoginRequest};
 use zooscope_protocol::auth::SignInError;
+use zooscope_protocol::request::{CurrentUserRequest, LoginMethodRequest};
 
 use crate::api::ApiError;
 use crate::browser::set_focus;
@@ -63,8 +64,9 @@ pub(crate) fn SignIn() -> impl IntoView {
 }
 
 async fn load_visitor() -> Result<Visitor, ApiError> {
-    if api::session().await.is_err() {
-        return api::login_method().await.map(Visitor::Anonymous);
+    if api::read_console(&CurrentUserRequest {}).await.is_err() {
+        let method = api::read_console(&LoginMethodRequest {}).await?;
+        return Ok(Visitor::Anonymous(method));
     }
     if sign_in_error().is_some() {
         return Ok(Visitor::SignedIn);

@@ -6,7 +6,9 @@ use leptos::html::Div;
 use leptos::prelude::*;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
-use zooscope_protocol::request::LockTimelineRequest;
+use zooscope_protocol::request::{
+    AuditGranularity, AuditRequest, LockTimelineRequest, RecordedPeriodRequest,
+};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::{has_modifier, scoped_interval, sleep};
@@ -18,7 +20,7 @@ use crate::components::{
 };
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
 use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes};
-use crate::router::{Router, UrlOption, encode};
+use crate::router::{Router, UrlOption};
 use crate::state::{Clock, ClusterState, Fetch, Rewind, Stream, use_fetch, utc_offset_minutes};
 use crate::timeline::{
     DAY_MS, HOUR_MS, Lane, Shape, TimeRange, WorstHold, bars, forced_releases, frame, gap_sides,
@@ -156,7 +158,7 @@ impl TimelineState {
 
         let start = use_fetch(
             move || Some(router.cluster()),
-            |cluster| async move { Ok(api::recorded_period(&cluster).await?.since) },
+            |cluster| async move { Ok(api::read(&cluster, &RecordedPeriodRequest {}).await?.since) },
         );
 
         Self {
@@ -370,19 +372,24 @@ fn fetch_releaser(lock: String, hold: Memo<Option<WorstHold>>) -> Fetch<Option<S
         let hold = hold
             .get()
             .filter(|hold| hold.end == Some(ContenderEnd::ConsoleAction))?;
-        let filters = format!(
-            "&kind=release,cure&outcome=done&cluster={}&path={}&from={}&to={}",
-            encode(&router.cluster(), false),
-            encode(&lock, true),
-            hold.span.0,
-            Timestamp(hold.span.1.0 + MAX_AUDIT_DELAY_MS)
-        );
+        let (acquired, ended) = hold.span;
 
-        Some((filters, format!("/{}", hold.znode)))
+        let request = AuditRequest {
+            kind: Some("release,cure".to_owned()),
+            outcome: Some("done".to_owned()),
+            cluster: Some(router.cluster()),
+            path: Some(lock.clone()),
+            from: Some(acquired),
+            to: Some(Timestamp(ended.0 + MAX_AUDIT_DELAY_MS)),
+            each: Some(AuditGranularity::Action),
+            limit: Some(MAX_AUDIT_ENTRIES),
+            ..AuditRequest::default()
+        };
+        Some((request, format!("/{}", hold.znode)))
     };
 
-    use_fetch(key, |(filters, suffix)| async move {
-        let page = api::audit(&filters, None, MAX_AUDIT_ENTRIES).await?;
+    use_fetch(key, |(request, suffix)| async move {
+        let page = api::read_console(&request).await?;
         let mut entries = page.items.into_iter();
 
         let release = entries.find(|entry| {

@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Node;
+use zooscope_protocol::request::{NodeDataRequest, NodeRequest};
 
 use crate::components::{CopyButton, dynamic, footnote, section, segmented_control};
 use crate::format::{DataFormat, ZnodeData, format_size};
@@ -54,13 +55,14 @@ pub(super) fn data_section(
     };
 
     let download = move || {
-        let path = node
-            .read()
-            .as_ref()
-            .filter(|node| node.readable)?
-            .path
-            .to_string();
-        let url = api::node_data_url(&router.cluster(), &path, at.get());
+        let node = node.read();
+        let node = node.as_ref().filter(|node| node.readable)?;
+
+        let request = NodeDataRequest {
+            path: node.path.clone(),
+            at: at.get(),
+        };
+        let url = api::link(&router.cluster(), &request);
         Some(view! { <a class="link" href=url download="" data-testid="download">"Download"</a> })
     };
 
@@ -129,7 +131,7 @@ impl ViewState {
                 .unwrap_or(DataFormat::Hex)
         });
 
-        let max_text_bytes = RwSignal::new(api::FIRST_DATA_BYTES);
+        let max_text_bytes = RwSignal::new(NodeRequest::DEFAULT_BYTES);
         let rendered = Memo::new(move |_| {
             let max = max_text_bytes.get();
             let mut text = data.with(|data| data.render(format.get(), max));
@@ -234,7 +236,7 @@ fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl I
     let (is_truncated, length) = state
         .stored
         .with(|stored| (stored.truncated, stored.bytes.len()));
-    let load_rest = load_rest.filter(|_| is_truncated && length < api::MAX_DATA_BYTES);
+    let load_rest = load_rest.filter(|_| is_truncated && length < NodeRequest::MAX_BYTES);
     let text_continues = state.rendered.with(|(_, continues)| *continues);
     let is_limited = !is_truncated && state.data.with(|data| data.truncated);
     if !is_truncated && !is_limited && !text_continues {

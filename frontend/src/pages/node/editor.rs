@@ -7,6 +7,7 @@ use leptos::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::audit::AuditOutcome;
+use zooscope_protocol::request::{AuditGranularity, AuditRequest};
 use zooscope_protocol::{Action, Bytes, Node, Permission, ZnodePath, Zxid};
 
 use self::conflict::{Choice, conflict_banner, merge_view};
@@ -18,9 +19,12 @@ use crate::components::{
 };
 use crate::format::{Draft, Level, Merge, MergeRegion};
 use crate::pages::node::FetchedNode;
-use crate::router::{Router, encode};
+use crate::router::Router;
 use crate::state::{ClusterState, Fetch, Load, Permissions, Reviews, expected_node, use_fetch};
 use crate::{api, text};
+
+/// The author of a change is searched among this many of the newest entries.
+const MAX_AUDIT_ENTRIES: u32 = 20;
 
 #[derive(Clone, Copy)]
 pub(super) struct Editor {
@@ -201,12 +205,15 @@ struct Version {
 impl Version {
     /// The user who overwrote this version, if the audit log has it.
     async fn replaced_by(self) -> Result<Option<String>, ApiError> {
-        let filters = format!(
-            "&kind=set_data&cluster={}&path={}",
-            encode(&self.cluster, false),
-            encode(self.path.as_str(), true)
-        );
-        let page = api::audit(&filters, None, 20).await?;
+        let request = AuditRequest {
+            kind: Some("set_data".to_owned()),
+            cluster: Some(self.cluster.clone()),
+            path: Some(self.path.to_string()),
+            each: Some(AuditGranularity::Action),
+            limit: Some(MAX_AUDIT_ENTRIES),
+            ..AuditRequest::default()
+        };
+        let page = api::read_console(&request).await?;
 
         let entry = page.items.into_iter().find(|entry| {
             let changed = entry

@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::api::ZnodeValue;
+use zooscope_protocol::request::EarlierValuesRequest;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};
@@ -35,7 +36,8 @@ pub(super) fn values_section(
     let version = Memo::new(move |_| fetched.value(|node| node.stat.mzxid));
     let values = use_fetch(key, move |(cluster, path, _)| {
         version.with(|_| ());
-        async move { api::earlier_values(&cluster, &path).await }
+        let request = EarlierValuesRequest { path, at: None };
+        async move { api::read(&cluster, &request).await }
     });
     let is_pending = move || values.with(|load| matches!(load, Load::Pending));
 
