@@ -26,7 +26,7 @@ use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::back_link;
 use crate::pages::node::editor::{Editor, edit_button, editor_section};
 use crate::router::{Page, Router};
-use crate::state::{Fetch, Stream, shows_files, use_fetch, use_view};
+use crate::state::{Fetch, Stream, capabilities, shows_files, use_fetch, use_view};
 use crate::{api, text};
 
 /// The znode with its data and ACL, from the HTTP API.
@@ -68,20 +68,18 @@ pub(crate) fn node_panel(
     let is_deleted = Signal::derive(move || state.get() == DetailState::Missing);
     let load_rest = Callback::new(move |()| max_bytes.set(NodeRequest::MAX_BYTES));
 
-    let is_files = untrack(shows_files);
-    let (changes, absence) = match is_files {
-        true => (
-            logged_changes(ChangesOf::Znode(&znode)),
-            text::NO_NODE_IN_FILES_BODY,
-        ),
-        false => (
-            values::values_section(znode.clone(), fetched, is_deleted).into_any(),
-            text::NO_NODE_BODY,
-        ),
+    let source = untrack(capabilities);
+    let changes = match source.changes {
+        true => logged_changes(ChangesOf::Znode(&znode)),
+        false => values::values_section(znode.clone(), fetched, is_deleted).into_any(),
+    };
+    let absence = match untrack(shows_files) {
+        true => text::NO_NODE_IN_FILES_BODY,
+        false => text::NO_NODE_BODY,
     };
 
     // ZooKeeper sends no events about a znode without READ permission.
-    let has_events = move || !is_files && stat.get().is_none_or(|stat| stat.is_known());
+    let has_events = move || source.events && stat.get().is_none_or(|stat| stat.is_known());
 
     let data = move || data::data_section(node, fetched, load_rest, edit_button(editor, load_rest));
     let body = move || match state.get() {
@@ -91,7 +89,7 @@ pub(crate) fn node_panel(
             {dynamic(move || node.read().as_ref().map(|node| recognised_links(router, node)))}
             {children_table(directory.clone())}
             {when(move || !editor.is_shown(), data)}
-            {(!is_files).then(|| untrack(|| watchers::watchers_section(directory.clone())))}
+            {source.servers.then(|| untrack(|| watchers::watchers_section(directory.clone())))}
             {stat_section(stat)}
             {acl::acl_section(fetched)}
         }

@@ -20,7 +20,7 @@ use crate::pages::problem::problem_banner;
 use crate::pages::queue_charts::depth_chart;
 use crate::pages::{events, oldest_item_age, out_rate};
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, OpenProblems, Rewind, shows_files, use_view};
+use crate::state::{ClusterState, OpenProblems, Rewind, capabilities, shows_files, use_view};
 use crate::text;
 
 const MAX_CHIPS: usize = 3;
@@ -30,6 +30,7 @@ pub(crate) fn Overview() -> impl IntoView {
     let view = use_view(move || View::Overview);
     let summary = view.select(Summary::clone);
     let is_files = untrack(shows_files);
+    let has_servers = untrack(capabilities).servers;
     let ready = Memo::new(move |_| view.is_ready());
     let deadlocks = view.select(|summary: &Summary| summary.deadlocks.clone());
 
@@ -53,7 +54,8 @@ pub(crate) fn Overview() -> impl IntoView {
             {when(move || !deadlocks.read().is_empty(), move || view! {
                 <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, true)}</section>
             })}
-            {if is_files { files_summary() } else { health_line() }}
+            {is_files.then(files_summary)}
+            {has_servers.then(health_line)}
             {blind_spots()}
             {first_steps(summary)}
             {contention_section(summary)}

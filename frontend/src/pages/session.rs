@@ -16,7 +16,7 @@ use crate::format::{Level, format_duration_seconds, format_number, identity_name
 use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::detail_head;
 use crate::router::{Page, Router};
-use crate::state::{Stream, shows_files, use_view};
+use crate::state::{Stream, capabilities, shows_files, use_view};
 use crate::text;
 
 const INITIAL_ZNODES: usize = 20;
@@ -55,7 +55,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
     let sources =
         move || (state.get() != DetailState::Loading).then(|| data_sources(&sources.read()));
 
-    let last_section = match untrack(shows_files) {
+    let last_section = match untrack(capabilities).changes {
         true => logged_changes(ChangesOf::Session(session_id)),
         false => section("Data source", (), dynamic(sources)),
     };

@@ -23,7 +23,7 @@ use crate::lists::{Row, TreeRows, parent_path};
 use crate::pages::node::{export_dialog, node_panel};
 use crate::pages::transfer::{TransferDraft, transfer_dialog};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, shows_files};
+use crate::state::{ClusterState, capabilities};
 use crate::text;
 
 /// With their names in the URL and their labels.
@@ -158,7 +158,7 @@ fn head(dialogs: TreeDialogs, filtered: Memo<Option<String>>) -> AnyView {
         dialogs.set(Some(TreeDialog::Create(parent)));
     };
 
-    let create_key = (!untrack(shows_files)).then_some("n");
+    let create_key = untrack(capabilities).actions.then_some("n");
 
     let import = move |_| {
         dialogs.set(Some(TreeDialog::Transfer(TransferDraft {

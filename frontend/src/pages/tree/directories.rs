@@ -250,9 +250,9 @@ impl OpenDirectories {
 
     fn swap_loaded_windows(self) {
         // If a moment is refused, the rows of another moment must not stay.
-        let has_arrived = |next: SubscriptionId| match self.stream.clock.files() {
-            Some(_) => self.stream.is_answered(next),
-            None => self.stream.has_content(next),
+        let has_arrived = |next: SubscriptionId| match self.stream.capabilities.get().past_tree {
+            true => self.stream.is_answered(next),
+            false => self.stream.has_content(next),
         };
         let is_loaded = |window: &Window| window.next.is_some_and(has_arrived);
 
