@@ -15,7 +15,9 @@ use crate::components::{
 };
 use crate::format::escape_invisible;
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
-use crate::pages::list::{Column, cells, column_titles, grid, row_attributes, split_page};
+use crate::pages::list::{
+    Column, PRELOAD_ROWS, Table, cells, column_titles, grid, row_attributes, split_page,
+};
 use crate::router::{Page, Router};
 use crate::state::{Stream, use_fetch};
 use crate::{api, text};
@@ -187,7 +189,7 @@ pub(crate) fn Audit() -> impl IntoView {
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || log.read().filters.clone());
     let count = Memo::new(move |_| ordered.read().keys.len());
-    let is_near_end = Memo::new(move |_| handle.range.get().end + 50 > count.get());
+    let is_near_end = Memo::new(move |_| handle.range.get().end + PRELOAD_ROWS > count.get());
     let error = follow_log(log, filters, is_near_end);
 
     let server = expect_context::<Stream>().server.get_untracked();
@@ -216,7 +218,14 @@ pub(crate) fn Audit() -> impl IntoView {
             "No results",
             "No entry matches these filters.",
         ),
-        Content::Rows => grid(handle, class, "Audit", column_titles(COLUMNS), ordered, row),
+        Content::Rows => {
+            let table = Table {
+                class,
+                label: "Audit",
+                head: column_titles(COLUMNS),
+            };
+            grid(handle, table, ordered, row)
+        }
     };
 
     let outdated = move || {

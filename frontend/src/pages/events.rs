@@ -12,7 +12,7 @@ use crate::components::{
 };
 use crate::format::{escape_invisible, format_number};
 use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
-use crate::pages::list::{Column, cells, column_titles, grid, row_attributes};
+use crate::pages::list::{Column, Table, cells, column_titles, grid, row_attributes};
 use crate::router::{Page, Route, Router};
 use crate::state::{Stream, use_view};
 use crate::text;
@@ -104,14 +104,14 @@ pub(crate) fn Events() -> impl IntoView {
             "No results",
             "No recent event matches this filter.",
         ),
-        ListState::Rows => grid(
-            handle,
-            "t-events",
-            "Events",
-            column_titles(COLUMNS),
-            matching_events,
-            row,
-        ),
+        ListState::Rows => {
+            let table = Table {
+                class: "t-events",
+                label: "Events",
+                head: column_titles(COLUMNS),
+            };
+            grid(handle, table, matching_events, row)
+        }
     };
 
     let new_events = move || {

@@ -18,6 +18,8 @@ use crate::text;
 
 pub(crate) const FIRST_ROWS: u32 = 200;
 pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
+/// More rows are loaded when fewer than this many are left below the visible ones.
+pub(crate) const PRELOAD_ROWS: usize = 50;
 
 /// The current data of a row. A row that leaves the list keeps its last data.
 pub(crate) type Row<T> = Memo<Option<T>>;
@@ -29,8 +31,10 @@ pub(crate) struct Column<R: 'static> {
     title: &'static str,
     hint: Option<&'static str>,
     is_title_visible: bool,
-    /// Before and after the value on narrow screens, which show no titles.
-    narrow_labels: (&'static str, &'static str),
+    /// Stands before the value on narrow screens, which show no titles.
+    narrow_prefix: &'static str,
+    /// Stands after the value on narrow screens.
+    narrow_suffix: &'static str,
     cell: fn(R) -> AnyView,
 }
 
@@ -45,7 +49,8 @@ impl<R> Column<R> {
             title,
             hint: None,
             is_title_visible: true,
-            narrow_labels: ("", ""),
+            narrow_prefix: "",
+            narrow_suffix: "",
             cell,
         }
     }
@@ -69,27 +74,39 @@ impl<R> Column<R> {
         }
     }
 
-    pub(crate) const fn narrow(self, before: &'static str, after: &'static str) -> Self {
+    pub(crate) const fn narrow_prefix(self, narrow_prefix: &'static str) -> Self {
         Self {
-            narrow_labels: (before, after),
+            narrow_prefix,
+            ..self
+        }
+    }
+
+    pub(crate) const fn narrow_suffix(self, narrow_suffix: &'static str) -> Self {
+        Self {
+            narrow_suffix,
             ..self
         }
     }
 }
 
-/// `C` is the content of its view.
+/// Describes a list page. `C` is the content of its view, and `T` one row.
 pub(crate) struct List<C, T: Send + Sync + 'static> {
     pub(crate) class: &'static str,
     pub(crate) title: &'static str,
     pub(crate) row_testid: &'static str,
-    /// Placeholder and label of the filter.
-    pub(crate) filter: (&'static str, &'static str),
+    /// The placeholder of the filter.
+    pub(crate) filter_hint: &'static str,
+    pub(crate) filter_label: &'static str,
     pub(crate) columns: &'static [Column<Row<T>>],
-    /// The keys of the loaded rows and the total number of rows.
-    pub(crate) keys: fn(&C) -> (Vec<String>, u32),
+    /// The keys of the loaded rows.
+    pub(crate) keys: fn(&C) -> Vec<String>,
+    /// The number of rows, including those that are not loaded.
+    pub(crate) total: fn(&C) -> u32,
     pub(crate) find: fn(&C, &str) -> Option<T>,
     /// The page of the row with a key.
     pub(crate) page: fn(String) -> Page,
+    /// Renders that page beside the list.
+    pub(crate) detail: fn(String) -> AnyView,
     pub(crate) row_class: fn(&T) -> &'static str,
     pub(crate) empty_state: fn() -> AnyView,
 }
@@ -117,37 +134,36 @@ pub(crate) fn use_list(view: impl Fn(String, u32) -> View + Send + Sync + 'stati
     ListData { view, limit, query }
 }
 
-/// `tools` are placed before the filter, `notes` below it. `detail` is the page of the selected row.
+/// What a list adds to the head of its page.
+pub(crate) struct ListHead {
+    /// Before the filter.
+    pub(crate) tools: Option<AnyView>,
+    /// Below the filter.
+    pub(crate) notes: Option<AnyView>,
+}
+
 pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'static>(
     list: List<C, T>,
     data: ListData,
-    tools: AnyView,
-    notes: AnyView,
-    detail: fn(String) -> AnyView,
+    ListHead { tools, notes }: ListHead,
 ) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, limit, query } = data;
-    let loaded = Memo::new(move |_| view.read(list.keys));
+    let keys = Memo::new(move |_| view.read(list.keys).unwrap_or_default());
+    let total = Memo::new(move |_| view.read(list.total));
 
-    let keys = Memo::new(move |_| {
-        loaded
-            .read()
-            .as_ref()
-            .map(|(keys, _)| keys.clone())
-            .unwrap_or_default()
-    });
-
-    let total = Memo::new(move |_| loaded.read().as_ref().map(|(_, total)| *total));
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || view.source());
-    load_more_rows(limit, handle, move || {
-        (keys.with(Vec::len), total.get().unwrap_or(0))
-    });
+    let count = move || RowCount {
+        loaded: keys.with(Vec::len),
+        total: total.get().unwrap_or(0),
+    };
+    load_more_rows(limit, handle, count);
 
     let selected = Memo::new(move |_| {
-        router
-            .route()
-            .and_then(|route| route.page.parameter().map(|(_, value)| value.to_owned()))
+        let route = router.route()?;
+        let (_, key) = route.page.parameter()?;
+        Some(key.to_owned())
     });
 
     let row = move |key, index| list_row(list, view, selected, key, index);
@@ -162,8 +178,12 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         ListState::Empty => (list.empty_state)(),
         ListState::NoMatch => no_matches("q"),
         ListState::Rows => untrack(|| {
-            let head = column_titles(list.columns);
-            grid(handle, list.class, list.title, head, ordered, row)
+            let table = Table {
+                class: list.class,
+                label: list.title,
+                head: column_titles(list.columns),
+            };
+            grid(handle, table, ordered, row)
         }),
     };
 
@@ -175,7 +195,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             .map(|total| format_number(u64::from(total)))
     };
 
-    let truncated = move || truncated_note(keys.with(Vec::len), total.get().unwrap_or(0));
+    let truncated = move || truncated_note(count());
 
     let page = view! {
         <section class="page" aria-label=list.title>
@@ -183,7 +203,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
                 <h1>{list.title} <span class="count num">{dynamic(number)}</span></h1>
                 <span class="spacer"></span>
                 {tools}
-                <FilterField hint=list.filter.0 label=list.filter.1/>
+                <FilterField hint=list.filter_hint label=list.filter_label/>
                 {notes}
             </header>
             {dynamic(rows)}
@@ -191,7 +211,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
         </section>
     };
 
-    split_page(page.into_any(), selected, detail)
+    split_page(page.into_any(), selected, list.detail)
 }
 
 fn list_row<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'static>(
@@ -224,8 +244,8 @@ fn list_row<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'stat
         }
     };
 
-    let open = StoredValue::new(page);
-    let open = move || router.open_beside(open.get_value());
+    let page = StoredValue::new(page);
+    let open = move || router.open_beside(page.get_value());
 
     view! {
         <div
@@ -313,31 +333,31 @@ pub(crate) fn column_titles<R>(columns: &[Column<R>]) -> AnyView {
         .into_any()
 }
 
+pub(crate) struct Table {
+    pub(crate) class: &'static str,
+    /// For screen readers.
+    pub(crate) label: &'static str,
+    /// The row with the titles of the columns.
+    pub(crate) head: AnyView,
+}
+
 /// A table with one row for each key. Only the visible rows are rendered.
 pub(crate) fn grid<K: Clone + Eq + Hash + Send + Sync + 'static>(
     handle: ListHandle,
-    class: &'static str,
-    label: &'static str,
-    head: AnyView,
+    Table { class, label, head }: Table,
     keys: Memo<impl AsRef<[K]> + Send + Sync + 'static>,
     row: impl Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
 ) -> AnyView {
     let count = Memo::new(move |_| keys.with(|keys| keys.as_ref().len()));
     let slice = move |range| keys.with(|keys| slice_rows(keys.as_ref(), range));
-    virtual_rows(
-        handle,
-        ListKind {
-            role: "grid",
-            class,
-            label,
-            one_line: false,
-        },
-        head,
-        count,
-        slice,
-        row,
-    )
-    .into_any()
+    let kind = ListKind {
+        role: "grid",
+        class,
+        label,
+        one_line: false,
+    };
+
+    virtual_rows(handle, kind, head, count, slice, row).into_any()
 }
 
 pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
@@ -346,9 +366,10 @@ pub(crate) fn cells<R: Clone>(columns: &[Column<R>], row: R) -> Vec<AnyView> {
     };
 
     let cell = |column: &Column<R>| {
-        let (before, after) = column.narrow_labels;
+        let prefix = label(column.narrow_prefix);
+        let suffix = label(column.narrow_suffix);
         let value = (column.cell)(row.clone());
-        view! { <span class=column.class role="gridcell">{label(before)} {value} {label(after)}</span> }
+        view! { <span class=column.class role="gridcell">{prefix} {value} {suffix}</span> }
             .into_any()
     };
     columns.iter().map(cell).collect()
@@ -383,23 +404,30 @@ pub(crate) fn row_attributes(
     }
 }
 
-/// Shown below a list that has more rows than the server sends.
-pub(crate) fn truncated_note(shown: usize, total: u32) -> Option<AnyView> {
-    (shown == MAX_ROWS as usize && total > MAX_ROWS)
-        .then(|| view! { <p class="footnote">{text::shown_of(shown, total)}</p> }.into_any())
+#[derive(Clone, Copy)]
+pub(crate) struct RowCount {
+    pub(crate) loaded: usize,
+    pub(crate) total: u32,
 }
 
-/// Raises the limit when the user scrolls near the end. `count` returns the loaded and the total number of rows.
+/// Shown below a list that has more rows than the server sends.
+pub(crate) fn truncated_note(RowCount { loaded, total }: RowCount) -> Option<AnyView> {
+    (loaded == MAX_ROWS as usize && total > MAX_ROWS)
+        .then(|| view! { <p class="footnote">{text::shown_of(loaded, total)}</p> }.into_any())
+}
+
+/// Raises the limit when the user scrolls near the end.
 pub(crate) fn load_more_rows(
     limit: RwSignal<u32>,
     handle: ListHandle,
-    count: impl Fn() -> (usize, u32) + 'static,
+    count: impl Fn() -> RowCount + 'static,
 ) {
     Effect::new(move || {
-        let (rows, total) = count();
+        let RowCount { loaded, total } = count();
         let current = limit.get_untracked();
-        let has_more = rows as u32 == current && total > current && current < MAX_ROWS;
-        if has_more && handle.range.get().end + 50 > rows {
+        let has_more = loaded as u32 == current && total > current && current < MAX_ROWS;
+
+        if has_more && handle.range.get().end + PRELOAD_ROWS > loaded {
             limit.set((current * 3).min(MAX_ROWS));
         }
     });

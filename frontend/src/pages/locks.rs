@@ -10,7 +10,7 @@ use crate::components::{
     release_lock, text_of, when,
 };
 use crate::format::{Level, format_number, member_name, or_unknown, recipe_title};
-use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
+use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
 use crate::pages::lock::lock_page;
 use crate::pages::{longest_wait, time_held};
 use crate::router::Page;
@@ -52,18 +52,18 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
     Column::new("c-holder fill", "Holder", |lock| {
         highlighted(lock, holder_names)
     }),
-    Column::new("c-held right", "Held", time_held).narrow("held for ", ""),
+    Column::new("c-held right", "Held", time_held).narrow_prefix("held for "),
     Column::new("c-waiters right num", "Waiting", |lock: Row<Lock>| {
         highlighted(lock, |lock| format_number(blocked_waiters(lock)))
     })
-    .narrow("", " waiting"),
+    .narrow_suffix(" waiting"),
     Column::new(
         "c-blocked-total right num strong",
         "Total blocked",
         |lock: Row<Lock>| highlighted(lock, |lock| format_number(u64::from(lock.blocked_total))),
     )
     .hint(text::TOTAL_BLOCKED_HINT),
-    Column::new("c-wait right", "Longest wait", longest_wait).narrow("longest ", ""),
+    Column::new("c-wait right", "Longest wait", longest_wait).narrow_prefix("longest "),
     Column::new("c-next soft fill", "Next in line", |lock| {
         let next = |lock: &Lock| or_unknown(lock.waiters.first().map(member_name));
         highlighted(lock, next)
@@ -87,17 +87,14 @@ pub(crate) fn Locks() -> impl IntoView {
         class: "t-locks",
         title: "Locks",
         row_testid: "lock-row",
-        filter: (
-            "path, holder or session",
-            "Filter locks by path, holder or session",
-        ),
+        filter_hint: "path, holder or session",
+        filter_label: "Filter locks by path, holder or session",
         columns: COLUMNS,
         keys: |list: &LockList| {
-            (
-                list.rows.iter().map(|lock| lock.path.to_string()).collect(),
-                list.total,
-            )
+            let rows = list.rows.iter();
+            rows.map(|lock| lock.path.to_string()).collect()
         },
+        total: |list| list.total,
         find: |list, path| {
             list.rows
                 .iter()
@@ -105,6 +102,7 @@ pub(crate) fn Locks() -> impl IntoView {
                 .cloned()
         },
         page: Page::Lock,
+        detail: lock_page,
         row_class: |lock| match (lock.held_since, lock.waiter_count) {
             (None, 0) => "free uncontended",
             (Some(_), 0) => "uncontended",
@@ -114,7 +112,11 @@ pub(crate) fn Locks() -> impl IntoView {
         empty_state: || nothing_detected(Icon::LOCK, "No locks in use", text::NO_LOCKS_BODY),
     };
 
-    list_page(list, data, sort_options, ().into_any(), lock_page)
+    let head = ListHead {
+        tools: Some(sort_options),
+        notes: None,
+    };
+    list_page(list, data, head)
 }
 
 /// The standbys of an election don't wait.

@@ -25,7 +25,9 @@ use crate::format::{
     or_unknown,
 };
 use crate::pages::deadlocks::session_link;
-use crate::pages::list::{FIRST_ROWS, MAX_ROWS, detail_head, grid, load_more_rows};
+use crate::pages::list::{
+    FIRST_ROWS, MAX_ROWS, RowCount, Table, detail_head, grid, load_more_rows,
+};
 use crate::pages::lock::declaration_link;
 use crate::pages::node::data_view;
 use crate::pages::oldest_item_age;
@@ -166,7 +168,10 @@ fn item_list(
     let loaded = view.select(|detail: &QueueDetail| detail.items.len());
     let handle = ListHandle::new();
     let depth = move || context.queue.read().as_ref().map_or(0, |queue| queue.depth);
-    load_more_rows(limit, handle, move || (loaded.get(), depth()));
+    load_more_rows(limit, handle, move || RowCount {
+        loaded: loaded.get(),
+        total: depth(),
+    });
 
     // With a filter, load as many items as possible.
     Effect::new(move || {
@@ -191,14 +196,12 @@ fn item_list(
         (_, ListState::Empty) => empty_queue(is_dead_letter_queue.get()),
         (_, ListState::Rows) => {
             let head = head(context, keys, is_dead_letter_queue.get());
-            grid(
-                handle,
-                "t-items",
-                "Items in processing order",
+            let table = Table {
+                class: "t-items",
+                label: "Items in processing order",
                 head,
-                keys,
-                row,
-            )
+            };
+            grid(handle, table, keys, row)
         }
     };
 

@@ -9,7 +9,7 @@ use crate::components::{
     Icon, dynamic, highlighted, level_mark, nothing_detected, path_text, text_of, worst_level,
 };
 use crate::format::{Level, format_number, format_rate, recipe_title};
-use crate::pages::list::{Column, List, Row, list_page, sort_control, use_list};
+use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
 use crate::pages::queue::{format_optional_count, queue_page};
 use crate::pages::{depth_trend, oldest_item_age, out_rate};
 use crate::router::Page;
@@ -53,17 +53,18 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
     Column::new("c-depth right num strong", "Depth", |queue: Row<Queue>| {
         highlighted(queue, |queue| format_number(u64::from(queue.depth)))
     })
-    .narrow("", " items"),
+    .narrow_suffix(" items"),
     Column::new("c-trend", "Last 5 min", depth_trend),
-    Column::new("c-oldest right", "Oldest", oldest_item_age).narrow("oldest ", ""),
+    Column::new("c-oldest right", "Oldest", oldest_item_age).narrow_prefix("oldest "),
     Column::new("c-in right num", "In/s, 1 min", |queue: Row<Queue>| {
         text_of(queue, |queue| format_rate(queue.in_rate)).into_any()
     })
     .hint(RATE_HINT)
-    .narrow("in/s ", ""),
+    .narrow_prefix("in/s "),
     Column::new("c-out right num", "Out/s, 1 min", out_rate)
         .hint(RATE_HINT)
-        .narrow("out/s ", " (1 min)"),
+        .narrow_prefix("out/s ")
+        .narrow_suffix(" (1 min)"),
     Column::new("c-flight right num", "In flight", |queue| {
         highlighted(queue, |queue| format_optional_count(queue.in_flight))
     }),
@@ -85,17 +86,14 @@ pub(crate) fn Queues() -> impl IntoView {
         class: "t-queues",
         title: "Queues",
         row_testid: "queue-row",
-        filter: ("path", "Filter queues by path"),
+        filter_hint: "path",
+        filter_label: "Filter queues by path",
         columns: COLUMNS,
         keys: |list: &QueueList| {
-            (
-                list.rows
-                    .iter()
-                    .map(|queue| queue.path.to_string())
-                    .collect(),
-                list.total,
-            )
+            let rows = list.rows.iter();
+            rows.map(|queue| queue.path.to_string()).collect()
         },
+        total: |list| list.total,
         find: |list, path| {
             list.rows
                 .iter()
@@ -103,9 +101,14 @@ pub(crate) fn Queues() -> impl IntoView {
                 .cloned()
         },
         page: Page::Queue,
+        detail: queue_page,
         row_class: |_| "",
         empty_state: || nothing_detected(Icon::QUEUE, "No queues found", text::NO_QUEUES_BODY),
     };
 
-    list_page(list, data, sort_options, ().into_any(), queue_page)
+    let head = ListHead {
+        tools: Some(sort_options),
+        notes: None,
+    };
+    list_page(list, data, head)
 }

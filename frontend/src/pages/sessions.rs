@@ -6,7 +6,7 @@ use zooscope_protocol::{Session, View, ZnodePath};
 
 use crate::components::{Icon, absence_state, dynamic, highlighted, path_text, text_of};
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
-use crate::pages::list::{Column, List, Row, list_page, use_list};
+use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
 use crate::pages::session::{data_sources, session_page, session_timeout};
 use crate::router::Page;
 use crate::text;
@@ -80,7 +80,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
         },
     )
     .hint(text::TOTAL_BLOCKED_HINT)
-    .narrow("", " blocked"),
+    .narrow_suffix(" blocked"),
     Column::new("c-own right num", "Ephemerals", |session| {
         highlighted(session, |session| {
             format_number(u64::from(session.ephemerals))
@@ -88,7 +88,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
     }),
     Column::new("c-expires right", "Timeout", session_timeout)
         .hint(text::TIMEOUT_HINT)
-        .narrow("timeout ", ""),
+        .narrow_prefix("timeout "),
 ];
 
 #[component]
@@ -104,20 +104,14 @@ pub(crate) fn Sessions() -> impl IntoView {
         class: "t-sessions",
         title: "Sessions",
         row_testid: "session-row",
-        filter: (
-            "ID, address, name or path",
-            "Filter sessions by ID, address, name or lock path",
-        ),
+        filter_hint: "ID, address, name or path",
+        filter_label: "Filter sessions by ID, address, name or lock path",
         columns: COLUMNS,
         keys: |list: &SessionList| {
-            (
-                list.rows
-                    .iter()
-                    .map(|session| session.session.to_string())
-                    .collect(),
-                list.total,
-            )
+            let rows = list.rows.iter();
+            rows.map(|session| session.session.to_string()).collect()
         },
+        total: |list| list.total,
         find: |list, id| {
             let id = id.parse().ok()?;
             list.rows
@@ -126,6 +120,7 @@ pub(crate) fn Sessions() -> impl IntoView {
                 .cloned()
         },
         page: Page::Session,
+        detail: session_page,
         row_class: |_| "",
         empty_state: || {
             absence_state(
@@ -137,7 +132,11 @@ pub(crate) fn Sessions() -> impl IntoView {
     };
 
     let notes = dynamic(move || sources.read().as_ref().map(|sources| data_sources(sources)));
-    list_page(list, data, ().into_any(), notes.into_any(), session_page)
+    let head = ListHead {
+        tools: None,
+        notes: Some(notes.into_any()),
+    };
+    list_page(list, data, head)
 }
 
 /// The first path, and the number of further locks.

@@ -11,7 +11,7 @@ use crate::components::{
 use crate::format::format_number;
 use crate::pages::deadlocks::{deadlock_list, session_cell};
 use crate::pages::graph;
-use crate::pages::list::{grid, row_attributes, split_page};
+use crate::pages::list::{Table, grid, row_attributes, split_page};
 use crate::pages::session::session_page;
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -82,6 +82,11 @@ fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
     let ordered = handle.stable_order(keys, || ());
     let count = Memo::new(move |_| ordered.read().keys.len());
     let row = move |key: EdgeKey, index: Signal<usize>| row(waits, key, index);
+    let table = Table {
+        class: "t-waits",
+        label: "All waits",
+        head: head(),
+    };
 
     view! {
         <section class="section waits-table">
@@ -89,7 +94,7 @@ fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
                 <h2>"All waits"</h2>
                 <span class="quiet num">{dynamic(move || format_number(count.get() as u64))}</span>
             </header>
-            {rows_box("", count, grid(handle, "t-waits", "All waits", head(), ordered, row))}
+            {rows_box("", count, grid(handle, table, ordered, row))}
         </section>
     }
 }

@@ -19,7 +19,7 @@ use crate::components::{
     track_drag, virtual_rows,
 };
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
-use crate::pages::list::{Column, Row, cells, column_titles, grid, row_attributes};
+use crate::pages::list::{Column, Row, Table, cells, column_titles, grid, row_attributes};
 use crate::router::{Router, UrlOption};
 use crate::state::{Clock, ClusterState, Fetch, Rewind, Stream, use_fetch, utc_offset_minutes};
 use crate::timeline::{
@@ -63,13 +63,13 @@ const COLUMNS: &[Column<Row<RecordedContender>>] = &[
         "Waited",
         |contender: Row<RecordedContender>| text_of(contender, waited).into_any(),
     )
-    .narrow("waited ", ""),
+    .narrow_prefix("waited "),
     Column::new(
         "c-held right num",
         "Held",
         |contender: Row<RecordedContender>| text_of(contender, held).into_any(),
     )
-    .narrow("held ", ""),
+    .narrow_prefix("held "),
     Column::new("c-end fill soft", "End", |contender| {
         text_of(contender, end_reason).into_any()
     }),
@@ -790,16 +790,10 @@ fn contender_table(state: TimelineState) -> AnyView {
     };
 
     let head = column_titles(COLUMNS);
-    rows_box(
-        "",
-        count,
-        grid(
-            ListHandle::new(),
-            "t-contenders",
-            "Holders and waiters",
-            head,
-            keys,
-            row,
-        ),
-    )
+    let table = Table {
+        class: "t-contenders",
+        label: "Holders and waiters",
+        head,
+    };
+    rows_box("", count, grid(ListHandle::new(), table, keys, row))
 }

@@ -11,8 +11,8 @@ use crate::components::{
 use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, visible_name};
 use crate::lists::join_path;
 use crate::pages::list::{
-    Column, FIRST_ROWS, Row, cells, column_titles, grid, load_more_rows, row_attributes,
-    truncated_note,
+    Column, FIRST_ROWS, Row, RowCount, Table, cells, column_titles, grid, load_more_rows,
+    row_attributes, truncated_note,
 };
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -38,7 +38,7 @@ const COLUMNS: &[Column<Row<Child>>] = &[
             or_unknown(child.has_stat().then(|| child.version.to_string()))
         })
     })
-    .narrow("version ", ""),
+    .narrow_prefix("version "),
     Column::new("c-changed right", "Changed", |child: Row<Child>| {
         let changed = move || {
             child
@@ -93,7 +93,10 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let handle = ListHandle::new();
     let ordered = handle.stable_order(names, move || view.source());
     let count = Memo::new(move |_| ordered.read().keys.len());
-    load_more_rows(limit, handle, move || (names.with(Vec::len), total.get()));
+    load_more_rows(limit, handle, move || RowCount {
+        loaded: names.with(Vec::len),
+        total: total.get(),
+    });
 
     let row = move |name: String, index: Signal<usize>| {
         let path = join_path(&parent_path, &name);
@@ -121,16 +124,20 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         })
     };
 
-    let truncated = move || truncated_note(count.get(), total.get());
-    let table = move || {
-        let rows = grid(
-            handle,
-            "t-children",
-            "Children",
-            column_titles(COLUMNS),
-            ordered,
-            row.clone(),
-        );
+    let truncated = move || {
+        truncated_note(RowCount {
+            loaded: count.get(),
+            total: total.get(),
+        })
+    };
+
+    let rows = move || {
+        let table = Table {
+            class: "t-children",
+            label: "Children",
+            head: column_titles(COLUMNS),
+        };
+        let rows = grid(handle, table, ordered, row.clone());
         view! { {rows_box("", count, rows)} {dynamic(truncated)} }
     };
 
@@ -138,7 +145,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
         section(
             "Children",
             view! { <span class="quiet num">{dynamic(sizes)}</span> },
-            table(),
+            rows(),
         )
     };
     when(move || has_children.get(), content).into_any()
