@@ -33,12 +33,21 @@ enum Group {
 }
 
 impl Group {
-    const ALL: [(Self, &'static str); 4] = [
-        (Self::ToDecide, "Waiting for your decision"),
-        (Self::Running, "Running"),
-        (Self::Requested, "Your requests"),
-        (Self::Decided, "Decided"),
+    const ALL: [Self; 4] = [
+        Self::ToDecide,
+        Self::Running,
+        Self::Requested,
+        Self::Decided,
     ];
+
+    fn title(self) -> &'static str {
+        match self {
+            Self::ToDecide => "Waiting for your decision",
+            Self::Running => "Running",
+            Self::Requested => "Your requests",
+            Self::Decided => "Decided",
+        }
+    }
 
     /// `None` if the page does not list the operation.
     fn of(operations: Operations, operation: &Operation) -> Option<Self> {
@@ -68,7 +77,7 @@ struct Card {
     /// `None` while the card is being removed.
     current: Memo<Option<Operation>>,
     state: Memo<Option<OperationState>>,
-    body: Fetch<StoredPlan>,
+    stored: Fetch<StoredPlan>,
     plan: Memo<Option<OperationPlan>>,
 }
 
@@ -98,7 +107,7 @@ pub(crate) fn Approvals() -> impl IntoView {
             text::NO_APPROVALS_BODY,
         ),
         ListState::Cards => Group::ALL
-            .map(|(group, title)| section(operations, group, title))
+            .map(|group| group_section(operations, group))
             .into_any(),
     };
 
@@ -110,14 +119,11 @@ pub(crate) fn Approvals() -> impl IntoView {
     }
 }
 
-fn section(operations: Operations, group: Group, title: &'static str) -> AnyView {
+fn group_section(operations: Operations, group: Group) -> AnyView {
     let ids = Memo::new(move |_| {
-        let members =
-            operations.matching(&|operation| Group::of(operations, operation) == Some(group));
-        members
-            .into_iter()
-            .map(|member| member.id)
-            .collect::<Vec<_>>()
+        let is_member = |operation: &Operation| Group::of(operations, operation) == Some(group);
+        let members = operations.matching(&is_member).into_iter();
+        members.map(|member| member.id).collect::<Vec<_>>()
     });
 
     // Each card is rendered only once, to keep the user's input.
@@ -125,7 +131,7 @@ fn section(operations: Operations, group: Group, title: &'static str) -> AnyView
 
     view! {
         <section class="section" class:gone=move || ids.with(Vec::is_empty)>
-            <header class="section-head"><h2>{title}</h2></header>
+            <header class="section-head"><h2>{group.title()}</h2></header>
             {keyed_rows(move || ids.get(), card)}
         </section>
     }
@@ -142,7 +148,7 @@ impl Card {
         };
         let current = Memo::new(move |_| operations.get(&id));
 
-        let body = use_fetch(
+        let stored = use_fetch(
             move || Some((cluster.clone(), request.clone())),
             |(cluster, request)| async move { api::read_part::<StoredPlan>(&cluster, &request).await },
         );
@@ -151,14 +157,16 @@ impl Card {
             original: StoredValue::new(original),
             current,
             state: Memo::new(move |_| current.read().as_ref().map(|request| request.state)),
-            body,
-            plan: Memo::new(move |_| body.last_value(|body| body.plan.clone())),
+            stored,
+            plan: Memo::new(move |_| stored.last_value(|stored| stored.plan.clone())),
         })
     }
 
     /// Whether the action would have another plan by now. Reactive.
     fn has_changed(self) -> bool {
-        self.body.last_value(|body| body.changed).unwrap_or(false)
+        self.stored
+            .last_value(|stored| stored.changed)
+            .unwrap_or(false)
     }
 
     fn view(self) -> AnyView {
@@ -185,11 +193,8 @@ impl Card {
         let scope = request.scope.to_string();
         let href = move || {
             let request = self.original.read_value();
-            Route::new(
-                &request.cluster,
-                page_of(&request, self.plan.read().as_ref()),
-            )
-            .href()
+            let page = page_of(&request, self.plan.read().as_ref());
+            Route::new(&request.cluster, page).href()
         };
 
         let decision = Memo::new(move |_| self.current.read().as_ref().and_then(text::decision));
@@ -237,10 +242,10 @@ impl Card {
 
                 view! { {znodes} <div class="request-plan">{action.as_ref().map(plan_details)} {job}</div> }.into_any()
             }),
-            None => match self.body.error() {
+            None => match self.stored.error() {
                 Some(error) => view! {
                     <div role="alert">{error_message(&error.message())}</div>
-                    <div class="sheet-actions">{button("approval-retry", "Retry", move || self.body.refetch())}</div>
+                    <div class="sheet-actions">{button("approval-retry", "Retry", move || self.stored.refetch())}</div>
                 }
                 .into_any(),
                 None => skeleton(3),

@@ -52,9 +52,11 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
         let ticket = entry.ticket.as_deref().map(|ticket| {
             view! { <span class="ticket mono">{escape_invisible(ticket)}</span> " " }
         });
+
         let detail = || entry.detail.as_ref().map(ToString::to_string);
         let reason = entry.reason.clone().or_else(detail).unwrap_or_default();
         let reason = escape_invisible(reason.lines().next().unwrap_or_default());
+
         view! { <span class="cut" title=reason.clone()>{ticket} {reason.clone()}</span> }.into_any()
     }),
     Column::new("c-outcome", "Result", |entry| {
@@ -123,6 +125,10 @@ impl AuditLog {
         }
     }
 
+    fn sequence_numbers(&self) -> Vec<u64> {
+        self.entries.iter().map(|entry| entry.seq).collect()
+    }
+
     fn entry(&self, seq: u64) -> Option<&AuditEntry> {
         let at = self.entries.partition_point(|entry| entry.seq > seq);
         self.entries.get(at).filter(|entry| entry.seq == seq)
@@ -178,13 +184,7 @@ pub(crate) fn Audit() -> impl IntoView {
     let filters = Memo::new(move |_| query_filters(router));
     let log = RwSignal::new(AuditLog::default());
 
-    let keys = Memo::new(move |_| {
-        log.read()
-            .entries
-            .iter()
-            .map(|entry| entry.seq)
-            .collect::<Vec<_>>()
-    });
+    let keys = Memo::new(move |_| log.read().sequence_numbers());
 
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || log.read().filters.clone());
@@ -201,7 +201,7 @@ pub(crate) fn Audit() -> impl IntoView {
         "t-audit"
     };
 
-    let row = move |seq: u64, index: Signal<usize>| row(log, seq, index, selected);
+    let row = move |seq: u64, index: Signal<usize>| entry_row(log, seq, index, selected);
 
     // Redraw the list only when this changes, not for each entry.
     let content = Memo::new(move |_| log.read().content(error.get()));
@@ -235,7 +235,7 @@ pub(crate) fn Audit() -> impl IntoView {
         )
     };
 
-    let list = view! {
+    let page = view! {
         <section class="page" aria-label="Audit" data-testid="audit-page">
             <header class="page-head audit-head">
                 <h1>"Audit"</h1>
@@ -252,7 +252,7 @@ pub(crate) fn Audit() -> impl IntoView {
         </section>
     };
 
-    split_page(list.into_any(), selected, audit_entry_page)
+    split_page(page.into_any(), selected, audit_entry_page)
 }
 
 fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView {
@@ -290,27 +290,8 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
     });
 
     let chips = move || {
-        let chip = move |key: &'static str| {
-            let value = router.query(key);
-            (!value.is_empty()).then(|| {
-                view! {
-                    <button
-                        type="button"
-                        class="button small"
-                        title=format!("Remove the filter “{key}”")
-                        data-testid=format!("audit-chip-{key}")
-                        on:click=move |_| router.set_query(key, "")
-                    >
-                        {format!("{key}: {}", escape_invisible(&value))} {icon(Icon::CLOSE)}
-                    </button>
-                }
-            })
-        };
-
-        ["who", "path"]
-            .map(chip)
-            .into_iter()
-            .flatten()
+        let keys = ["who", "path"].into_iter();
+        keys.filter_map(|key| filter_chip(router, key))
             .collect_view()
     };
 
@@ -324,6 +305,26 @@ fn filter_controls(router: Router, has_several_clusters: bool) -> impl IntoView 
             {day("from", "From")} {day("to", "To")} {scope} {dynamic(chips)}
         </div>
     }
+}
+
+/// A button that removes a filter without a control of its own. `None` if the URL lacks it. Reactive.
+fn filter_chip(router: Router, key: &'static str) -> Option<impl IntoView> {
+    let value = router.query(key);
+    if value.is_empty() {
+        return None;
+    }
+
+    Some(view! {
+        <button
+            type="button"
+            class="button small"
+            title=format!("Remove the filter “{key}”")
+            data-testid=format!("audit-chip-{key}")
+            on:click=move |_| router.set_query(key, "")
+        >
+            {format!("{key}: {}", escape_invisible(&value))} {icon(Icon::CLOSE)}
+        </button>
+    })
 }
 
 fn outcome_filter(router: Router) -> impl IntoView {
@@ -419,7 +420,7 @@ fn day_start(day: &str, days_later: u32) -> Option<Timestamp> {
     millis.is_finite().then_some(Timestamp(millis as i64))
 }
 
-fn row(
+fn entry_row(
     log: RwSignal<AuditLog>,
     seq: u64,
     index: Signal<usize>,

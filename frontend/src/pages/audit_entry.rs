@@ -29,7 +29,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
         |request| async move { api::read_console(&request).await },
     );
     action.refresh_every(REFRESH_INTERVAL, move || {
-        action.value(is_over) != Some(true)
+        action.value(has_outcome) != Some(true)
     });
 
     let title = move || {
@@ -57,7 +57,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     .into_any()
 }
 
-fn is_over(action: &AuditAction) -> bool {
+fn has_outcome(action: &AuditAction) -> bool {
     action
         .lines
         .iter()
@@ -71,51 +71,51 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
         .and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
     let is_final = parsed_plan.as_ref().is_some_and(Plan::rules_out_undo);
 
-    let plan = stored_plan.map(|plan| {
-        let shown = match &parsed_plan {
-            Some(plan) => plan_details(plan).into_any(),
-            // Written by another version.
-            None => {
-                let json = serde_json::to_string_pretty(&plan).unwrap_or_default();
-                view! { <pre class="data" tabindex="0">{json}</pre> }.into_any()
-            }
-        };
+    let plan = stored_plan.map(|json| plan_section(&json, parsed_plan.as_ref()));
+    let snapshots = (!action.snapshots.is_empty()).then(|| snapshot_section(action, is_final));
 
-        section("Plan", (), shown)
-    });
-
-    let snapshots = (!action.snapshots.is_empty()).then(|| {
-        let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
-        let restore = (!is_final).then(|| restore_button(action));
-        let download = action.lines.first().map(|entry| {
-            let request = SavedZnodesRequest {
-                audit_id: Some(entry.audit_id.clone()),
-                job: None,
-            };
-            saved_link(&entry.cluster, &request, "saved-by-audit_id")
-        });
-
-        section(
-            "Before the action",
-            view! { {restore} {download} },
-            snapshots,
-        )
-    });
-
-    let job = action.lines.iter().find_map(|line| line.job.clone());
-    let undoes = action.lines.iter().find_map(|line| line.undoes.clone());
     let hint =
         view! { <span class="quiet">"Each hash covers the record and the previous hash."</span> };
     let records =
         view! { <ol class="audit-lines">{action.lines.iter().map(log_line).collect_view()}</ol> };
 
     view! {
-        {action.lines.last().map(|last| facts(last, job, undoes))}
+        {action.lines.last().map(|last| facts(action, last))}
         {job_section(action, is_final)}
         {snapshots}
         {plan}
         {section("Log records", hint, records)}
     }
+}
+
+/// Shows the JSON of a plan that another version has written.
+fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
+    let content = match parsed {
+        Some(plan) => plan_details(plan).into_any(),
+        None => {
+            let json = serde_json::to_string_pretty(json).unwrap_or_default();
+            view! { <pre class="data" tabindex="0">{json}</pre> }.into_any()
+        }
+    };
+
+    section("Plan", (), content)
+}
+
+/// `is_final` says that the plan rules out an undo.
+fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
+    let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
+
+    let restore = (!is_final).then(|| restore_button(action));
+    let download = action.lines.first().map(|entry| {
+        let request = SavedZnodesRequest {
+            audit_id: Some(entry.audit_id.clone()),
+            job: None,
+        };
+        saved_link(&entry.cluster, &request, "saved-by-audit_id")
+    });
+
+    let tools = view! { {restore} {download} };
+    section("Before the action", tools, snapshots)
 }
 
 /// Only administrators may download it, because it has masked data and the hashes of passwords.
@@ -126,11 +126,8 @@ fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str)
     let link = move || {
         view! { <a class="link" href=url.clone() download="" data-testid=testid>"Download saved znodes"</a> }
     };
-    when(
-        move || user.with(|user| user.role) == Some(Role::Admin),
-        link,
-    )
-    .into_any()
+    let is_admin = move || user.with(|user| user.role) == Some(Role::Admin);
+    when(is_admin, link).into_any()
 }
 
 /// For a transaction of a job that writes a subtree.
@@ -223,8 +220,12 @@ fn undone_entry(audit_id: String) -> AnyView {
         .into_any()
 }
 
-fn facts(entry: &AuditEntry, job: Option<String>, undoes: Option<String>) -> impl IntoView + use<> {
+/// `entry` is the last record of the action.
+fn facts(action: &AuditAction, entry: &AuditEntry) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
+    let job = action.lines.iter().find_map(|line| line.job.clone());
+    let undoes = action.lines.iter().find_map(|line| line.undoes.clone());
+
     let row = |name: &'static str, value: Option<String>| {
         value.filter(|value| !value.is_empty()).map(|value| {
             view! { <dt>{name}</dt><dd class="mono">{escape_invisible(&value)}</dd> }
@@ -246,22 +247,19 @@ fn facts(entry: &AuditEntry, job: Option<String>, undoes: Option<String>) -> imp
     };
 
     let identity = entry.identity.map(|identity| {
-        let session = identity
-            .session
-            .map(|session| format!(" · session {session}"))
-            .unwrap_or_default();
-        let text = format!(
-            "czxid {} · version {}{session}",
-            identity.czxid, identity.version
-        );
+        let czxid = identity.czxid;
+        let version = identity.version;
+        let text = match identity.session {
+            Some(session) => format!("czxid {czxid} · version {version} · session {session}"),
+            None => format!("czxid {czxid} · version {version}"),
+        };
         view! { <dt>"Znode"</dt><dd class="mono">{text}</dd> }
     });
 
-    let detail = entry
-        .detail
-        .as_ref()
-        .map(|detail| escape_invisible(&detail.to_string()));
-    let detail = detail.map(|detail| view! { <dd class="prose">{prose(&detail)}</dd> });
+    let detail = entry.detail.as_ref().map(|detail| {
+        let sentence = escape_invisible(&detail.to_string());
+        view! { <dd class="prose">{prose(&sentence)}</dd> }
+    });
     let reason = entry.reason.clone().map(|reason| {
         view! { <dt>"Reason"</dt><dd class="prose" data-testid="entry-reason">{escape_invisible(&reason)}</dd> }
     });

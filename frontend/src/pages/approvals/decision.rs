@@ -9,6 +9,26 @@ use crate::components::{Submission, dynamic, is_reason_missing};
 use crate::state::{CurrentUser, Toasts};
 use crate::{api, text};
 
+struct VerdictButton {
+    verdict: Verdict,
+    class: &'static str,
+    testid: &'static str,
+    label: &'static str,
+}
+
+const APPROVE: VerdictButton = VerdictButton {
+    verdict: Verdict::Approve,
+    class: "button solid",
+    testid: "approval-approve",
+    label: "Approve",
+};
+const REJECT: VerdictButton = VerdictButton {
+    verdict: Verdict::Reject,
+    class: "button",
+    testid: "approval-reject",
+    label: "Reject",
+};
+
 pub(super) fn decision_form(card: Card) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let toasts = expect_context::<Toasts>();
@@ -37,18 +57,23 @@ pub(super) fn decision_form(card: Card) -> AnyView {
 
         submission.send(async move {
             let response = api::decide(&request, verdict, &decision).await;
-            response.inspect_err(|_| card.body.refetch())?;
+            response.inspect_err(|_| card.stored.refetch())?;
 
-            let verb = match verdict {
-                Verdict::Approve => "Approved",
-                Verdict::Reject => "Rejected",
-            };
-            toasts.show_success(format!("{verb} the request of {}", request.requested_by));
+            let requester = &request.requested_by;
+            toasts.show_success(match verdict {
+                Verdict::Approve => format!("Approved the request of {requester}"),
+                Verdict::Reject => format!("Rejected the request of {requester}"),
+            });
             Ok(())
         });
     };
 
-    let button = move |verdict, class: &'static str, testid: &'static str, label: &'static str| {
+    let button = move |VerdictButton {
+                           verdict,
+                           class,
+                           testid,
+                           label,
+                       }| {
         let disabled_reason = move || disabled_reason(verdict);
 
         view! {
@@ -75,8 +100,8 @@ pub(super) fn decision_form(card: Card) -> AnyView {
             </label>
             <div role="alert">{submission.error_view()}</div>
             <div class="sheet-actions">
-                {button(Verdict::Approve, "button solid", "approval-approve", "Approve")}
-                {button(Verdict::Reject, "button", "approval-reject", "Reject")}
+                {button(APPROVE)}
+                {button(REJECT)}
                 <span class="soft" aria-live="polite">{dynamic(move || disabled_reason(Verdict::Approve))}</span>
             </div>
         </form>

@@ -16,7 +16,7 @@ const MAX_ZNODES_COMPARED: usize = 8;
 
 pub(super) fn current_znodes(card: Card, znodes: &[ExpectedZnode]) -> AnyView {
     let cluster = card.original.read_value().cluster.clone();
-    let check_plan = throttled(move || card.body.refetch());
+    let check_plan = throttled(move || card.stored.refetch());
 
     let compared = znodes.iter().take(MAX_ZNODES_COMPARED);
     let more = u32::try_from(znodes.len() - compared.len()).unwrap_or(u32::MAX);
