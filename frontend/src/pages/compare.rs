@@ -12,7 +12,7 @@ use crate::components::{
 };
 use crate::format::visible_name;
 use crate::pages::transfer::{
-    TransferDraft, cluster_options, file_field, parse_path, path_field, select_field,
+    SelectOption, TransferDraft, cluster_options, file_field, parse_path, path_field, select_field,
     transfer_dialog,
 };
 use crate::router::{Page, Route, Router};
@@ -111,26 +111,53 @@ fn compare_request(trees: ComparedTrees, router: Router) -> CompareRequest {
     }
 }
 
-fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
-    let router = expect_context::<Router>();
-    let [from, source, upload, target, acl] = [(); 5].map(|()| RwSignal::new(String::new()));
-    let fields = [
-        ("from", from),
-        ("source", source),
-        ("upload", upload),
-        ("target", target),
-        ("acl", acl),
-    ];
+/// The fields of the form. Each is a parameter of the URL.
+#[derive(Clone, Copy, Default)]
+struct CompareFields {
+    /// The cluster of the source, or [`FILE`].
+    from: RwSignal<String>,
+    source: RwSignal<String>,
+    upload: RwSignal<String>,
+    target: RwSignal<String>,
+    acl: RwSignal<String>,
+}
 
-    // Also after the browser's Back button.
-    Effect::new(move || {
-        for (key, field) in fields {
+impl CompareFields {
+    fn by_parameter(self) -> [(&'static str, RwSignal<String>); 5] {
+        [
+            ("from", self.from),
+            ("source", self.source),
+            ("upload", self.upload),
+            ("target", self.target),
+            ("acl", self.acl),
+        ]
+    }
+
+    /// Reactive.
+    fn fill_from_url(self, router: Router) {
+        for (key, field) in self.by_parameter() {
             field.set(router.query(key));
         }
+
         if router.query("from").is_empty() && router.query("upload").is_empty() {
-            from.set(router.cluster());
+            self.from.set(router.cluster());
         }
-    });
+    }
+}
+
+fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
+    let router = expect_context::<Router>();
+    let fields = CompareFields::default();
+    let CompareFields {
+        from,
+        source,
+        upload,
+        target,
+        acl,
+    } = fields;
+
+    // Also after the browser's Back button.
+    Effect::new(move || fields.fill_from_url(router));
 
     let is_file = Memo::new(move |_| *from.read() == FILE);
     let missing = move || match is_file.get() {
@@ -147,8 +174,10 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
 
         let unused = if is_file.get() { "source" } else { "upload" };
         let mut route = Route::new(&router.cluster(), Page::Compare);
-        for (key, field) in fields.into_iter().filter(|(key, _)| *key != unused) {
-            route = route.with(key, &field.read_untracked());
+        for (key, field) in fields.by_parameter() {
+            if key != unused {
+                route = route.with(key, &field.read_untracked());
+            }
         }
 
         if router.route_untracked().as_ref() == Some(&route) {
@@ -166,7 +195,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
 
     let cluster_field = move || {
         let mut options = cluster_options();
-        options.push((FILE.to_owned(), "A file".to_owned()));
+        options.push(SelectOption::new(FILE, "A file"));
         select_field("Source", "compare-from", from, options)
     };
 
@@ -175,19 +204,18 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
         false => path_field("Source path", "compare-source", source),
     };
 
-    let acl_options = [
-        ("", "Up to 10,000 znodes"),
-        ("true", "Always"),
-        ("false", "Never"),
+    let acl_options = vec![
+        SelectOption::new("", "Up to 10,000 znodes"),
+        SelectOption::new("true", "Always"),
+        SelectOption::new("false", "Never"),
     ];
-    let acl_options = acl_options.map(|(name, label)| (name.to_owned(), label.to_owned()));
 
     view! {
         <form class="sheet-form plain compare-form" on:submit=submit>
             {dynamic(cluster_field)}
             {dynamic(source_field)}
             {path_field("Target path in this cluster", "compare-target", target)}
-            {select_field("Compare ACLs", "compare-acl", acl, acl_options.to_vec())}
+            {select_field("Compare ACLs", "compare-acl", acl, acl_options)}
             <div class="sheet-actions">
                 <button type="submit" class="button solid" data-testid="compare-submit" prop:disabled=move || missing().is_some()>
                     "Compare"
@@ -207,11 +235,11 @@ fn result_view(
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
 
-    let is_equal = comparison.counts
-        == ComparisonCounts {
-            same: comparison.counts.same,
-            ..ComparisonCounts::default()
-        };
+    let only_same = ComparisonCounts {
+        same: comparison.counts.same,
+        ..ComparisonCounts::default()
+    };
+    let is_equal = comparison.counts == only_same;
     let no_differences =
         is_equal.then(|| absence_state(Icon::CHECK, "No differences", text::NOT_COMPARED));
 
@@ -223,18 +251,18 @@ fn result_view(
         from: Some(trees.source.clone()),
         to: trees.target.to_string(),
     };
+
     let target = transfer.to.clone();
     let disabled_reason = move || match is_equal {
         true => Some("There are no differences.".to_owned()),
         false => cluster.action_disabled_reason(&target, Permission::Create),
     };
+    let open_dialog = move || draft.set(Some(transfer.clone()));
     let copy = guarded_button(
         "compare-copy",
         "Copy to target…",
         disabled_reason,
-        move || {
-            draft.set(Some(transfer.clone()));
-        },
+        open_dialog,
     );
 
     let next_page = comparison.next.map(|next| {

@@ -25,13 +25,13 @@ pub(crate) struct TransferDraft {
 
 /// Each field is empty for its default.
 #[derive(Clone, Copy, Default)]
-struct Options {
+struct TransferOptions {
     different: RwSignal<String>,
     surplus: RwSignal<String>,
     acls: RwSignal<String>,
 }
 
-impl Options {
+impl TransferOptions {
     /// Reactive.
     fn transfer(self, from: TreeSource, to: ZnodePath) -> Transfer {
         Transfer {
@@ -53,18 +53,23 @@ impl Options {
     }
 
     fn view(self, kind: ActionKind) -> AnyView {
-        let field = |label, testid, value, default: &str, (name, other): (&str, &str)| {
-            let options = vec![
-                (String::new(), default.to_owned()),
-                (name.to_owned(), other.to_owned()),
-            ];
-            select_field(label, testid, value, options)
-        };
+        let different = vec![
+            SelectOption::new("", "Keep the target's"),
+            SelectOption::new("replace", "Replace with the source's"),
+        ];
+        let surplus = vec![
+            SelectOption::new("", "Keep"),
+            SelectOption::new("delete", "Delete"),
+        ];
+        let acls = vec![
+            SelectOption::new("", "Copy from the source"),
+            SelectOption::new("inherit", "Inherit from the parent"),
+        ];
 
         view! {
-            {field("Znodes that differ", "transfer-different", self.different, "Keep the target's", ("replace", "Replace with the source's"))}
-            {(kind != ActionKind::Move).then(|| field("Znodes only in the target", "transfer-surplus", self.surplus, "Keep", ("delete", "Delete")))}
-            {field("ACLs", "transfer-acls", self.acls, "Copy from the source", ("inherit", "Inherit from the parent"))}
+            {select_field("Znodes that differ", "transfer-different", self.different, different)}
+            {(kind != ActionKind::Move).then(|| select_field("Znodes only in the target", "transfer-surplus", self.surplus, surplus))}
+            {select_field("ACLs", "transfer-acls", self.acls, acls)}
         }
         .into_any()
     }
@@ -81,19 +86,20 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
     let from = RwSignal::new(from);
     let to = RwSignal::new(to);
     let cluster = RwSignal::new(router.cluster());
-    let options = Options::default();
+    let options = TransferOptions::default();
 
     let request = Memo::new(move |_| {
         let from = from.get().ok_or("Choose a file.")?;
         let to = parse_path(&to.read())?;
 
-        if let TreeSource::Subtree {
-            cluster: name,
-            path,
-        } = &from
-            && *path == to
-            && name.as_ref() == Some(&*cluster.read())
-        {
+        let is_own_target = match &from {
+            TreeSource::Subtree {
+                cluster: name,
+                path,
+            } => *path == to && name.as_ref() == Some(&*cluster.read()),
+            TreeSource::Upload { .. } => false,
+        };
+        if is_own_target {
             return Err("Enter another path or cluster.".to_owned());
         }
 
@@ -165,30 +171,43 @@ pub(super) fn parse_path(text: &str) -> Result<ZnodePath, String> {
     ZnodePath::parse_openable(text).map_err(|error| text::as_sentence(&error.to_string()))
 }
 
-pub(super) fn cluster_options() -> Vec<(String, String)> {
+pub(super) struct SelectOption {
+    value: String,
+    label: String,
+}
+
+impl SelectOption {
+    pub(super) fn new(value: &str, label: &str) -> Self {
+        Self {
+            value: value.to_owned(),
+            label: label.to_owned(),
+        }
+    }
+}
+
+pub(super) fn cluster_options() -> Vec<SelectOption> {
     let server = expect_context::<Stream>().server.read();
     let names = server.iter().flat_map(|server| &server.clusters);
 
-    names.map(|name| (name.clone(), name.clone())).collect()
+    names.map(|name| SelectOption::new(name, name)).collect()
 }
 
-/// Each option is a value and its label.
 pub(super) fn select_field(
     label: &'static str,
     testid: &'static str,
-    value: RwSignal<String>,
-    options: Vec<(String, String)>,
+    field: RwSignal<String>,
+    options: Vec<SelectOption>,
 ) -> AnyView {
-    let option = move |(name, label): (String, String)| {
-        let own_name = name.clone();
-        let is_selected = move || *value.read() == own_name;
-        view! { <option value=name prop:selected=is_selected>{label}</option> }
+    let option = move |SelectOption { value, label }| {
+        let own_value = value.clone();
+        let is_selected = move || *field.read() == own_value;
+        view! { <option value=value prop:selected=is_selected>{label}</option> }
     };
 
     view! {
         <label>
             <span>{label}</span>
-            <select data-testid=testid on:change=move |event| value.set(event_target_value(&event))>
+            <select data-testid=testid on:change=move |event| field.set(event_target_value(&event))>
                 {options.into_iter().map(option).collect_view()}
             </select>
         </label>
@@ -273,12 +292,15 @@ async fn read_folder(files: &web_sys::FileList) -> Result<String, ApiError> {
     for file in (0..files.length()).filter_map(|index| files.get(index)) {
         let name = js_sys::Reflect::get(&file, &"webkitRelativePath".into()).ok();
         let name = name.and_then(|name| name.as_string()).unwrap_or_default();
-        let failed = |why: &str| ApiError::UnknownRefusal(format!("The file {name} {why}."));
 
-        let path = ZnodePath::parse(&format!("/{name}"));
-        let path = path.map_err(|_| failed("has no valid name for a znode"))?;
-        let buffer = JsFuture::from(file.array_buffer()).await;
-        let buffer = buffer.map_err(|_| failed("cannot be read"))?;
+        let Ok(path) = ZnodePath::parse(&format!("/{name}")) else {
+            let message = format!("The file {name} has no valid name for a znode.");
+            return Err(ApiError::UnknownRefusal(message));
+        };
+        let Ok(buffer) = JsFuture::from(file.array_buffer()).await else {
+            let message = format!("The file {name} cannot be read.");
+            return Err(ApiError::UnknownRefusal(message));
+        };
 
         let top = path
             .segments()
