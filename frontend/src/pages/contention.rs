@@ -14,6 +14,7 @@ use crate::components::{
     selection_note, time_axis, time_chart, when,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
+use crate::pages::list::Row;
 use crate::pages::locks::{blocked_waiters, holder_names};
 use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Route, Router, SPAN};
@@ -169,7 +170,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
             </header>
             <table class=class aria-label="Contention">
                 <thead>{dynamic(move || table_head(rewind))}</thead>
-                <tbody>{keyed_rows(move || rows.get(), move |(by, name), _| row(map, summary, by, name))}</tbody>
+                <tbody>{keyed_rows(move || rows.get(), move |(by, name), _| map_row(map, summary, by, name))}</tbody>
             </table>
             {dynamic(empty_text)}
             {dynamic(move || rewind.with_map(|map| mark_legend(&map.marks))?)}
@@ -234,27 +235,51 @@ fn legend(rewind: Rewind) -> Option<AnyView> {
 fn start_note(rewind: Rewind) -> Dynamic {
     let clock = expect_context::<Stream>().clock;
     dynamic(move || {
-        Some(footnote(text::history_start(
-            rewind.start()?,
-            clock.present(),
-        )))
+        let note = text::history_start(rewind.start()?, clock.present());
+        Some(footnote(note))
     })
 }
 
-fn table_head(rewind: Rewind) -> AnyView {
-    const CURRENT_STATE_COLUMNS: [(&str, &str); 4] = [
-        ("o-who", "Held by"),
-        ("o-time right", "Held for"),
-        ("o-count right", "Waiting"),
-        ("o-time right", "Longest wait"),
-    ];
+/// The title of a column in a table of the overview.
+pub(super) struct Heading {
+    pub(super) class: &'static str,
+    pub(super) title: &'static str,
+}
 
-    let (name, is_lock) = match rewind.by.get() {
-        ContentionBy::Lock => ("Lock", true),
-        ContentionBy::Client => ("Client", false),
-        ContentionBy::Session => ("Session", false),
+impl Heading {
+    pub(super) fn view(self) -> impl IntoView {
+        view! { <th scope="col" class=self.class>{self.title}</th> }
+    }
+}
+
+const LOCK_HEADINGS: [Heading; 4] = [
+    Heading {
+        class: "o-who",
+        title: "Held by",
+    },
+    Heading {
+        class: "o-time right",
+        title: "Held for",
+    },
+    Heading {
+        class: "o-count right",
+        title: "Waiting",
+    },
+    Heading {
+        class: "o-time right",
+        title: "Longest wait",
+    },
+];
+
+fn table_head(rewind: Rewind) -> AnyView {
+    let by = rewind.by.get();
+    let name = match by {
+        ContentionBy::Lock => "Lock",
+        ContentionBy::Client => "Client",
+        ContentionBy::Session => "Session",
     };
-    let title = |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
+    let lock_headings = (by == ContentionBy::Lock)
+        .then(|| LOCK_HEADINGS.into_iter().map(Heading::view).collect_view());
 
     view! {
         <tr>
@@ -264,13 +289,13 @@ fn table_head(rewind: Rewind) -> AnyView {
                 {time_axis(move || rewind.axis(), AXIS_LABELS)}
             </th>
             <th scope="col" class="o-blocked right">"Blocked time"</th>
-            {is_lock.then(|| CURRENT_STATE_COLUMNS.map(title).into_iter().collect_view())}
+            {lock_headings}
         </tr>
     }
     .into_any()
 }
 
-fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) -> AnyView {
+fn map_row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) -> AnyView {
     let rewind = map.rewind;
     let row_name = name.clone();
     let recorded = Memo::new(move |_| rewind.row(&row_name));
@@ -286,9 +311,10 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
 
     let target = name.clone();
     let href = move || row_route(map.router, by, &target).href();
-    let (mark, state) = (by == ContentionBy::Lock)
-        .then(|| lock_state(summary, name.clone()))
-        .unzip();
+
+    let lock = (by == ContentionBy::Lock).then(|| top_lock(summary, name.clone()));
+    let mark = lock.map(lock_mark);
+    let lock_cells = lock.map(lock_cells);
     let chart = row_chart(map, name.clone(), recorded);
 
     view! {
@@ -299,7 +325,7 @@ fn row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) ->
             </td>
             <td class="o-map">{chart}</td>
             <td class="o-blocked right num" data-label="Blocked time">{blocked}</td>
-            {state}
+            {lock_cells}
         </tr>
     }
     .into_any()
@@ -313,19 +339,22 @@ fn row_route(router: Router, by: ContentionBy, name: &str) -> Route {
     }
 }
 
-/// The worst problem of a lock, and its cells.
-fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
-    let lock = latest(move || {
-        summary
-            .read()
-            .top_locks
-            .iter()
-            .find(|lock| lock.path.as_str() == path)
-            .cloned()
-    });
+fn top_lock(summary: Memo<Summary>, path: String) -> Row<Lock> {
+    latest(move || {
+        let summary = summary.read();
+        let mut locks = summary.top_locks.iter();
+        locks.find(|lock| lock.path.as_str() == path).cloned()
+    })
+}
 
+/// The level of the lock's worst problem.
+fn lock_mark(lock: Row<Lock>) -> AnyView {
     let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+    dynamic(move || level_mark(level.get())).into_any()
+}
 
+/// The cells below [`LOCK_HEADINGS`].
+fn lock_cells(lock: Row<Lock>) -> AnyView {
     let is_idle = Memo::new(move |_| {
         lock.read()
             .as_ref()
@@ -336,17 +365,13 @@ fn lock_state(summary: Memo<Summary>, path: String) -> (AnyView, AnyView) {
     let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
     let waiter_count = |lock: &Lock| format_number(blocked_waiters(lock));
 
-    let cells = view! {
+    view! {
         <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
         <td class="right" data-label="Held for">{time_held(lock)}</td>
         <td class="right num" class:idle=is_idle data-label="Waiting">{text(waiter_count)}</td>
         <td class="right" class:idle=is_idle data-label="Longest wait">{longest_wait(lock)}</td>
-    };
-
-    (
-        dynamic(move || level_mark(level.get())).into_any(),
-        cells.into_any(),
-    )
+    }
+    .into_any()
 }
 
 /// A slider whose positions are the columns of the map.
@@ -357,31 +382,14 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     let name = StoredValue::new(name);
 
     let column = Memo::new(move |_| {
-        let is_here = |cell: &&Cell| cell.name == *name.read_value();
-        map.cell.with(|cell| {
-            cell.as_ref()
-                .filter(is_here)
-                .and_then(|cell| map.column_of(cell))
-        })
+        let cell = map.cell.read();
+        let cell = cell
+            .as_ref()
+            .filter(|cell| cell.name == *name.read_value())?;
+        map.column_of(cell)
     });
 
-    let shapes = move || {
-        let column_ms = rewind.with_map(|map| map.column_ms).unwrap_or(1);
-        let by = rewind.by.get();
-        let problems = rewind.with_incidents(|all| problem_periods(all, by, &name.read_value()));
-
-        let start = rewind.axis().from.0;
-        let has_problem = |column: usize| {
-            let from = start + column as i64 * column_ms as i64;
-            let to = from + column_ms as i64;
-            let overlaps = |problem: &TimeRange| problem.from.0 < to && from < problem.to.0;
-            problems.iter().any(overlaps)
-        };
-
-        let shapes = |row: &ContentionRow| heat_shapes(&row.columns, column_ms, has_problem);
-        recorded.read().as_ref().map(shapes).unwrap_or_default()
-    };
-
+    let shapes = move || row_shapes(rewind, &name.read_value(), recorded);
     let marks = move || row_marks(rewind, column.get());
     let gaps = move || gap_sides(rewind.axis(), &rewind.gaps());
 
@@ -420,9 +428,9 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     };
 
     let value_text = move || {
-        column.get().and_then(|column| {
-            Some(cell_text(rewind, recorded.read().as_ref(), column)?.join(": "))
-        })
+        let column = column.get()?;
+        let CellText { time, blocked } = cell_text(rewind, recorded.read().as_ref(), column)?;
+        Some(format!("{time}: {blocked}"))
     };
 
     view! {
@@ -452,6 +460,24 @@ fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>)
     .into_any()
 }
 
+/// The cells of a row. Those during a problem have their own colour. Reactive.
+fn row_shapes(rewind: Rewind, name: &str, recorded: Memo<Option<ContentionRow>>) -> Vec<Shape> {
+    let column_ms = rewind.with_map(|map| map.column_ms).unwrap_or(1);
+    let by = rewind.by.get();
+    let problems = rewind.with_incidents(|all| problem_periods(all, by, name));
+
+    let start = rewind.axis().from.0;
+    let has_problem = |column: usize| {
+        let from = start + column as i64 * column_ms as i64;
+        let to = from + column_ms as i64;
+        let overlaps = |problem: &TimeRange| problem.from.0 < to && from < problem.to.0;
+        problems.iter().any(overlaps)
+    };
+
+    let shapes = |row: &ContentionRow| heat_shapes(&row.columns, column_ms, has_problem);
+    recorded.read().as_ref().map(shapes).unwrap_or_default()
+}
+
 /// Frames elections, outages, the selected column and the moment that the page shows. Reactive.
 fn row_marks(rewind: Rewind, column: Option<usize>) -> Vec<Shape> {
     let axis = rewind.axis();
@@ -477,32 +503,34 @@ fn focus_row(element: NodeRef<Div>, forward: bool) {
     set_focus(row.and_then(|row| sibling(&row, forward)?.query_selector(".row-chart").ok()?));
 }
 
-/// Describes the time range and the waits of a cell.
-fn cell_text(rewind: Rewind, row: Option<&ContentionRow>, column: usize) -> Option<[String; 2]> {
+struct CellText {
+    time: String,
+    /// How long clients were blocked, as a sentence.
+    blocked: String,
+}
+
+fn cell_text(rewind: Rewind, row: Option<&ContentionRow>, column: usize) -> Option<CellText> {
     let range = rewind.column(column)?;
-    let blocked = row
+    let time = text::time_range(range, utc_offset_minutes(range.from));
+
+    let blocked_ms = row
         .and_then(|row| row.columns.get(column).copied())
         .unwrap_or(0);
-    let time = text::time_range(range, utc_offset_minutes(range.from));
-    let is_gap = blocked == 0 && rewind.gaps().iter().any(|gap| gap.contains(range.from));
+    let is_gap = blocked_ms == 0 && rewind.gaps().iter().any(|gap| gap.contains(range.from));
+    let blocked = match is_gap {
+        true => "No data.".to_owned(),
+        false => text::blocked_time(blocked_ms),
+    };
 
-    Some([
-        time,
-        if is_gap {
-            "No data.".to_owned()
-        } else {
-            text::blocked_time(blocked)
-        },
-    ])
+    Some(CellText { time, blocked })
 }
 
 fn cell_note(map: MapState) -> Option<AnyView> {
     let cell = map.cell.get()?;
-    let [time, blocked] = cell_text(
-        map.rewind,
-        map.rewind.row(&cell.name).as_ref(),
-        map.column_of(&cell)?,
-    )?;
+    let row = map.rewind.row(&cell.name);
+    let column = map.column_of(&cell)?;
+
+    let CellText { time, blocked } = cell_text(map.rewind, row.as_ref(), column)?;
     let description =
         view! { <span class="mono cut">{cell.name}</span> <span class="grow">{blocked}</span> };
 

@@ -6,37 +6,42 @@ use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::components::{age, dynamic, level_mark, name_text, path_suffix, release_at};
 use crate::format::{Level, identity_name, short_session};
-use crate::pages::lock::mark::election_buttons;
+use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::router::{Page, Router};
 use crate::text;
 
 const MAX_MARKS: usize = 4;
 
-/// Empty without deadlocks. With `to_graph`, each links to the Waits page.
-pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, to_graph: bool) -> impl IntoView {
+/// Whether each deadlock links to the Waits page.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum GraphLink {
+    Shown,
+    Hidden,
+}
+
+/// Empty without deadlocks.
+pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, link: GraphLink) -> impl IntoView {
     dynamic(move || {
-        let deadlocks: Vec<_> = deadlocks.with(|deadlocks| {
-            deadlocks
-                .iter()
-                .map(|deadlock| deadlock_card(deadlock, to_graph))
-                .collect()
-        });
-        (!deadlocks.is_empty()).then(|| view! { <ul class="deadlocks">{deadlocks}</ul> })
+        let card = |deadlock: &Deadlock| deadlock_card(deadlock, link);
+        let cards: Vec<_> = deadlocks.read().iter().map(card).collect();
+        (!cards.is_empty()).then(|| view! { <ul class="deadlocks">{cards}</ul> })
     })
 }
 
-fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
+fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
-    let unconfirmed = (!deadlock.confirmed).then(|| view! {
-            <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span>
-        });
+
     let name = |member: &DeadlockMember| session_name(member.session, member.identity.as_deref());
     let names: Vec<String> = deadlock.members.iter().map(name).collect();
-    let last = deadlock.members.len().saturating_sub(1);
-    let members = deadlock.members.iter().enumerate();
-    let members: Vec<_> = members
-        .map(|(index, member)| member_clause(member, index == last))
-        .collect();
+    let unconfirmed = (!deadlock.confirmed).then(|| {
+        view! { <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span> }
+    });
+
+    let mut clauses = Vec::new();
+    for (index, member) in deadlock.members.iter().enumerate() {
+        let is_last = index + 1 == deadlock.members.len();
+        clauses.push(member_clause(member, if is_last { "." } else { "; " }));
+    }
 
     let suggestion = deadlock.victim.as_ref().map(|victim| {
         view! { <p><span class="strong">"Suggested:"</span> " " {victim.advice.to_string()}</p> }
@@ -46,19 +51,13 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
         .as_ref()
         .map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
 
-    let unsure = deadlock
-        .members
-        .iter()
-        .filter(|member| member.may_be_election);
-    let unsure: Vec<ZnodePath> = unsure
-        .take(MAX_MARKS)
-        .map(|member| member.holds.clone())
-        .collect();
-    let marks = (!unsure.is_empty()).then(|| {
-        view! { <p class="footnote kind-mark">{text::DEADLOCK_OR_ELECTION} {election_buttons(&unsure, true)}</p> }
+    let elections = possible_elections(deadlock);
+    let marks = (!elections.is_empty()).then(|| {
+        let buttons = election_buttons(&elections, ElectionLabel::WithLockName);
+        view! { <p class="footnote kind-mark">{text::DEADLOCK_OR_ELECTION} {buttons}</p> }
     });
 
-    let graph_link = to_graph.then(|| {
+    let graph_link = (link == GraphLink::Shown).then(|| {
         view! { <a class="button small" href=router.live_href(Page::Waits)>"Show in Waits"</a> }
     });
 
@@ -70,7 +69,7 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
                     <span class="strong">{text::deadlock_members(&names)} " " {age(deadlock.since)}</span>
                     {unconfirmed}
                 </p>
-                <p class="sentence">{members}</p>
+                <p class="sentence">{clauses}</p>
                 {suggestion}
                 {marks}
             </div>
@@ -79,8 +78,17 @@ fn deadlock_card(deadlock: &Deadlock, to_graph: bool) -> impl IntoView + use<> {
     }
 }
 
+/// The first locks of a deadlock that may be elections.
+fn possible_elections(deadlock: &Deadlock) -> Vec<ZnodePath> {
+    let members = deadlock.members.iter();
+    let unsure = members
+        .filter(|member| member.may_be_election)
+        .take(MAX_MARKS);
+    unsure.map(|member| member.holds.clone()).collect()
+}
+
 /// `worker-3 holds /a and waits for /b; `
-fn member_clause(member: &DeadlockMember, last: bool) -> impl IntoView + use<> {
+fn member_clause(member: &DeadlockMember, punctuation: &'static str) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let lock = |path: String| {
         let name = path_suffix(&path);
@@ -93,7 +101,7 @@ fn member_clause(member: &DeadlockMember, last: bool) -> impl IntoView + use<> {
         {lock(member.holds.to_string())}
         <span class="quiet">" and waits for "</span>
         {lock(member.waits_for.to_string())}
-        <span class="quiet">{if last { "." } else { "; " }}</span>
+        <span class="quiet">{punctuation}</span>
     }
 }
 
@@ -103,10 +111,8 @@ pub(crate) fn session_link(session: SessionId, identity: Option<&str>) -> AnyVie
 
 /// Like [`session_link`], but a long name is truncated.
 pub(crate) fn session_cell(session: SessionId, identity: Option<&str>) -> AnyView {
-    linked_session(
-        session,
-        name_text(&session_name(session, identity)).into_any(),
-    )
+    let name = name_text(&session_name(session, identity));
+    linked_session(session, name.into_any())
 }
 
 fn session_name(session: SessionId, identity: Option<&str>) -> String {

@@ -11,8 +11,8 @@ use crate::components::{
     loading_state, path_text, problem_level, text_of, time_axis, when, worst_level,
 };
 use crate::format::{Level, format_number, format_rate};
-use crate::pages::contention::{AXIS_LABELS, contention_section};
-use crate::pages::deadlocks::deadlock_list;
+use crate::pages::contention::{AXIS_LABELS, Heading, contention_section};
+use crate::pages::deadlocks::{GraphLink, deadlock_list};
 use crate::pages::ensemble::health_line;
 use crate::pages::files::files_summary;
 use crate::pages::first_steps::first_steps;
@@ -52,7 +52,7 @@ pub(crate) fn Overview() -> impl IntoView {
 
         view! {
             {when(move || !deadlocks.read().is_empty(), move || view! {
-                <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, true)}</section>
+                <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, GraphLink::Shown)}</section>
             })}
             {is_files.then(files_summary)}
             {has_servers.then(health_line)}
@@ -102,26 +102,22 @@ fn problem_chips(problems: OpenProblems) -> AnyView {
         let mut chips = Vec::new();
         let mut counted = 0;
 
-        while let Some(worst) = rest
-            .first()
-            .copied()
-            .filter(|_| is_complete && chips.len() < MAX_CHIPS)
+        while is_complete
+            && chips.len() < MAX_CHIPS
+            && let Some(&worst) = rest.first()
         {
             let code = worst.finding.code();
-            let count = rest
-                .extract_if(.., |other| other.finding.code() == code)
-                .count() as u32;
+            let same_type = rest.extract_if(.., |other| other.finding.code() == code);
+            let count = same_type.count() as u32;
+            counted += count;
+
             let route = match count {
                 1 => router.link(Page::Problem(worst.key.to_string())),
                 _ => router.link(Page::Problems).with("code", code.into()),
             };
 
-            counted += count;
-            chips.push(chip(
-                problem_level(worst),
-                route,
-                text::finding_count(code, count),
-            ));
+            let label = text::finding_count(code, count);
+            chips.push(chip(problem_level(worst), route, label));
         }
 
         if list.open > counted {
@@ -168,28 +164,41 @@ fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
     }
 }
 
-fn queue_section(summary: Memo<Summary>) -> AnyView {
-    const COLUMNS: [(&str, &str); 5] = [
-        ("o-who", "Problem"),
-        ("o-count right", "Items"),
-        ("o-time right", "Oldest item"),
-        ("o-rate right", "In/s, 1 min"),
-        ("o-rate right", "Out/s, 1 min"),
-    ];
+const QUEUE_HEADINGS: [Heading; 5] = [
+    Heading {
+        class: "o-who",
+        title: "Problem",
+    },
+    Heading {
+        class: "o-count right",
+        title: "Items",
+    },
+    Heading {
+        class: "o-time right",
+        title: "Oldest item",
+    },
+    Heading {
+        class: "o-rate right",
+        title: "In/s, 1 min",
+    },
+    Heading {
+        class: "o-rate right",
+        title: "Out/s, 1 min",
+    },
+];
 
+fn queue_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
     let paths = Memo::new(move |_| {
-        summary
-            .read()
-            .top_queues
-            .iter()
+        let summary = summary.read();
+        let queues = summary.top_queues.iter();
+        queues
             .map(|queue| queue.path.to_string())
             .collect::<Vec<_>>()
     });
 
     let is_empty = Memo::new(move |_| paths.with(Vec::is_empty));
-    let title = |(class, title): (&'static str, &'static str)| view! { <th scope="col" class=class>{title}</th> };
 
     let class = move || {
         if is_empty.get() {
@@ -213,7 +222,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
                             <span class="hidden-label">"Depth over time"</span>
                             {time_axis(move || rewind.axis(), AXIS_LABELS)}
                         </th>
-                        {COLUMNS.map(title).into_iter().collect_view()}
+                        {QUEUE_HEADINGS.into_iter().map(Heading::view).collect_view()}
                     </tr>
                 </thead>
                 <tbody>{keyed_rows(move || paths.get(), move |path, _| queue_row(summary, path))}</tbody>
@@ -229,10 +238,9 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
     let own_path = path.clone();
 
     let queue = latest(move || {
-        summary
-            .read()
-            .top_queues
-            .iter()
+        let summary = summary.read();
+        let mut queues = summary.top_queues.iter();
+        queues
             .find(|queue| queue.path.as_str() == own_path)
             .cloned()
     });
@@ -251,7 +259,7 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
             .unwrap_or_default()
     };
 
-    let problem = move || {
+    let problem_class = move || {
         let idle = if level() == Level::Ok { " idle" } else { "" };
         format!("o-who cut {}{idle}", level_class(level()))
     };
@@ -263,7 +271,7 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
                 <a class="row-link" href=router.live_href(Page::Queue(path.clone()))>{path_text(&path)}</a>
             </td>
             <td class="o-map">{depth_chart(path.clone())}</td>
-            <td class=problem>{text_of(queue, worst)}</td>
+            <td class=problem_class>{text_of(queue, worst)}</td>
             <td class="right num strong" data-label="Items">
                 {text_of(queue, |queue| format_number(u64::from(queue.depth)))}
             </td>

@@ -18,20 +18,41 @@ use crate::format::{Level, format_duration};
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
 use crate::pages::list::detail_head;
-use crate::pages::lock::mark::election_buttons;
+use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::router::{MOMENT, Page, Router};
 use crate::state::{Fetch, OpenProblems, Permissions, Stream, Toasts, use_fetch, use_view};
 use crate::{api, text};
 
 const CLIENTS_IN_ROW: usize = 4;
-/// How long a problem causes no alerts, in minutes.
-const MUTES: [(u32, &str); 5] = [
-    (60, "For 1 hour"),
-    (480, "For 8 hours"),
-    (1_440, "For 1 day"),
-    (10_080, "For 1 week"),
-    (0, "Unmute"),
+
+/// An entry of the menu that turns off the alerts of a problem.
+struct Mute {
+    minutes: u32,
+    label: &'static str,
+}
+
+const MUTES: [Mute; 4] = [
+    Mute {
+        minutes: 60,
+        label: "For 1 hour",
+    },
+    Mute {
+        minutes: 8 * 60,
+        label: "For 8 hours",
+    },
+    Mute {
+        minutes: 24 * 60,
+        label: "For 1 day",
+    },
+    Mute {
+        minutes: 7 * 24 * 60,
+        label: "For 1 week",
+    },
 ];
+const UNMUTE: Mute = Mute {
+    minutes: 0,
+    label: "Unmute",
+};
 
 pub(super) type ProblemMemo = Memo<Option<ProblemRow>>;
 
@@ -124,13 +145,7 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
 
         let symptoms = (!problem.symptoms.is_empty())
             .then(|| section("Consequences", (), finding_list(&problem.symptoms)));
-        let has_holders = problem.has_holders();
-        let clients = problem.clients.iter();
-        let clients = clients
-            .map(|client| client_line(client, has_holders))
-            .collect_view();
-        let clients = (!problem.clients.is_empty())
-            .then(|| section("Clients", (), view! { <ul class="lines">{clients}</ul> }));
+        let clients = (!problem.clients.is_empty()).then(|| client_section(problem));
         Some((symptoms, clients))
     };
 
@@ -201,24 +216,28 @@ pub(super) fn problem_text(problem: ProblemMemo) -> AnyView {
         let problem = problem.read();
         let problem = problem.as_ref()?;
 
-        let clients = [false, true].map(|is_waiter| client_names(problem, is_waiter));
+        let (waiters, others) = problem
+            .clients
+            .iter()
+            .partition::<Vec<_>, _>(|client| client.is_waiter);
+        let clients = vec![
+            client_names(problem, &others),
+            client_names(problem, &waiters),
+        ];
 
         Some(view! {
             <p>{prose(&problem.sentence)}</p>
             {finding_note(&problem.finding)}
-            <p class="dots soft num">{Vec::from(clients)} {problem_facts(problem)}</p>
+            <p class="dots soft num">{clients} {problem_facts(problem)}</p>
         })
     })
     .into_any()
 }
 
-fn client_names(problem: &ProblemRow, is_waiter: bool) -> Option<AnyView> {
-    let clients = problem
-        .clients
-        .iter()
-        .filter(|client| client.is_waiter == is_waiter);
-    let mut names: Vec<String> = clients.map(ProblemClient::label).collect();
-    let label = problem.client_heading(is_waiter);
+/// Either all or none of `clients` are waiters.
+fn client_names(problem: &ProblemRow, clients: &[&ProblemClient]) -> Option<AnyView> {
+    let label = problem.client_heading(clients.first()?.is_waiter);
+    let mut names: Vec<String> = clients.iter().map(|client| client.label()).collect();
 
     // The server sends only the first clients, so their number is unknown.
     if names.len() > CLIENTS_IN_ROW {
@@ -226,7 +245,7 @@ fn client_names(problem: &ProblemRow, is_waiter: bool) -> Option<AnyView> {
         names.push("…".to_owned());
     }
 
-    (!names.is_empty()).then(|| fact(format!("{label}: {}", names.join(", ")), None))
+    Some(fact(format!("{label}: {}", names.join(", ")), None))
 }
 
 fn problem_facts(problem: &ProblemRow) -> Vec<AnyView> {
@@ -256,10 +275,8 @@ fn problem_facts(problem: &ProblemRow) -> Vec<AnyView> {
     }
 
     if let Some(until) = problem.muted_until {
-        facts.push(fact(
-            format!("muted until {}", local_seconds(until)),
-            Some(until),
-        ));
+        let muted = format!("muted until {}", local_seconds(until));
+        facts.push(fact(muted, Some(until)));
     }
 
     facts
@@ -267,6 +284,14 @@ fn problem_facts(problem: &ProblemRow) -> Vec<AnyView> {
 
 fn fact(text: String, time: Option<Timestamp>) -> AnyView {
     view! { <span title=time.map(local_and_utc)>{text}</span> }.into_any()
+}
+
+fn client_section(problem: &ProblemRow) -> AnyView {
+    let has_holders = problem.has_holders();
+    let line = |client: &ProblemClient| client_line(client, has_holders);
+    let lines = problem.clients.iter().map(line).collect_view();
+
+    section("Clients", (), view! { <ul class="lines">{lines}</ul> })
 }
 
 fn client_line(client: &ProblemClient, has_holders: bool) -> AnyView {
@@ -341,8 +366,11 @@ pub(super) fn cure(problem: ProblemMemo) -> AnyView {
     let marks = Memo::new(move |_| {
         let problem = problem.read();
         let problem = problem.as_ref()?;
-        let is_deadlock = problem.harm.level == HarmLevel::Deadlock;
-        Some((problem.possible_elections.clone(), is_deadlock))
+        let label = match problem.harm.level {
+            HarmLevel::Deadlock => ElectionLabel::WithLockName,
+            _ => ElectionLabel::Plain,
+        };
+        Some((problem.possible_elections.clone(), label))
     });
 
     let action = dynamic(move || {
@@ -353,8 +381,8 @@ pub(super) fn cure(problem: ProblemMemo) -> AnyView {
         })
     });
     let marks = dynamic(move || {
-        let (locks, is_deadlock) = marks.get()?;
-        Some(untrack(|| election_buttons(&locks, is_deadlock)))
+        let (locks, label) = marks.get()?;
+        Some(untrack(|| election_buttons(&locks, label)))
     });
     (action, marks).into_any()
 }
@@ -454,15 +482,14 @@ fn mute_control(problem: ProblemMemo) -> AnyView {
         let problem = problem.read();
         let problem = problem.as_ref()?;
         let path = problem.finding.about.path().map_or("/", ZnodePath::as_str);
-        let too_new = || {
-            problem
-                .incident
-                .is_none()
-                .then(|| text::PROBLEM_TOO_NEW.to_owned())
-        };
+        let too_new = problem
+            .incident
+            .is_none()
+            .then(|| text::PROBLEM_TOO_NEW.to_owned());
+
         permissions
             .disabled_reason(path, Permission::Mute)
-            .or_else(too_new)
+            .or(too_new)
     });
 
     let is_muted = Memo::new(move |_| {
@@ -471,15 +498,15 @@ fn mute_control(problem: ProblemMemo) -> AnyView {
             .as_ref()
             .is_some_and(|problem| problem.muted_until.is_some())
     });
+
+    let option =
+        |value: String, label: &'static str| view! { <option value=value>{label}</option> };
     let options = move || {
-        let offered = MUTES
-            .into_iter()
-            .filter(|(minutes, _)| *minutes > 0 || is_muted.get());
-        let offered = offered.map(|(minutes, label)| (minutes.to_string(), label));
-        let options = std::iter::once((String::new(), "Mute alerts…")).chain(offered);
+        let offered = MUTES.into_iter().chain(is_muted.get().then_some(UNMUTE));
+
+        let mut options = vec![option(String::new(), "Mute alerts…")];
+        options.extend(offered.map(|mute| option(mute.minutes.to_string(), mute.label)));
         options
-            .map(|(minutes, label)| view! { <option value=minutes>{label}</option> })
-            .collect_view()
     };
 
     let mute = move |event: web_sys::Event| {

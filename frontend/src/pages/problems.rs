@@ -38,9 +38,11 @@ pub(crate) fn Problems() -> impl IntoView {
 
     let code_filter = move || {
         let code: FindingCode = router.query("code").parse().ok()?;
+        let (_, plural) = code.names();
+
         Some(view! {
             <p class="footnote">
-                {format!("Only {}. ", code.names().1)}
+                {format!("Only {plural}. ")}
                 <button type="button" class="link" data-testid="clear-filter" on:click=move |_| router.set_query("code", "")>
                     "Show all types"
                 </button>
@@ -106,13 +108,7 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
         problem_row(key, problem)
     };
 
-    let note = Memo::new(move |_| match cluster.has_evidence.get() {
-        true => (list.read_current(|list: &ProblemList| list.open == 0 && !list.incomplete)
-            == Some(true))
-        .then(|| "No open problems.".to_owned()),
-        false if shows_files() => Some(text::UNCERTAIN_MOMENT.to_owned()),
-        false => Some(text::PROBLEMS_NOT_LIVE.to_owned()),
-    });
+    let note = Memo::new(move |_| list_note(cluster, list));
 
     dynamic(move || match (error.get(), state.get()) {
         (Some(error), _) => error_state("Could not load the problems", error),
@@ -128,6 +124,19 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
         .into_any(),
     })
     .into_any()
+}
+
+/// Says that no problem is open, or that the list may be outdated. Reactive.
+fn list_note(cluster: ClusterState, list: ViewHandle) -> Option<&'static str> {
+    if !cluster.has_evidence.get() {
+        return Some(match shows_files() {
+            true => text::UNCERTAIN_MOMENT,
+            false => text::PROBLEMS_NOT_LIVE,
+        });
+    }
+
+    let has_none = list.read_current(|list: &ProblemList| list.open == 0 && !list.incomplete)?;
+    has_none.then_some("No open problems.")
 }
 
 fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {

@@ -9,7 +9,7 @@ use crate::components::{
     rows_box,
 };
 use crate::format::format_number;
-use crate::pages::deadlocks::{deadlock_list, session_cell};
+use crate::pages::deadlocks::{GraphLink, deadlock_list, session_cell};
 use crate::pages::graph;
 use crate::pages::list::{Table, grid, row_attributes, split_page};
 use crate::pages::session::session_page;
@@ -39,7 +39,7 @@ pub(crate) fn Waits() -> impl IntoView {
             absence_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY)
         }
         ListState::Rows => view! {
-            {deadlock_list(deadlocks, false)}
+            {deadlock_list(deadlocks, GraphLink::Hidden)}
             {graph::wait_graph_view(waits, selected)}
             {dynamic(omitted_note)}
             {edge_table(waits)}
@@ -70,18 +70,36 @@ pub(crate) fn Waits() -> impl IntoView {
     split_page(overview.into_any(), selected, session_page)
 }
 
-type EdgeKey = (SessionId, SessionId, String);
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct EdgeKey {
+    waiter: SessionId,
+    blocker: SessionId,
+    lock: String,
+}
 
-fn key_of(edge: &WaitEdge) -> EdgeKey {
-    (edge.waiter, edge.blocker, edge.lock.to_string())
+impl EdgeKey {
+    fn of(edge: &WaitEdge) -> Self {
+        Self {
+            waiter: edge.waiter,
+            blocker: edge.blocker,
+            lock: edge.lock.to_string(),
+        }
+    }
 }
 
 fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
-    let keys = Memo::new(move |_| waits.read().edges.iter().map(key_of).collect::<Vec<_>>());
+    let keys = Memo::new(move |_| {
+        waits
+            .read()
+            .edges
+            .iter()
+            .map(EdgeKey::of)
+            .collect::<Vec<_>>()
+    });
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, || ());
     let count = Memo::new(move |_| ordered.read().keys.len());
-    let row = move |key: EdgeKey, index: Signal<usize>| row(waits, key, index);
+    let row = move |key: EdgeKey, index: Signal<usize>| edge_row(waits, key, index);
     let table = Table {
         class: "t-waits",
         label: "All waits",
@@ -112,27 +130,25 @@ fn head() -> AnyView {
     .into_any()
 }
 
-fn row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
+fn edge_row(waits: Memo<WaitGraph>, key: EdgeKey, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
-    let (waiter, blocker, lock) = key.clone();
+    let EdgeKey {
+        waiter,
+        blocker,
+        lock,
+    } = key.clone();
 
     let edge = latest(move || {
-        waits
-            .read()
-            .edges
-            .iter()
-            .find(|edge| key_of(edge) == key)
-            .cloned()
+        let waits = waits.read();
+        let mut edges = waits.edges.iter();
+        edges.find(|edge| EdgeKey::of(edge) == key).cloned()
     });
 
     let name = move |session: SessionId| {
         let identity = Memo::new(move |_| {
-            waits
-                .read()
-                .sessions
-                .iter()
-                .find(|node| node.session == session)
-                .map(graph::node_name)
+            let waits = waits.read();
+            let node = waits.sessions.iter().find(|node| node.session == session);
+            node.map(graph::node_name)
         });
 
         move || session_cell(session, identity.get().as_deref())

@@ -10,37 +10,54 @@ use crate::router::kind_mark;
 use crate::state::{ClusterState, Toasts};
 use crate::{api, text};
 
+#[derive(Clone, PartialEq)]
+struct DetectedKind {
+    path: ZnodePath,
+    reason: &'static str,
+    /// `None` without evidence.
+    kind: Option<LockKind>,
+}
+
+/// Whether the button "Mark as election" names its lock, as it must in a deadlock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ElectionLabel {
+    Plain,
+    WithLockName,
+}
+
 /// The reason for the lock's kind, with a button for each kind that it may have instead.
 pub(super) fn mark_buttons(lock: Memo<Option<Lock>>) -> impl IntoView {
-    let judgement = Memo::new(move |_| {
+    let detected = Memo::new(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
-        let shown = Some(lock.kind).filter(|_| lock.kind_evidence != KindEvidence::Missing);
-        Some((lock.path.clone(), text::kind_reason(lock)?, shown))
+
+        Some(DetectedKind {
+            path: lock.path.clone(),
+            reason: text::kind_reason(lock)?,
+            kind: (lock.kind_evidence != KindEvidence::Missing).then_some(lock.kind),
+        })
     });
 
     dynamic(move || {
-        let (path, reason, shown) = judgement.get()?;
-        let election = (shown != Some(LockKind::Election))
+        let DetectedKind { path, reason, kind } = detected.get()?;
+
+        let election = (kind != Some(LockKind::Election))
             .then(|| election_button(&path, "Mark as election".to_owned()));
-        let mutex = (shown != Some(LockKind::Mutex)).then(|| {
-            mark_button(
-                &path,
-                DeclaredKind::Mutex,
-                "Mark as mutex".to_owned(),
-                "mark-mutex",
-            )
+        let mutex = (kind != Some(LockKind::Mutex)).then(|| {
+            let label = "Mark as mutex".to_owned();
+            mark_button(&path, DeclaredKind::Mutex, label, "mark-mutex")
         });
+
         Some(view! { <p class="footnote kind-mark">{reason} {election} {mutex}</p> })
     })
 }
 
-/// One button for each lock of a problem that may be an election. In a deadlock each names its lock.
-pub(crate) fn election_buttons(locks: &[ZnodePath], is_deadlock: bool) -> Vec<AnyView> {
+/// One button for each lock of a problem that may be an election.
+pub(crate) fn election_buttons(locks: &[ZnodePath], label: ElectionLabel) -> Vec<AnyView> {
     let button = |lock: &ZnodePath| {
-        let label = match is_deadlock {
-            true => format!("Mark {} as election", lock.name()),
-            false => "Mark as election".to_owned(),
+        let label = match label {
+            ElectionLabel::WithLockName => format!("Mark {} as election", lock.name()),
+            ElectionLabel::Plain => "Mark as election".to_owned(),
         };
         election_button(lock, label)
     };
