@@ -40,16 +40,18 @@ const COLUMNS: &[Column<Event>] = &[
         if event.kind == EventKind::DataChanged {
             return view! { <span class="link">{SHOW_CHANGE}</span> }.into_any();
         }
-        let note = event
-            .note
-            .as_ref()
-            .map(|note| escape_invisible(&note.to_string()));
+
+        let note = note_text(&event);
         view! { <span class="cut" title=note.clone()>{note.clone()}</span> }.into_any()
     }),
     Column::new("c-zxid right mono quiet", "zxid", |event| {
         event.zxid.map(|zxid| zxid.to_string()).into_any()
     }),
 ];
+
+fn note_text(event: &Event) -> Option<String> {
+    Some(escape_invisible(&event.note.as_ref()?.to_string()))
+}
 
 #[component]
 pub(crate) fn Events() -> impl IntoView {
@@ -85,7 +87,7 @@ pub(crate) fn Events() -> impl IntoView {
     // ZooKeeper before 3.9 does not report the zxid.
     let has_zxids =
         Memo::new(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
-    let row = move |seq: u64, index: Signal<usize>| row(shown, seq, index);
+    let row = move |seq: u64, index: Signal<usize>| event_row(shown, seq, index);
 
     let state = Memo::new(move |_| {
         let has_events = !shown.read().events.is_empty();
@@ -115,11 +117,9 @@ pub(crate) fn Events() -> impl IntoView {
     };
 
     let new_events = move || {
-        let count = count_new(
-            paused_list.read().as_ref()?,
-            current.read().as_ref()?,
-            &filter.read(),
-        );
+        let paused = paused_list.read();
+        let current = current.read();
+        let count = count_new(paused.as_ref()?, current.as_ref()?, &filter.read());
         (count > 0).then(|| text::many(count, "new event", "new events"))
     };
 
@@ -198,30 +198,29 @@ fn pause_button(
 
 /// Sets the `type:` term of the filter.
 fn kind_control(router: Router) -> impl IntoView {
-    let kind_term = move || {
+    let term_of = |kind: EventKind| format!("type:{}", event_kind_name(kind));
+
+    let selected = move || {
         let query = router.query("q");
-        FILTERABLE_KINDS.into_iter().find(|kind| {
-            query
-                .split_whitespace()
-                .any(|term| term == format!("type:{}", event_kind_name(*kind)))
-        })
+        let is_named =
+            |kind: &EventKind| query.split_whitespace().any(|term| term == term_of(*kind));
+        FILTERABLE_KINDS.into_iter().find(is_named)
     };
 
     let choose = move |kind: Option<EventKind>| {
         let query = router.query("q");
-        let rest = query
-            .split_whitespace()
-            .filter(|term| !term.starts_with("type:"))
-            .map(str::to_owned);
-        let term = kind.map(|kind| format!("type:{}", event_kind_name(kind)));
-        router.set_query("q", &rest.chain(term).collect::<Vec<_>>().join(" "));
+        let mut terms: Vec<String> = query.split_whitespace().map(str::to_owned).collect();
+
+        terms.retain(|term| !term.starts_with("type:"));
+        terms.extend(kind.map(term_of));
+        router.set_query("q", &terms.join(" "));
     };
 
     let options = std::iter::once((None, "All"))
         .chain(FILTERABLE_KINDS.map(|kind| (Some(kind), event_kind_name(kind))))
         .collect();
 
-    segmented_control("Kind", options, kind_term, choose)
+    segmented_control("Kind", options, selected, choose)
 }
 
 /// The page that an event opens.
@@ -230,7 +229,7 @@ fn event_route(event: &Event) -> Option<Route> {
     Route::of_event(&current.cluster, event)
 }
 
-fn row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
+fn event_row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     // Events never change.
     let event = shown.with_untracked(|shown| {
@@ -295,7 +294,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
     let events = Memo::new(move |_| {
         view.read(|journal: &Journal| {
             let events = journal.events.iter().filter(is_relevant);
-            let lines = events.filter(|event| !is_said_in_words(event, &journal.events));
+            let lines = events.filter(|event| !is_covered_by_lock_event(event, &journal.events));
             lines
                 .rev()
                 .take(limit as usize)
@@ -305,26 +304,23 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
     });
 
     let event_ids = move || {
-        let newest = |events: &Vec<Event>| events.iter().map(|event| event.seq).collect::<Vec<_>>();
-        events.read().as_ref().map(newest).unwrap_or_default()
+        let events = events.read();
+        events
+            .iter()
+            .flatten()
+            .map(|event| event.seq)
+            .collect::<Vec<_>>()
     };
 
     let row = move |seq: u64| {
         let events = events.read_untracked();
-        events
-            .as_ref()?
-            .iter()
-            .find(|event| event.seq == seq)
-            .cloned()
-            .map(event_line)
+        let event = events.as_ref()?.iter().find(|event| event.seq == seq)?;
+        Some(event_line(event.clone()))
     };
 
     let empty_text = move || {
-        events
-            .read()
-            .as_ref()?
-            .is_empty()
-            .then(|| absence_note("No events since the console started."))
+        let is_empty = events.read().as_ref()?.is_empty();
+        is_empty.then(|| absence_note("No events since the console started."))
     };
 
     let more = move || {
@@ -350,7 +346,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
 }
 
 /// Whether a znode of a lock was created or deleted, and the events also have the steps of that lock's clients.
-fn is_said_in_words(event: &Event, events: &[Event]) -> bool {
+fn is_covered_by_lock_event(event: &Event, events: &[Event]) -> bool {
     let is_about_its_lock = |other: &Event| {
         let paths = event.path.as_ref().zip(other.path.as_ref());
         other.kind == EventKind::Lock && paths.is_some_and(|(path, lock)| path.is_within(lock))
@@ -362,10 +358,7 @@ fn is_said_in_words(event: &Event, events: &[Event]) -> bool {
 
 pub(crate) fn event_line(event: Event) -> impl IntoView {
     let path = event.path.as_ref().map(|path| path_text(path.as_str()));
-    let note = event
-        .note
-        .as_ref()
-        .map(|note| escape_invisible(&note.to_string()));
+    let note = note_text(&event);
     let change = event_route(&event)
         .filter(|_| event.kind == EventKind::DataChanged)
         .map(|route| view! { <a class="link" href=route.href()>{SHOW_CHANGE}</a> });

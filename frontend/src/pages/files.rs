@@ -44,7 +44,12 @@ pub(super) enum ChangesOf<'a> {
 /// All changes in the files, whatever moment the page shows. The newest come first.
 pub(super) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
     let router = expect_context::<Router>();
-    let is_of_session = matches!(subject, ChangesOf::Session(_));
+
+    // A row names the party that the page is not about.
+    let other_party: fn(Router, &LoggedChange) -> AnyView = match subject {
+        ChangesOf::Znode(_) => session_link,
+        ChangesOf::Session(_) => znode_link,
+    };
     let (path, session) = match subject {
         ChangesOf::Znode(path) => (Some(path.clone()), None),
         ChangesOf::Session(session) => (None, Some(session)),
@@ -61,7 +66,7 @@ pub(super) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
         })
     });
 
-    let row = move |change: &LoggedChange| change_row(router, change, is_of_session);
+    let row = move |change: &LoggedChange| change_row(router, change, other_party(router, change));
     let rows = move || {
         page.with(|load| match load {
             Load::Pending => vec![skeleton(3)],
@@ -92,49 +97,48 @@ pub(super) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
     section("Changes", (), content)
 }
 
-/// On the page of a session it names the znode, and otherwise the session.
-fn change_row(router: Router, change: &LoggedChange, is_of_session: bool) -> AnyView {
-    let link = |page: Page, at: Timestamp, class: &'static str, label: AnyView| {
-        let href = move || {
-            router
-                .link(page.clone())
-                .with(MOMENT, &at.to_string())
-                .href()
-        };
-        view! { <a class=class href=href>{label}</a> }.into_any()
+/// A link to a page at a moment in the past.
+fn moment_link(
+    router: Router,
+    page: Page,
+    at: Timestamp,
+    class: &'static str,
+    label: AnyView,
+) -> AnyView {
+    let href = move || {
+        let route = router.link(page.clone());
+        route.with(MOMENT, &at.to_string()).href()
     };
+    view! { <a class=class href=href>{label}</a> }.into_any()
+}
 
-    let znode = Page::Tree(Some(change.path.to_string()));
+fn znode_link(router: Router, change: &LoggedChange) -> AnyView {
+    let page = Page::Tree(Some(change.path.to_string()));
+    let label = path_text(change.path.as_str()).into_any();
+    moment_link(router, page, change.time, "link mono", label)
+}
+
+/// Empty if no session made the change.
+fn session_link(router: Router, change: &LoggedChange) -> AnyView {
+    if change.session == SessionId(0) {
+        return ().into_any();
+    }
+
     let session = change.session.to_string();
-    let other_party = match &change.client {
-        _ if is_of_session => link(
-            znode.clone(),
-            change.time,
-            "link mono",
-            path_text(change.path.as_str()).into_any(),
-        ),
-        _ if change.session.0 == 0 => ().into_any(),
-        client => {
-            let label = match client {
-                Some(client) => format!("{client} ({session})"),
-                None => session.clone(),
-            };
-            link(
-                Page::Session(session),
-                change.time,
-                "link mono",
-                label.into_any(),
-            )
-        }
+    let label = match &change.client {
+        Some(client) => format!("{client} ({session})"),
+        None => session.clone(),
     };
 
+    let page = Page::Session(session);
+    moment_link(router, page, change.time, "link mono", label.into_any())
+}
+
+fn change_row(router: Router, change: &LoggedChange, other_party: AnyView) -> AnyView {
+    let znode = Page::Tree(Some(change.path.to_string()));
     let earlier = Timestamp(change.time.0 - 1);
-    let moment_before = link(
-        znode,
-        earlier,
-        "link moment-before",
-        "Open the moment before".into_any(),
-    );
+    let label = "Open the moment before".into_any();
+    let moment_before = moment_link(router, znode, earlier, "link moment-before", label);
 
     view! {
         <div class="logged-change" data-testid="logged-change">
