@@ -108,3 +108,8 @@ fn depth_trend(queue: Row<Queue>) -> AnyView {
     })
     .into_any()
 }
+
+/// How much one step of the wheel or of a pinch zooms a chart. Above 1 it zooms in.
+fn wheel_zoom_factor(event: &web_sys::WheelEvent) -> f64 {
+    (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp()
+}

@@ -11,6 +11,7 @@ use zooscope_protocol::view::{WaitGraph, WaitNode};
 use crate::browser::has_modifier;
 use crate::components::{Icon, dynamic, icon_button, keyed_rows, latest, track_drag, when};
 use crate::format::{identity_name, short_session};
+use crate::pages::wheel_zoom_factor;
 use crate::router::Router;
 use crate::text;
 use crate::wait_graph::{
@@ -25,6 +26,7 @@ const MIN_INITIAL_SCALE: f64 = 0.85;
 const NARROW_WIDTH: f64 = 400.0;
 const MIN_NARROW_SCALE: f64 = 0.4;
 const ZOOM_FACTOR: f64 = 1.25;
+const MIN_HEIGHT: f64 = 140.0;
 const MAX_HEIGHT: f64 = 520.0;
 const MAX_SESSION_NAME_CHARS: usize = 17;
 const MAX_LOCK_NAME_CHARS: usize = 18;
@@ -60,12 +62,9 @@ impl GraphView {
 
         let highlighted = Memo::new(move |_| {
             let key = Node::Session(selected.get()?);
-            diagram.with(|diagram| {
-                diagram
-                    .nodes
-                    .contains(&key)
-                    .then(|| transitive_waiters(diagram, &key))
-            })
+            let diagram = diagram.read();
+            let is_shown = diagram.nodes.contains(&key);
+            is_shown.then(|| transitive_waiters(&diagram, &key))
         });
 
         Self {
@@ -151,6 +150,13 @@ impl GraphView {
         focused.or_else(|| self.diagram.read().nodes.first().cloned())
     }
 
+    /// `None` for a group, and for a session that has left the graph. Reactive.
+    fn wait_node(self, session: Option<SessionId>) -> Option<WaitNode> {
+        let waits = self.waits.read();
+        let mut nodes = waits.sessions.iter();
+        nodes.find(|node| Some(node.session) == session).cloned()
+    }
+
     /// Reactive.
     fn group_size(self, group: &Node) -> usize {
         self.diagram.read().groups.get(group).map_or(0, Vec::len)
@@ -209,7 +215,7 @@ pub(crate) fn wait_graph_view(
 
     let height = move || {
         let diagram = layout.with(diagram_size).1 * graph.pan_zoom.get().scale;
-        format!("{}px", diagram.clamp(140.0, MAX_HEIGHT))
+        format!("{}px", diagram.clamp(MIN_HEIGHT, MAX_HEIGHT))
     };
 
     let transform = move || {
@@ -296,23 +302,14 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     let key = StoredValue::new(key);
     let cell = latest(move || graph.layout.read().cells.get(&*key.read_value()).copied());
 
-    let info = latest(move || {
-        graph
-            .waits
-            .read()
-            .sessions
-            .iter()
-            .find(|node| Some(node.session) == session)
-            .cloned()
-    });
+    let info = latest(move || graph.wait_node(session));
 
-    let read = move |what: fn(&WaitNode) -> bool| info.read().as_ref().is_some_and(what);
+    let is = move |test: fn(&WaitNode) -> bool| info.read().as_ref().is_some_and(test);
     let is_dimmed = Memo::new(move |_| {
-        graph
-            .highlighted
-            .read()
+        let highlighted = graph.highlighted.read();
+        highlighted
             .as_ref()
-            .is_some_and(|highlighted| !highlighted.contains(&*key.read_value()))
+            .is_some_and(|nodes| !nodes.contains(&*key.read_value()))
     });
 
     let is_chosen = Memo::new(move |_| session.is_some() && graph.selected.get() == session);
@@ -327,7 +324,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     };
 
     let second_line = move || second_line(info.read().as_ref());
-    let label = move || node_label([name(), second_line()], info.read().as_ref());
+    let label = move || node_label(name(), info.read().as_ref());
 
     let transform = move || {
         let (x, y) = node_position(cell.get().unwrap_or_default());
@@ -340,7 +337,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
         }
     };
 
-    let holds = Memo::new(move |_| read(|node| !node.holds.is_empty()));
+    let holds = Memo::new(move |_| is(|node| !node.holds.is_empty()));
 
     view! {
         <g
@@ -348,8 +345,8 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             class:grouped=session.is_none()
             class:chosen=is_chosen
             class:dim=is_dimmed
-            class:root=move || read(|node| node.root)
-            class:deadlocked=move || read(|node| node.deadlocked)
+            class:root=move || is(|node| node.root)
+            class:deadlocked=move || is(|node| node.deadlocked)
             node_ref=element
             transform=transform
             tabindex=move || if is_current.get() { "0" } else { "-1" }
@@ -403,8 +400,8 @@ fn second_line(node: Option<&WaitNode>) -> String {
 }
 
 /// The accessible name must start with the visible lines for voice control.
-fn node_label(lines: [String; 2], node: Option<&WaitNode>) -> String {
-    let mut parts = Vec::from(lines);
+fn node_label(first_line: String, node: Option<&WaitNode>) -> String {
+    let mut parts = vec![first_line, second_line(node)];
 
     if let Some(node) = node {
         if node.root && !node.deadlocked {
@@ -483,13 +480,10 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     });
 
     let in_deadlock = Memo::new(move |_| {
+        let waits = graph.waits.read();
         let is_deadlocked = |session: Option<SessionId>| {
-            graph
-                .waits
-                .read()
-                .sessions
-                .iter()
-                .any(|node| Some(node.session) == session && node.deadlocked)
+            let mut nodes = waits.sessions.iter();
+            nodes.any(|node| Some(node.session) == session && node.deadlocked)
         };
 
         is_deadlocked(from) && is_deadlocked(to)
@@ -594,7 +588,7 @@ fn handle_wheel(graph: GraphView, event: &web_sys::WheelEvent) {
             f64::from(event.client_y()) - top,
         );
 
-        let factor = (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp();
+        let factor = wheel_zoom_factor(event);
         graph
             .pan_zoom
             .update(|pan_zoom| *pan_zoom = pan_zoom.zoomed(factor, position));

@@ -183,7 +183,7 @@ fn member_list(
     lock: Memo<Option<Lock>>,
     findings: Memo<Vec<Finding>>,
 ) -> impl IntoView {
-    let all = RwSignal::new(false);
+    let shows_all = RwSignal::new(false);
     let holders = view.select(|detail: &LockDetail| detail.holders.clone());
     let waiters = view.select(|detail: &LockDetail| detail.waiters.clone());
     let waiter_count = Memo::new(move |_| lock.read().as_ref().map_or(0, |lock| lock.waiter_count));
@@ -198,7 +198,7 @@ fn member_list(
     });
 
     let limit = move || {
-        if all.get() {
+        if shows_all.get() {
             usize::MAX
         } else {
             INITIAL_MEMBERS
@@ -206,42 +206,16 @@ fn member_list(
     };
 
     let rows = move |members: Memo<Vec<Member>>| {
-        // The key is the path. Holders that are listed in one znode share it, so their key is their index.
-        let keys = move || {
-            let members = members.read();
-            let is_list = matches!(members.as_slice(), [a, b, ..] if a.path == b.path);
-            let key = |(index, member): (usize, &Member)| {
-                if is_list {
-                    index.to_string()
-                } else {
-                    member.path.to_string()
-                }
-            };
-
-            members.iter().take(limit()).enumerate().map(key).collect()
-        };
+        let keys = move || member_keys(&members.read(), limit());
 
         keyed_rows(keys, move |key: String, index| {
-            let member = latest(move || {
-                let members = members.read();
-                match key.parse::<usize>() {
-                    Ok(index) => members.get(index).cloned(),
-                    Err(_) => members
-                        .iter()
-                        .find(|member| member.path.as_str() == key)
-                        .cloned(),
-                }
-            });
-
-            member_row(
-                MemberRow {
-                    lock,
-                    member,
-                    index,
-                },
-                findings,
-                several_holders,
-            )
+            let member = latest(move || find_member(&members.read(), &key).cloned());
+            let row = MemberRow {
+                lock,
+                member,
+                index,
+            };
+            member_row(row, findings, several_holders)
         })
     };
 
@@ -253,7 +227,7 @@ fn member_list(
             view! {
                 <li class="member-row more">
                     <span class=marker aria-hidden="true"></span>
-                    {show_more(rest, all, !all.get())}
+                    {show_more(rest, shows_all, !shows_all.get())}
                 </li>
             }
         })
@@ -276,6 +250,24 @@ fn member_list(
     }
 }
 
+/// The key of a member is its path. Holders that are listed in one znode share it, so their key is their index.
+fn member_keys(members: &[Member], limit: usize) -> Vec<String> {
+    let shares_znode = matches!(members, [first, second, ..] if first.path == second.path);
+    let key = |(index, member): (usize, &Member)| match shares_znode {
+        true => index.to_string(),
+        false => member.path.to_string(),
+    };
+
+    members.iter().take(limit).enumerate().map(key).collect()
+}
+
+fn find_member<'a>(members: &'a [Member], key: &str) -> Option<&'a Member> {
+    match key.parse::<usize>() {
+        Ok(index) => members.get(index),
+        Err(_) => members.iter().find(|member| member.path.as_str() == key),
+    }
+}
+
 fn no_holder_row() -> impl IntoView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let label = move || match has_evidence.get() {
@@ -290,6 +282,22 @@ fn no_holder_row() -> impl IntoView {
         </li>
     }
 }
+
+/// Marks a duration that is only a lower or an upper bound.
+#[derive(Clone, Copy, PartialEq)]
+struct Bound {
+    sign: &'static str,
+    hint: &'static str,
+}
+
+const AT_LEAST: Bound = Bound {
+    sign: "≥ ",
+    hint: text::FIRST_SEEN,
+};
+const AT_MOST: Bound = Bound {
+    sign: "≤ ",
+    hint: text::HELD_NOT_SEEN,
+};
 
 /// A holder or waiter. All methods are reactive.
 #[derive(Clone, Copy)]
@@ -370,13 +378,13 @@ impl MemberRow {
         held_since.or_else(|| Some(self.member.read().as_ref()?.created))
     }
 
-    /// The sign and the tooltip of a duration that is only a bound.
-    fn bound(self) -> Option<(&'static str, &'static str)> {
+    /// `None` if the duration is exact.
+    fn bound(self) -> Option<Bound> {
         if self.is_private() {
-            return (!self.holds()).then_some(("≥ ", text::FIRST_SEEN));
+            return (!self.holds()).then_some(AT_LEAST);
         }
 
-        (self.holds() && !self.is_acquisition_seen()).then_some(("≤ ", text::HELD_NOT_SEEN))
+        (self.holds() && !self.is_acquisition_seen()).then_some(AT_MOST)
     }
 }
 
@@ -412,9 +420,9 @@ fn member_row(
     };
 
     // The chip takes the place of the session if that is unknown.
-    let private_chip = move |class: &'static str, has_session: bool| {
+    let private_chip = move |class: &'static str, is_here: fn(MemberRow) -> bool| {
         dynamic(move || {
-            let is_shown = is_private.get() && row.has_session() == has_session;
+            let is_shown = is_private.get() && is_here(row);
             is_shown.then(|| view! { <span class=class>{locked_chip()}</span> })
         })
     };
@@ -437,16 +445,16 @@ fn member_row(
                 <span class="mono soft">{dynamic(client)}</span>
                 {dynamic(mode)}
             </span>
-            <span class="span num" title=move || bound.get().map(|(_, hint)| hint)>
+            <span class="span num" title=move || bound.get().map(|bound| bound.hint)>
                 <span class="quiet">{dynamic(move || row.state_word())}" "</span>
-                {dynamic(move || bound.get().map(|(sign, _)| sign))}
+                {dynamic(move || bound.get().map(|bound| bound.sign))}
                 {elapsed_with_level(move || row.since(), level)}
             </span>
             {dynamic(move || member.read().as_ref().and_then(member_session))}
-            {private_chip("session", false)}
+            {private_chip("session", |row| !row.has_session())}
             {dynamic(move || member.read().as_ref().and_then(watched_znode))}
             {dynamic(release_button)}
-            {private_chip("member-problems", true)}
+            {private_chip("member-problems", MemberRow::has_session)}
             {dynamic(move || finding_words(&findings.read()))}
         </li>
     }

@@ -19,12 +19,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     let lock = lock.clone();
     // In the order of the holders above.
     let paths = view.select(move |detail: &LockDetail| {
-        let has_remedies = |holder: &&Member| {
-            detail
-                .remedies
-                .iter()
-                .any(|remedies| remedies.path == holder.path)
-        };
+        let has_remedies = |holder: &&Member| remedies_of(detail, &holder.path).is_some();
 
         let holders = detail.holders.iter().filter(has_remedies);
         let mut paths: Vec<_> = holders.map(|holder| holder.path.clone()).collect();
@@ -46,7 +41,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     let content = move || {
         let lock = lock.clone();
         let row = move |path, index: ReadSignal<usize>| {
-            holder_remedies(view, &lock, path, index.get_untracked() == 0)
+            holder_remedies(view, &lock, path, index.get_untracked())
         };
 
         view! {
@@ -61,7 +56,13 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     when(move || !paths.read().is_empty(), content)
 }
 
-fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bool) -> AnyView {
+fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Remedy]> {
+    let of_holder = detail.remedies.iter().find(|other| other.path == *holder)?;
+    Some(&of_holder.remedies)
+}
+
+/// Only the first holder, at `index` 0, starts unfolded.
+fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, index: usize) -> AnyView {
     let holder_path = path.clone();
     let member = view.select(move |detail: &LockDetail| {
         detail
@@ -77,16 +78,8 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
     let remedy = move |kind: RemedyKind| {
         let holder_path = holder_path.clone();
         let remedy = view.select(move |detail: &LockDetail| {
-            let remedies = detail
-                .remedies
-                .iter()
-                .find(|remedies| remedies.path == holder_path)?;
-
-            remedies
-                .remedies
-                .iter()
-                .find(|remedy| remedy.kind == kind)
-                .cloned()
+            let remedies = remedies_of(detail, &holder_path)?;
+            remedies.iter().find(|remedy| remedy.kind == kind).cloned()
         });
 
         remedy_row(lock, kind, remedy, member)
@@ -94,6 +87,7 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, open: bo
 
     let rows: Vec<_> = REMEDY_KINDS.into_iter().map(remedy).collect();
     let path = path.to_string();
+    let open = index == 0;
 
     view! {
         <details class="holder-remedies" data-testid="holder-remedies" data-path=path.clone() open=open>

@@ -20,6 +20,7 @@ use crate::components::{
 };
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
 use crate::pages::list::{Column, Row, Table, cells, column_titles, grid, row_attributes};
+use crate::pages::wheel_zoom_factor;
 use crate::router::{Router, UrlOption};
 use crate::state::{Clock, ClusterState, Fetch, Rewind, Stream, use_fetch, utc_offset_minutes};
 use crate::timeline::{
@@ -61,13 +62,13 @@ const COLUMNS: &[Column<Row<RecordedContender>>] = &[
     Column::new(
         "c-waited right num",
         "Waited",
-        |contender: Row<RecordedContender>| text_of(contender, waited).into_any(),
+        |contender: Row<RecordedContender>| text_of(contender, wait_duration).into_any(),
     )
     .narrow_prefix("waited "),
     Column::new(
         "c-held right num",
         "Held",
-        |contender: Row<RecordedContender>| text_of(contender, held).into_any(),
+        |contender: Row<RecordedContender>| text_of(contender, hold_duration).into_any(),
     )
     .narrow_prefix("held "),
     Column::new("c-end fill soft", "End", |contender| {
@@ -86,14 +87,14 @@ fn end_reason(contender: &RecordedContender) -> String {
     }
 }
 
-fn waited(contender: &RecordedContender) -> String {
+fn wait_duration(contender: &RecordedContender) -> String {
     match contender.acquired.or(contender.ended) {
         Some(end) => format_latency(contender.joined.millis_until(end)),
         None => "waits".to_owned(),
     }
 }
 
-fn held(contender: &RecordedContender) -> String {
+fn hold_duration(contender: &RecordedContender) -> String {
     match (contender.acquired, contender.ended) {
         (Some(acquired), Some(ended)) => {
             let prefix = if contender.observed { "" } else { "≥ " };
@@ -113,6 +114,12 @@ enum Content {
     EmptyTable,
 }
 
+struct LoadedTimeline {
+    timeline: LockTimeline,
+    /// The bars of current contenders end at this time.
+    received_at: Timestamp,
+}
+
 #[derive(Clone, Copy)]
 struct TimelineState {
     clock: Clock,
@@ -120,10 +127,8 @@ struct TimelineState {
     range: RwSignal<TimeRange>,
     /// The selected time. `None` for the newest.
     cursor: RwSignal<Option<Timestamp>>,
-    /// The timeline and the time of the response. Bars of current contenders end at that time.
-    loaded: Fetch<(LockTimeline, Timestamp)>,
-    /// The start of the recording.
-    start: Fetch<Option<Timestamp>>,
+    loaded: Fetch<LoadedTimeline>,
+    recording_start: Fetch<Option<Timestamp>>,
     /// Until the chart is moved or zoomed, it fits the recorded time.
     is_moved: StoredValue<bool>,
     chart: NodeRef<Div>,
@@ -153,10 +158,14 @@ impl TimelineState {
         };
         let loaded = use_fetch(request, move |(cluster, request)| async move {
             sleep(LOAD_DELAY).await;
-            Ok((api::read(&cluster, &request).await?, now()))
+            let timeline = api::read(&cluster, &request).await?;
+            Ok(LoadedTimeline {
+                timeline,
+                received_at: now(),
+            })
         });
 
-        let start = use_fetch(
+        let recording_start = use_fetch(
             move || Some(router.cluster()),
             |cluster| async move { Ok(api::read(&cluster, &RecordedPeriodRequest {}).await?.since) },
         );
@@ -167,7 +176,7 @@ impl TimelineState {
             range,
             cursor: RwSignal::new(None),
             loaded,
-            start,
+            recording_start,
             is_moved: StoredValue::new(false),
             chart: NodeRef::new(),
             dragged: StoredValue::new(false),
@@ -211,7 +220,8 @@ impl TimelineState {
 
     /// Reactive.
     fn fitted(self, range: TimeRange) -> TimeRange {
-        let fitted = range.fitted(self.start.value(|start| *start).flatten());
+        let start = self.recording_start.value(|start| *start).flatten();
+        let fitted = range.fitted(start);
         let hides_cursor = self
             .cursor
             .get_untracked()
@@ -246,7 +256,8 @@ impl TimelineState {
 
     /// Reads the loaded timeline, which stays while another range is loading. Reactive.
     fn with<T>(self, read: impl FnOnce(&LockTimeline, Timestamp) -> T) -> Option<T> {
-        self.loaded.last_value(|(timeline, at)| read(timeline, *at))
+        self.loaded
+            .last_value(|loaded| read(&loaded.timeline, loaded.received_at))
     }
 
     /// Reactive.
@@ -336,7 +347,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
             {dynamic(move || release_legend(state))}
             {dynamic(outdated)}
             {dynamic(move || selected_note(state))}
-            {dynamic(move || state.with(|timeline, _| durations(timeline)))}
+            {dynamic(move || state.with(|timeline, _| duration_table(timeline)))}
         </div>
     }
     .into_any()
@@ -390,13 +401,10 @@ fn fetch_releaser(lock: String, hold: Memo<Option<WorstHold>>) -> Fetch<Option<S
 
     use_fetch(key, |(request, suffix)| async move {
         let page = api::read_console(&request).await?;
-        let mut entries = page.items.into_iter();
 
-        let release = entries.find(|entry| {
-            entry
-                .path
-                .as_ref()
-                .is_some_and(|path| path.ends_with(&suffix))
+        let release = page.items.iter().find(|entry| {
+            let path = entry.path.as_deref().unwrap_or_default();
+            path.ends_with(&suffix)
         });
         Ok(release.map(|entry| escape_invisible(&entry.who)))
     })
@@ -458,12 +466,8 @@ fn tools(state: TimelineState) -> AnyView {
 fn chart(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView {
     let lanes = Memo::new(move |_| state.with(lanes).unwrap_or_default());
     let clients = Memo::new(move |_| {
-        lanes.with(|lanes| {
-            lanes
-                .iter()
-                .map(|lane| lane.client.clone())
-                .collect::<Vec<String>>()
-        })
+        let client = |lane: &Lane| lane.client.clone();
+        lanes.read().iter().map(client).collect::<Vec<String>>()
     });
 
     let count = Memo::new(move |_| clients.with(Vec::len));
@@ -633,7 +637,7 @@ fn handle_wheel(state: TimelineState, event: &web_sys::WheelEvent) {
     let range = state.range.get_untracked();
     if event.ctrl_key() || event.meta_key() {
         if let Some(position) = pointer_position(state.chart, event) {
-            let factor = (-event.delta_y() / 240.0).clamp(-0.5, 0.5).exp();
+            let factor = wheel_zoom_factor(event);
             state.show(range.zoomed(factor, range.time_at(position)));
         }
     } else if event.delta_x().abs() > event.delta_y().abs() {
@@ -675,7 +679,31 @@ fn selected_note(state: TimelineState) -> Option<AnyView> {
     ))
 }
 
-fn durations(timeline: &LockTimeline) -> AnyView {
+/// How much of the time range is not recorded.
+fn missing_ms(timeline: &LockTimeline) -> u64 {
+    let lengths = timeline.gaps.iter().map(|gap| {
+        let start = gap.since.max(timeline.from);
+        let end = gap.until.unwrap_or(timeline.to).min(timeline.to);
+        start.millis_until(end)
+    });
+    lengths.sum()
+}
+
+fn acquisition_count(timeline: &LockTimeline) -> String {
+    let durations = &timeline.durations;
+    let acquisitions = text::many(durations.acquisitions, "acquisition", "acquisitions");
+
+    match durations.missed {
+        Some(0) => acquisitions,
+        Some(count) => {
+            let attempts = text::many(count, "attempt", "attempts");
+            format!("{acquisitions}, and at least {attempts} too short to record")
+        }
+        None => format!("{acquisitions}, very short ones not counted"),
+    }
+}
+
+fn duration_table(timeline: &LockTimeline) -> AnyView {
     let durations = &timeline.durations;
     let row = |(name, percentiles): (&'static str, Option<Percentiles>)| {
         let Percentiles {
@@ -700,31 +728,18 @@ fn durations(timeline: &LockTimeline) -> AnyView {
     ];
     let rows = rows.into_iter().filter_map(row).collect_view();
 
-    let end = |gap: Option<Timestamp>| gap.unwrap_or(timeline.to).min(timeline.to);
-    let missing: u64 = timeline
-        .gaps
-        .iter()
-        .map(|gap| gap.since.max(timeline.from).millis_until(end(gap.until)))
-        .sum();
+    let missing = missing_ms(timeline);
     let missing = (missing > 0).then(|| format!(" ({} without data)", format_duration(missing)));
-
-    let missed = match durations.missed {
-        Some(0) => String::new(),
-        Some(count) => format!(
-            ", and at least {} too short to record",
-            text::many(count, "attempt", "attempts")
-        ),
-        None => ", very short ones not counted".to_owned(),
-    };
-    let acquisitions = text::many(durations.acquisitions, "acquisition", "acquisitions") + &missed;
+    let acquisitions = acquisition_count(timeline);
 
     let left_out = (timeline.left_out > 0).then(|| {
-        let clients = text::many(
+        let entries = text::many(
             u64::from(timeline.left_out),
             "short entry is",
             "short entries are",
         );
-        view! { <p class="quiet footnote">{clients} " not in the chart. Zoom in to see them."</p> }
+        let note = format!("{entries} not in the chart. Zoom in to see them.");
+        view! { <p class="quiet footnote">{note}</p> }
     });
 
     let title = |title: &'static str| view! { <th scope="col" class="right">{title}</th> };
@@ -752,14 +767,9 @@ fn contender_table(state: TimelineState) -> AnyView {
     let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
     let keys = Memo::new(move |_| {
         let keys = state.with(|timeline, _| {
-            timeline
-                .contenders
-                .iter()
-                .rev()
-                .map(key)
-                .collect::<Vec<Key>>()
+            let newest_first = timeline.contenders.iter().rev();
+            newest_first.map(key).collect::<Vec<Key>>()
         });
-
         keys.unwrap_or_default()
     });
 
@@ -767,11 +777,8 @@ fn contender_table(state: TimelineState) -> AnyView {
     let row = move |wanted: Key, index: Signal<usize>| {
         let contender = latest(move || {
             state.with(|timeline, _| {
-                timeline
-                    .contenders
-                    .iter()
-                    .find(|other| key(other) == wanted)
-                    .cloned()
+                let mut contenders = timeline.contenders.iter();
+                contenders.find(|other| key(other) == wanted).cloned()
             })?
         });
 
