@@ -126,24 +126,21 @@ fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNo
         Some((stat.czxid, stat.mzxid, stat.aversion))
     });
 
-    use_fetch(
-        move || {
-            Some((
-                router.cluster(),
-                node.read().as_ref()?.path.clone(),
-                at.get(),
-            ))
-        },
-        move |(cluster, path, at)| {
-            version.with(|_| ());
-            let request = NodeRequest {
-                path,
-                bytes: Some(max_bytes.get()),
-                at,
-            };
-            async move { api::read_part::<Node>(&cluster, &request).await }
-        },
-    )
+    let key = move || {
+        let cluster = router.cluster();
+        let path = node.read().as_ref()?.path.clone();
+        Some((cluster, path, at.get()))
+    };
+
+    use_fetch(key, move |(cluster, path, at)| {
+        version.with(|_| ());
+        let request = NodeRequest {
+            path,
+            bytes: Some(max_bytes.get()),
+            at,
+        };
+        async move { api::read_part::<Node>(&cluster, &request).await }
+    })
 }
 
 fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
@@ -189,7 +186,7 @@ fn stat_section(stat: Memo<Option<Stat>>) -> AnyView {
     let is_withheld = Memo::new(move |_| stat.get().is_some_and(|stat| !stat.is_known()));
     let summary = move || {
         let stat = stat.get()?;
-        let size = format_size(u64::try_from(stat.data_length).unwrap_or(0));
+        let size = data_size(&stat);
         Some(format!("version {} · {size}", stat.version))
     };
 
@@ -204,6 +201,10 @@ fn stat_section(stat: Memo<Option<Stat>>) -> AnyView {
         .into_any(),
     })
     .into_any()
+}
+
+fn data_size(stat: &Stat) -> String {
+    format_size(u64::try_from(stat.data_length).unwrap_or(0))
 }
 
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {
@@ -230,27 +231,23 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         view! { <span class="mono">{format!("{zxid} · {:#x}", zxid.0)}</span> }.into_any()
     };
 
-    // ZooKeeper's name, its meaning and the value.
-    let fields = [
-        ("czxid", "Created by transaction", zxid(stat.czxid)),
-        ("mzxid", "Data changed by transaction", zxid(stat.mzxid)),
-        ("pzxid", "Children changed by transaction", zxid(stat.pzxid)),
-        ("ctime", "Created", time(stat.ctime)),
-        ("mtime", "Data changed", time(stat.mtime)),
-        ("version", "Data version", number(stat.version)),
-        ("cversion", "Children version", number(stat.cversion)),
-        ("aversion", "ACL version", number(stat.aversion)),
-        ("ephemeralOwner", "Owner session", owner),
-        (
-            "dataLength",
-            "Data size",
-            format_size(u64::try_from(stat.data_length).unwrap_or(0)).into_any(),
-        ),
-        ("numChildren", "Children", number(stat.num_children)),
+    // `name` is ZooKeeper's.
+    let row = |name: &'static str, meaning: &'static str, value: AnyView| {
+        view! { <dt>{meaning} <span class="mono quiet">{name}</span></dt><dd class="num">{value}</dd> }
+    };
+    let rows = vec![
+        row("czxid", "Created by transaction", zxid(stat.czxid)),
+        row("mzxid", "Data changed by transaction", zxid(stat.mzxid)),
+        row("pzxid", "Children changed by transaction", zxid(stat.pzxid)),
+        row("ctime", "Created", time(stat.ctime)),
+        row("mtime", "Data changed", time(stat.mtime)),
+        row("version", "Data version", number(stat.version)),
+        row("cversion", "Children version", number(stat.cversion)),
+        row("aversion", "ACL version", number(stat.aversion)),
+        row("ephemeralOwner", "Owner session", owner),
+        row("dataLength", "Data size", data_size(stat).into_any()),
+        row("numChildren", "Children", number(stat.num_children)),
     ];
 
-    let row = |(name, text, value): (&'static str, &'static str, AnyView)| {
-        view! { <dt>{text} <span class="mono quiet">{name}</span></dt><dd class="num">{value}</dd> }
-    };
-    view! { <dl class="facts stat">{fields.into_iter().map(row).collect_view()}</dl> }
+    view! { <dl class="facts stat">{rows}</dl> }
 }

@@ -16,22 +16,36 @@ use crate::router::Router;
 use crate::state::{Load, Review, Reviews, expected_node, use_view};
 use crate::text;
 
+const READ: u32 = 1;
+const WRITE: u32 = 2;
+const CREATE: u32 = 4;
+const DELETE: u32 = 8;
 const ADMIN: u32 = 16;
 const PERMISSIONS: [(u32, &str); 5] = [
-    (1, "Read"),
-    (2, "Write"),
-    (4, "Create"),
-    (8, "Delete"),
+    (READ, "Read"),
+    (WRITE, "Write"),
+    (CREATE, "Create"),
+    (DELETE, "Delete"),
     (ADMIN, "Administer"),
 ];
 
+/// The kind of client that an entry grants permissions to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Grantee {
+    Anyone,
+    UserWithPassword,
+    Address,
+    SaslUser,
+    OtherScheme,
+}
+
 /// The options of the field: value, key and label.
-const GRANTEES: [(&str, &str, &str); 5] = [
-    ("world", "world", "Anyone"),
-    ("password", "password", "User with password"),
-    ("ip", "ip", "Address"),
-    ("sasl", "sasl", "SASL user"),
-    ("", "", "Other scheme"),
+const GRANTEES: [(Grantee, &str, &str); 5] = [
+    (Grantee::Anyone, "world", "Anyone"),
+    (Grantee::UserWithPassword, "password", "User with password"),
+    (Grantee::Address, "ip", "Address"),
+    (Grantee::SaslUser, "sasl", "SASL user"),
+    (Grantee::OtherScheme, "", "Other scheme"),
 ];
 
 pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
@@ -99,7 +113,7 @@ impl OpenedAcl {
 #[derive(Clone, Copy)]
 struct EntryFields {
     key: u32,
-    scheme: RwSignal<&'static str>,
+    grantee: RwSignal<Grantee>,
     name: RwSignal<String>,
     password: RwSignal<String>,
     permissions: RwSignal<u32>,
@@ -121,17 +135,17 @@ impl EntryFields {
         } else {
             String::new()
         };
-        let (scheme, name) = match scheme.as_str() {
-            "world" => ("world", String::new()),
-            "digest" => ("password", user()),
-            "ip" => ("ip", id.clone()),
-            "sasl" => ("sasl", id.clone()),
-            other => ("", format!("{other}:{id}")),
+        let (grantee, name) = match scheme.as_str() {
+            "world" => (Grantee::Anyone, String::new()),
+            "digest" => (Grantee::UserWithPassword, user()),
+            "ip" => (Grantee::Address, id.clone()),
+            "sasl" => (Grantee::SaslUser, id.clone()),
+            other => (Grantee::OtherScheme, format!("{other}:{id}")),
         };
 
         Self {
             key,
-            scheme: RwSignal::new(scheme),
+            grantee: RwSignal::new(grantee),
             name: RwSignal::new(name),
             password: RwSignal::default(),
             permissions: RwSignal::new(*permissions),
@@ -139,30 +153,31 @@ impl EntryFields {
         }
     }
 
+    /// The existing digest, unless the name has changed: the hash covers the name, too.
+    fn digest_of(self, name: &str) -> Option<String> {
+        let digest = self.digest.get_value();
+        let is_same = digest.split_once(':').is_some_and(|(user, _)| user == name);
+        is_same.then_some(digest)
+    }
+
     /// Fails if a field is empty. Reactive.
     fn entry(self) -> Result<AclEntry, &'static str> {
         let name = self.name.get().trim().to_owned();
         let password = self.password.get();
-        let (scheme, id) = match self.scheme.get() {
-            "world" => ("world", "anyone".to_owned()),
+
+        let (scheme, id) = match self.grantee.get() {
+            Grantee::Anyone => ("world", "anyone".to_owned()),
             _ if name.is_empty() => return Err("Enter a name."),
-            "password" if !password.is_empty() => ("password", format!("{name}:{password}")),
-            "password" => {
-                // The hash covers the name, too.
-                let digest = self.digest.get_value();
-                let is_same = digest.split_once(':').is_some_and(|(user, _)| user == name);
-                (
-                    "digest",
-                    Some(digest)
-                        .filter(|_| is_same)
-                        .ok_or("Enter a password.")?,
-                )
+            Grantee::UserWithPassword if password.is_empty() => {
+                ("digest", self.digest_of(&name).ok_or("Enter a password.")?)
             }
-            "" => {
+            Grantee::UserWithPassword => ("password", format!("{name}:{password}")),
+            Grantee::Address => ("ip", name),
+            Grantee::SaslUser => ("sasl", name),
+            Grantee::OtherScheme => {
                 let (scheme, id) = name.split_once(':').ok_or("Enter a scheme and an ID.")?;
                 (scheme, id.to_owned())
             }
-            scheme => (scheme, name),
         };
 
         Ok(AclEntry {
@@ -181,6 +196,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         version,
         entries,
     } = opened;
+
     let fields = (0..)
         .zip(&entries)
         .map(|(key, entry)| EntryFields::new(key, entry));
@@ -239,7 +255,7 @@ fn entry_list(rows: RwSignal<Vec<EntryFields>>) -> impl IntoView {
         let entry = AclEntry {
             scheme: "digest".to_owned(),
             id: String::new(),
-            permissions: 1,
+            permissions: READ,
         };
 
         rows.update(|rows| {
@@ -299,9 +315,53 @@ fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView
     when(move || below.get() > 0, choices)
 }
 
+#[derive(Clone, Copy)]
+struct TextInput {
+    label: &'static str,
+    /// The `type` of the element.
+    kind: &'static str,
+    hint: &'static str,
+}
+
+const USER: TextInput = TextInput {
+    label: "User",
+    kind: "text",
+    hint: "",
+};
+const ADDRESS: TextInput = TextInput {
+    label: "Address",
+    kind: "text",
+    hint: "10.0.0.0/8",
+};
+const SCHEME_AND_ID: TextInput = TextInput {
+    label: "Scheme and ID",
+    kind: "text",
+    hint: "x509:CN=ana",
+};
+
+impl TextInput {
+    fn view(self, field: RwSignal<String>) -> impl IntoView {
+        let Self { label, kind, hint } = self;
+
+        view! {
+            <label class="form-field">
+                <span>{label}</span>
+                <input
+                    type=kind
+                    placeholder=hint
+                    autocomplete="off"
+                    spellcheck="false"
+                    data-testid=format!("acl-{kind}")
+                    bind:value=field
+                />
+            </label>
+        }
+    }
+}
+
 fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView {
     let EntryFields {
-        scheme,
+        grantee,
         name,
         password,
         permissions,
@@ -309,39 +369,24 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
         ..
     } = fields;
 
-    let input =
-        |label: &'static str, kind: &'static str, hint: &'static str, field: RwSignal<String>| {
-            view! {
-                <label class="form-field">
-                    <span>{label}</span>
-                    <input
-                        type=kind
-                        placeholder=hint
-                        autocomplete="off"
-                        spellcheck="false"
-                        data-testid=format!("acl-{kind}")
-                        bind:value=field
-                    />
-                </label>
-            }
-        };
-
-    let password_hint = if digest.with_value(String::is_empty) {
-        ""
-    } else {
-        "Unchanged"
+    let password_input = TextInput {
+        label: "Password",
+        kind: "password",
+        hint: if digest.with_value(String::is_empty) {
+            ""
+        } else {
+            "Unchanged"
+        },
     };
 
-    let name_fields = move || match scheme.get() {
-        "world" => ().into_any(),
-        "password" => view! {
-            {input("User", "text", "", name)}
-            {input("Password", "password", password_hint, password)}
+    let name_fields = move || match grantee.get() {
+        Grantee::Anyone => ().into_any(),
+        Grantee::UserWithPassword => {
+            view! { {USER.view(name)} {password_input.view(password)} }.into_any()
         }
-        .into_any(),
-        "ip" => input("Address", "text", "10.0.0.0/8", name).into_any(),
-        "sasl" => input("User", "text", "", name).into_any(),
-        _ => input("Scheme and ID", "text", "x509:CN=ana", name).into_any(),
+        Grantee::Address => ADDRESS.view(name).into_any(),
+        Grantee::SaslUser => USER.view(name).into_any(),
+        Grantee::OtherScheme => SCHEME_AND_ID.view(name).into_any(),
     };
 
     let checkbox = |(bit, label): (u32, &'static str)| {
@@ -359,7 +404,7 @@ fn entry_row(fields: EntryFields, remove: impl Fn() + 'static) -> impl IntoView 
 
     view! {
         <div class="acl-entry" role="group" aria-label="Entry">
-            {select_field("Who", &GRANTEES, scheme, "acl-who")}
+            {select_field("Who", &GRANTEES, grantee, "acl-who")}
             {dynamic(name_fields)}
             <div class="acl-choices">
                 {PERMISSIONS.into_iter().map(checkbox).collect_view()}

@@ -5,8 +5,8 @@ use zooscope_protocol::Node;
 use zooscope_protocol::request::{NodeDataRequest, NodeRequest};
 
 use crate::components::{CopyButton, dynamic, footnote, section, segmented_control};
-use crate::format::{DataFormat, ZnodeData, format_size};
-use crate::pages::node::FetchedNode;
+use crate::format::{DataFormat, ZnodeData};
+use crate::pages::node::{FetchedNode, data_size};
 use crate::router::Router;
 use crate::state::Stream;
 use crate::{api, text};
@@ -14,14 +14,39 @@ use crate::{api, text};
 /// More text would slow down the page.
 const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
 
-/// The name of a character set and its label in browsers. UTF-8 needs no conversion.
-const CHARSETS: [(&str, &str); 6] = [
-    ("UTF-8", ""),
-    ("GB18030", "gb18030"),
-    ("Latin-1", "latin1"),
-    ("Shift-JIS", "shift_jis"),
-    ("UTF-16 LE", "utf-16le"),
-    ("UTF-16 BE", "utf-16be"),
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Charset {
+    name: &'static str,
+    /// The label for the browser's `TextDecoder`.
+    encoding: &'static str,
+}
+
+const UTF_8: Charset = Charset {
+    name: "UTF-8",
+    encoding: "utf-8",
+};
+const CHARSETS: [Charset; 6] = [
+    UTF_8,
+    Charset {
+        name: "GB18030",
+        encoding: "gb18030",
+    },
+    Charset {
+        name: "Latin-1",
+        encoding: "latin1",
+    },
+    Charset {
+        name: "Shift-JIS",
+        encoding: "shift_jis",
+    },
+    Charset {
+        name: "UTF-16 LE",
+        encoding: "utf-16le",
+    },
+    Charset {
+        name: "UTF-16 BE",
+        encoding: "utf-16be",
+    },
 ];
 
 pub(super) fn data_section(
@@ -51,7 +76,7 @@ pub(super) fn data_section(
     let readable = Memo::new(move |_| node.read().as_ref().is_none_or(|node| node.readable));
     let length = move || {
         let stat = Some(node.read().as_ref()?.stat).filter(|stat| stat.is_known())?;
-        Some(format_size(u64::try_from(stat.data_length).unwrap_or(0)))
+        Some(data_size(&stat))
     };
 
     let download = move || {
@@ -94,21 +119,26 @@ fn stored_data(node: &Node) -> ZnodeData {
 struct ViewState {
     stored: Memo<ZnodeData>,
     as_stored: RwSignal<bool>,
-    charset: RwSignal<(&'static str, &'static str)>,
+    charset: RwSignal<Charset>,
     /// The data after decoding.
     data: Memo<ZnodeData>,
     selected_format: RwSignal<Option<DataFormat>>,
     format: Memo<DataFormat>,
     max_text_bytes: RwSignal<usize>,
-    /// The text, and whether it is truncated.
-    rendered: Memo<(String, bool)>,
+    rendered: Memo<RenderedText>,
+}
+
+#[derive(PartialEq)]
+struct RenderedText {
+    text: String,
+    is_truncated: bool,
 }
 
 impl ViewState {
     fn new(stored: Signal<ZnodeData>) -> Self {
         let stored = Memo::new(move |_| stored.get());
         let as_stored = RwSignal::new(false);
-        let charset = RwSignal::new(CHARSETS[0]);
+        let charset = RwSignal::new(UTF_8);
 
         let data = Memo::new(move |_| {
             let data = stored.get();
@@ -135,9 +165,9 @@ impl ViewState {
         let rendered = Memo::new(move |_| {
             let max = max_text_bytes.get();
             let mut text = data.with(|data| data.render(format.get(), max));
-            let continues = text.len() > max;
+            let is_truncated = text.len() > max;
             text.truncate(text.floor_char_boundary(max));
-            (text, continues)
+            RenderedText { text, is_truncated }
         });
 
         Self {
@@ -155,13 +185,13 @@ impl ViewState {
     fn select_format(self, format: DataFormat) {
         self.selected_format.set(Some(format));
         if matches!(format, DataFormat::Hex | DataFormat::Base64) {
-            self.charset.set(CHARSETS[0]);
+            self.charset.set(UTF_8);
         }
     }
 
     fn toggle_decoding(self) {
         self.as_stored.update(|as_stored| *as_stored = !*as_stored);
-        self.charset.set(CHARSETS[0]);
+        self.charset.set(UTF_8);
     }
 }
 
@@ -182,9 +212,9 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
     };
 
     let has_charsets = Memo::new(move |_| {
-        state.charset.get() != CHARSETS[0] || !state.data.with(ZnodeData::is_printable)
+        state.charset.get() != UTF_8 || !state.data.with(ZnodeData::is_printable)
     });
-    let text = Signal::derive(move || state.rendered.with(|(text, _)| text.clone()));
+    let text = Signal::derive(move || state.rendered.read().text.clone());
 
     let content = move || {
         if is_empty.get() {
@@ -233,13 +263,13 @@ fn layers_note(state: ViewState) -> Option<impl IntoView> {
 
 /// Says that there is more data, and offers to show it.
 fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl IntoView> {
-    let (is_truncated, length) = state
-        .stored
-        .with(|stored| (stored.truncated, stored.bytes.len()));
+    let is_truncated = state.stored.read().truncated;
+    let length = state.stored.read().bytes.len();
     let load_rest = load_rest.filter(|_| is_truncated && length < NodeRequest::MAX_BYTES);
-    let text_continues = state.rendered.with(|(_, continues)| *continues);
-    let is_limited = !is_truncated && state.data.with(|data| data.truncated);
-    if !is_truncated && !is_limited && !text_continues {
+
+    let text_continues = state.rendered.read().is_truncated;
+    let is_partly_decompressed = !is_truncated && state.data.with(|data| data.truncated);
+    if !is_truncated && !is_partly_decompressed && !text_continues {
         return None;
     }
 
@@ -256,25 +286,21 @@ fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl I
     let button = can_show_more.then(|| {
         view! { <button type="button" class="link" data-testid="show-more" on:click=show_more>"Show more"</button> }
     });
-    let limit = is_limited.then_some("At most 8 MiB are decompressed. ");
+    let limit = is_partly_decompressed.then_some("At most 8 MiB are decompressed. ");
     Some(view! {
         <p class="quiet footnote" data-testid="data-rest">"Only the beginning is shown. " {limit} {button}</p>
     })
 }
 
-fn charset_select(charset: RwSignal<(&'static str, &'static str)>) -> impl IntoView {
-    let option = move |(name, _): (&'static str, &'static str)| {
-        view! { <option value=name selected=move || charset.get().0 == name>{name}</option> }
+fn charset_select(charset: RwSignal<Charset>) -> impl IntoView {
+    let option = move |Charset { name, .. }| {
+        view! { <option value=name selected=move || charset.get().name == name>{name}</option> }
     };
 
     let select = move |event| {
         let name = event_target_value(&event);
-        charset.set(
-            CHARSETS
-                .into_iter()
-                .find(|(known, _)| *known == name)
-                .unwrap_or(CHARSETS[0]),
-        );
+        let chosen = CHARSETS.into_iter().find(|known| known.name == name);
+        charset.set(chosen.unwrap_or(UTF_8));
     };
 
     view! {
@@ -285,13 +311,13 @@ fn charset_select(charset: RwSignal<(&'static str, &'static str)>) -> impl IntoV
 }
 
 /// Replaces text in another character set by UTF-8.
-fn convert_charset(mut data: ZnodeData, (name, label): (&str, &str)) -> ZnodeData {
-    if !label.is_empty()
-        && let Ok(decoder) = web_sys::TextDecoder::new_with_label(label)
+fn convert_charset(mut data: ZnodeData, charset: Charset) -> ZnodeData {
+    if charset != UTF_8
+        && let Ok(decoder) = web_sys::TextDecoder::new_with_label(charset.encoding)
         && let Ok(text) = decoder.decode_with_u8_array(&data.bytes)
     {
         data.bytes = text.into_bytes();
-        data.layers.push(name.to_owned());
+        data.layers.push(charset.name.to_owned());
     }
     data
 }

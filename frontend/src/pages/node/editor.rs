@@ -6,7 +6,7 @@ use leptos::html::{Input, Textarea};
 use leptos::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::audit::AuditOutcome;
+use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
 use zooscope_protocol::request::{AuditGranularity, AuditRequest};
 use zooscope_protocol::{Action, Bytes, Node, Permission, ZnodePath, Zxid};
 
@@ -70,26 +70,28 @@ impl Editor {
             let current = current.read();
             let original = original.as_ref()?;
             let current = current.as_ref()?;
-            let is_changed = original.stat.mzxid != current.stat.mzxid;
-            let [original, theirs] = [original, current].map(|node| Draft::new(&node.data.0));
-            is_changed
-                .then(|| Merge::new(&original, &theirs, &draft.read()))
-                .flatten()
+            if original.stat.mzxid == current.stat.mzxid {
+                return None;
+            }
+
+            let original = Draft::new(&original.data.0);
+            let theirs = Draft::new(&current.data.0);
+            Merge::new(&original, &theirs, &draft.read())
         });
 
         let chosen = move |region: &MergeRegion| {
-            choices
-                .read()
-                .iter()
-                .find(|choice| choice.region == *region)
-                .map(|choice| choice.text.clone())
+            let choices = choices.read();
+            let choice = choices.iter().find(|choice| choice.region == *region)?;
+            Some(choice.text.clone())
         };
 
         let result = Memo::new(move |_| {
             let merged = merge.read().as_ref().map(|merge| merge.result(chosen));
-            let draft = merged
-                .unwrap_or_else(|| Some(draft.get()))
-                .ok_or("Choose a version first.")?;
+            let draft = match merged {
+                Some(merged) => merged.ok_or("Choose a version first.")?,
+                None => draft.get(),
+            };
+
             let data = draft.data().ok_or("This is not valid base64.")?;
             let is_same = current
                 .read()
@@ -150,13 +152,12 @@ impl Editor {
             return;
         };
 
-        let is_known = |original: &Node| original.stat.mzxid == node.stat.mzxid;
-        if self
+        let original_zxid = self
             .original
             .read_untracked()
             .as_ref()
-            .is_some_and(is_known)
-        {
+            .map(|original| original.stat.mzxid);
+        if original_zxid == Some(node.stat.mzxid) {
             return;
         }
 
@@ -215,20 +216,24 @@ impl Version {
         };
         let page = api::read_console(&request).await?;
 
-        let entry = page.items.into_iter().find(|entry| {
-            let changed = entry
-                .identity
-                .map(|identity| (identity.czxid, identity.version));
-
-            changed == Some((self.czxid, self.number))
-                && entry.path.as_deref() == Some(self.path.as_str())
-                && !matches!(
-                    entry.outcome,
-                    Some(AuditOutcome::Refused | AuditOutcome::Denied)
-                )
-        });
-
+        let entry = page
+            .items
+            .into_iter()
+            .find(|entry| self.is_replaced_in(entry));
         Ok(entry.map(|entry| entry.who))
+    }
+
+    fn is_replaced_in(&self, entry: &AuditEntry) -> bool {
+        let is_same_path = entry.path.as_deref() == Some(self.path.as_str());
+        let is_same_version = entry.identity.is_some_and(|identity| {
+            identity.czxid == self.czxid && identity.version == self.number
+        });
+        let has_failed = matches!(
+            entry.outcome,
+            Some(AuditOutcome::Refused | AuditOutcome::Denied)
+        );
+
+        is_same_path && is_same_version && !has_failed
     }
 }
 
@@ -242,11 +247,12 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
         if !node.readable {
             return Some(masked().unwrap_or_else(|| text::NOT_READABLE.to_owned()));
         }
-        if node
+
+        let is_member = node
             .part_of
             .as_ref()
-            .is_some_and(|part| part.path != node.path)
-        {
+            .is_some_and(|part| part.path != node.path);
+        if is_member {
             return Some(text::MEMBER_NOT_EDITABLE.to_owned());
         }
 
@@ -287,22 +293,14 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     Effect::new(move || set_focus(field.get()));
 
     let disabled_reason = Memo::new(move |_| {
-        let deleted = is_deleted
-            .get()
-            .then(|| "This znode was deleted.".to_owned());
+        if is_deleted.get() {
+            return Some("This znode was deleted.".to_owned());
+        }
 
-        let invalid = || {
-            editor
-                .result
-                .read()
-                .as_ref()
-                .err()
-                .map(|reason| (*reason).to_owned())
-        };
-
-        deleted
-            .or_else(|| cluster.disabled_reason.get())
-            .or_else(invalid)
+        cluster.disabled_reason.get().or_else(|| {
+            let problem = *editor.result.read().as_ref().err()?;
+            Some(problem.to_owned())
+        })
     });
 
     let discard = move || {
@@ -363,14 +361,20 @@ fn json_tools(editor: Editor, field: NodeRef<Textarea>) -> AnyView {
     };
 
     let label = move || {
-        match format() {
-        Ok(name) => view! { <span class="chip" data-testid="editor-format">{name}</span> }.into_any(),
-        Err(error) => view! {
+        let error = match format() {
+            Ok(name) => {
+                return view! { <span class="chip" data-testid="editor-format">{name}</span> }
+                    .into_any();
+            }
+            Err(error) => error,
+        };
+
+        let go_to_line = move || select_line(draft, field, error.line);
+        view! {
             <span class="warn" data-testid="editor-format">{level_mark(Level::Warn)} " Invalid JSON: " {prose(&error.message)}</span>
-            {guarded_button("editor-error-line", "Go to line", || None, move || select_line(draft, field, error.line))}
+            {guarded_button("editor-error-line", "Go to line", || None, go_to_line)}
         }
-        .into_any(),
-    }
+        .into_any()
     };
 
     let disabled_reason = move || {

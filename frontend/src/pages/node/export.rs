@@ -35,22 +35,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let subscribed_path = path.clone();
     let view = use_view(move || View::Children(ChildRange::first(subscribed_path.clone(), 1)));
 
-    let size = move || {
-        view.read(|list: &ChildList| {
-            let znodes = list.descendants + 1;
-            let acls = if znodes > MAX_DEFAULT_ACLS {
-                "without their ACLs"
-            } else {
-                "with their ACLs"
-            };
-
-            format!(
-                "{}, {}, {acls}",
-                text::many(znodes, "znode", "znodes"),
-                format_size(list.subtree_bytes)
-            )
-        })
-    };
+    let size = move || view.read(export_size);
 
     let at = expect_context::<Stream>().clock.tree_moment.get_untracked();
     let request = ExportRequest {
@@ -60,21 +45,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
         zxid: None,
     };
     let url = api::link(&router.cluster(), &request);
-    let origin = window().location().origin().unwrap_or_default();
-    let has_tokens = user
-        .session()
-        .is_some_and(|session| session.mode != AuthMode::None);
-
-    let token = if has_tokens {
-        "-H \"Authorization: Bearer $TOKEN\" "
-    } else {
-        ""
-    };
-
-    let command = format!(
-        "curl -fsSOJ {token}{}",
-        shell_quote(&format!("{origin}{url}"))
-    );
+    let command = backup_command(user, &url);
 
     let title = view! { <h2><span>"Export"</span> <span class="mono">{path_text(path.as_str())}</span></h2> };
     let content = view! {
@@ -91,4 +62,29 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     };
 
     modal("ask", "Export", "export-dialog", close, content)
+}
+
+fn export_size(list: &ChildList) -> String {
+    let count = list.descendants + 1;
+    let znodes = text::many(count, "znode", "znodes");
+    let size = format_size(list.subtree_bytes);
+
+    match count > MAX_DEFAULT_ACLS {
+        true => format!("{znodes}, {size}, without their ACLs"),
+        false => format!("{znodes}, {size}, with their ACLs"),
+    }
+}
+
+/// `url` has no origin.
+fn backup_command(user: CurrentUser, url: &str) -> String {
+    let origin = window().location().origin().unwrap_or_default();
+    let url = shell_quote(&format!("{origin}{url}"));
+    let needs_token = user
+        .session()
+        .is_some_and(|session| session.mode != AuthMode::None);
+
+    match needs_token {
+        true => format!("curl -fsSOJ -H \"Authorization: Bearer $TOKEN\" {url}"),
+        false => format!("curl -fsSOJ {url}"),
+    }
 }

@@ -64,36 +64,44 @@ pub(super) fn values_section(
 
         values.with(|load| match load {
             Load::Pending => None,
-            Load::Failed(error) => changes(node, &[], Some(error), selected),
-            Load::Ready(earlier) => changes(node, earlier, None, selected),
+            Load::Failed(error) => change_list(node.as_ref(), &[], Some(error), selected),
+            Load::Ready(earlier) => change_list(node.as_ref(), earlier, None, selected),
         })
     };
 
     dynamic(content)
 }
 
-fn changes(
-    node: Option<Node>,
+/// A value with the one that replaced it.
+#[derive(Clone, Copy)]
+struct Change<'a> {
+    before: &'a ZnodeValue,
+    after: &'a ZnodeValue,
+}
+
+impl Change<'_> {
+    fn is_selected(self, previous_zxid: Option<Zxid>) -> bool {
+        previous_zxid.is_some_and(|zxid| (self.before.mzxid..self.after.mzxid).contains(&zxid))
+    }
+}
+
+/// `earlier` has the newest value first.
+fn change_list(
+    node: Option<&Node>,
     earlier: &[ZnodeValue],
     error: Option<&ApiError>,
     selected: Option<Zxid>,
 ) -> Option<AnyView> {
-    let all: Vec<ZnodeValue> = node
-        .as_ref()
-        .filter(|node| node.stat.is_known())
-        .map(current_value)
-        .into_iter()
-        .chain(earlier.iter().cloned())
+    let current = node.filter(|node| node.stat.is_known()).map(current_value);
+    let values = current.iter().chain(earlier);
+    let pairs = values.clone().zip(values.skip(1));
+    let changes: Vec<Change<'_>> = pairs
+        .map(|(after, before)| Change { before, after })
         .collect();
 
-    // Each value with the one that it replaced.
-    let is_selected = |pair: &[ZnodeValue]| {
-        selected
-            .is_some_and(|previous_zxid| (pair[1].mzxid..pair[0].mzxid).contains(&previous_zxid))
-    };
-
-    let is_missing = selected.is_some() && !all.windows(2).any(is_selected);
-    if all.len() < 2 && !is_missing {
+    let is_missing =
+        selected.is_some() && !changes.iter().any(|change| change.is_selected(selected));
+    if changes.is_empty() && !is_missing {
         return None;
     }
 
@@ -104,17 +112,18 @@ fn changes(
         _ => text::CHANGE_NOT_KEPT.to_owned(),
     });
 
-    let changes = all
-        .windows(2)
-        .enumerate()
-        .filter(|&(index, pair)| index < MAX_CHANGES || is_selected(pair))
-        .map(|(_, pair)| change(node.as_ref(), &pair[1], &pair[0], is_selected(pair)))
-        .collect_view();
+    let mut folds = Vec::new();
+    for (index, &change) in changes.iter().enumerate() {
+        let is_selected = change.is_selected(selected);
+        if index < MAX_CHANGES || is_selected {
+            folds.push(change_fold(node, change, is_selected));
+        }
+    }
 
-    let has_more = all.len() > MAX_CHANGES + 1;
+    let has_more = changes.len() > MAX_CHANGES;
     let content = view! {
         {missing.map(|note| view! { <p class="footnote" role="status" data-testid="change-missing">{note}</p> })}
-        {changes}
+        {folds}
         {has_more.then(|| footnote("Older changes are not shown."))}
     };
 
@@ -135,18 +144,15 @@ fn current_value(node: &Node) -> ZnodeValue {
 }
 
 /// The values of a deleted znode cannot be restored.
-fn change(
-    node: Option<&Node>,
-    before: &ZnodeValue,
-    after: &ZnodeValue,
-    is_selected: bool,
-) -> AnyView {
+fn change_fold(node: Option<&Node>, change: Change<'_>, is_selected: bool) -> AnyView {
+    let Change { before, after } = change;
     let missed = text::missed_versions(before.version, after.version);
     let version = after.version;
     let modified = after.modified;
-    let opened = RwSignal::new(is_selected);
     let restore = node.map(|node| restore_button(node, before));
     let incomplete = (!before.complete || !after.complete).then_some(text::INCOMPLETE_VALUE);
+
+    let opened = RwSignal::new(is_selected);
     let [before, after] = comparable_data(before, after);
     let difference = move || opened.get().then(|| data_diff(&before, &after));
 

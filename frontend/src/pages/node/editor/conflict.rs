@@ -1,5 +1,7 @@
 //! Shows a three-way merge side by side. The user resolves each conflict.
 
+use std::ops::Range;
+
 use leptos::prelude::*;
 use zooscope_protocol::Node;
 
@@ -15,12 +17,25 @@ pub(super) struct Choice {
     pub(super) text: RegionText,
 }
 
+/// The columns of the merge. All arrays of three in this module have this order.
 const VERSIONS: [&str; 3] = ["Original", "Theirs", "Yours"];
 
+/// The number of the next line in each version.
+type LineNumbers = [usize; 3];
+
+#[derive(Clone, PartialEq)]
+struct Banner {
+    title: String,
+    body: &'static str,
+}
+
 pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl IntoView {
-    let texts = Memo::new(move |_| {
+    let banner = Memo::new(move |_| {
         if is_deleted.get() {
-            return Some((text::DELETED_MEANWHILE.to_owned(), text::COPY_UNSAVED));
+            return Some(Banner {
+                title: text::DELETED_MEANWHILE.to_owned(),
+                body: text::COPY_UNSAVED,
+            });
         }
 
         let merge = editor.merge.read();
@@ -45,18 +60,16 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
             text::RECREATED_MEANWHILE.to_owned()
         };
 
-        Some((
-            title,
-            if has_conflict {
-                text::CONFLICT
-            } else {
-                text::MERGED
-            },
-        ))
+        let body = match has_conflict {
+            true => text::CONFLICT,
+            false => text::MERGED,
+        };
+
+        Some(Banner { title, body })
     });
 
     dynamic(move || {
-        let (title, body) = texts.get()?;
+        let Banner { title, body } = banner.get()?;
         Some(problem_banner(
             Level::Warn,
             "editor-conflict",
@@ -71,21 +84,24 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
     dynamic(move || {
         let merge = editor.merge.read();
         let regions = &merge.as_ref()?.regions;
-        let mut numbers = [1; 3];
+        let mut numbers: LineNumbers = [1; 3];
 
         let row = |(index, region): (usize, &MergeRegion)| {
             if region.is_unchanged() {
                 let is_first = index == 0;
                 let is_last = index + 1 == regions.len();
-                return unchanged_rows(&region.original.lines, &mut numbers, is_first, is_last);
+                let lines = &region.original.lines;
+                let folded = folded_range(DiffKind::Same, lines.len(), is_first, is_last);
+                return unchanged_rows(lines, folded, &mut numbers);
             }
 
             let lines =
                 [&region.original, &region.theirs, &region.yours].map(|version| &version.lines[..]);
             let has_conflict = region.merged().is_none();
             let choice = has_conflict.then(|| choice_row(index, region, editor.choices));
-            view! { {merge_row(if has_conflict { "conflict" } else { "" }, lines, &mut numbers)} {choice} }
-                .into_any()
+
+            let class = if has_conflict { "conflict" } else { "" };
+            view! { {merge_row(class, lines, &mut numbers)} {choice} }.into_any()
         };
 
         let rows = regions.iter().enumerate().map(row).collect_view();
@@ -102,29 +118,24 @@ fn merge_head(editor: Editor) -> impl IntoView {
     let stat = |node: &Option<Node>| node.as_ref().map(|node| node.stat).unwrap_or_default();
     let original = stat(&editor.original.read());
     let current = stat(&editor.current.read());
-    let title = |index: usize| view! { <span class="strong">{VERSIONS[index]}</span> };
+    let title = |name: &'static str| view! { <span class="strong">{name}</span> };
+    let [original_title, their_title, your_title] = VERSIONS.map(title);
 
     view! {
         <div class="merge-row merge-head soft">
-            <div>{title(0)} " version " {original.version}</div>
-            <div>{title(1)} " version " {current.version} ", " {age(current.mtime)} " ago"</div>
-            <div>{title(2)} " not saved"</div>
+            <div>{original_title} " version " {original.version}</div>
+            <div>{their_title} " version " {current.version} ", " {age(current.mtime)} " ago"</div>
+            <div>{your_title} " not saved"</div>
         </div>
     }
 }
 
-/// Only the lines near a change are shown.
-fn unchanged_rows(
-    lines: &[String],
-    numbers: &mut [usize; 3],
-    is_first: bool,
-    is_last: bool,
-) -> AnyView {
-    let folded = folded_range(DiffKind::Same, lines.len(), is_first, is_last);
+/// The lines in `folded` are only counted.
+fn unchanged_rows(lines: &[String], folded: Range<usize>, numbers: &mut LineNumbers) -> AnyView {
     let start = merge_row("", [&lines[..folded.start]; 3], numbers);
-    numbers
-        .iter_mut()
-        .for_each(|number| *number += folded.len());
+    for number in numbers.iter_mut() {
+        *number += folded.len();
+    }
 
     let end = merge_row("", [&lines[folded.end..]; 3], numbers);
     let label = text::many(folded.len() as u64, "unchanged line", "unchanged lines");
@@ -133,7 +144,7 @@ fn unchanged_rows(
 }
 
 /// The same part of the three versions.
-fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut [usize; 3]) -> AnyView {
+fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut LineNumbers) -> AnyView {
     let cell = |index: usize| {
         let is_changed = index > 0 && versions[index] != versions[0];
         let (class, sign) = if is_changed {
