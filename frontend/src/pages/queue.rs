@@ -34,7 +34,7 @@ use crate::pages::oldest_item_age;
 use crate::pages::problem::queue_cure;
 use crate::pages::queue::add_item::{put_button, put_dialog};
 use crate::pages::queue::bulk_bar::{FILTER_KEY, bulk_bar, filter_text, item_matches};
-use crate::pages::queue::context::QueueContext;
+use crate::pages::queue::context::{QueueContext, SelectionMode};
 use crate::pages::queue::menu::{item_menu, menu_button};
 use crate::pages::queue_charts::queue_charts;
 use crate::router::{MOMENT, Page, Router, queue_declaration_route};
@@ -186,7 +186,7 @@ fn item_list(
         ListState::of(view, keys.with(Vec::len)).filtered_if(!filter.read().is_empty())
     });
 
-    let row = move |name, index| row(context, keys, name, index, open_item, findings);
+    let row = move |name, index| item_row(context, keys, name, index, open_item, findings);
     let list = move || match (queue_state.get(), state.get()) {
         (DetailState::Missing, _) => {
             absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY)
@@ -195,7 +195,7 @@ fn item_list(
         (_, ListState::NoMatch) => no_matches(FILTER_KEY),
         (_, ListState::Empty) => empty_queue(is_dead_letter_queue.get()),
         (_, ListState::Rows) => {
-            let head = head(context, keys, is_dead_letter_queue.get());
+            let head = table_head(context, keys, is_dead_letter_queue.get());
             let table = Table {
                 class: "t-items",
                 label: "Items in processing order",
@@ -253,7 +253,11 @@ fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
     }
 }
 
-fn head(context: QueueContext, keys: Memo<Vec<String>>, is_dead_letter_queue: bool) -> AnyView {
+fn table_head(
+    context: QueueContext,
+    keys: Memo<Vec<String>>,
+    is_dead_letter_queue: bool,
+) -> AnyView {
     let all = Memo::new(move |_| {
         keys.with(|keys| {
             !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name))
@@ -299,7 +303,7 @@ fn data_preview(item: &Item) -> String {
     }
 }
 
-fn row(
+fn item_row(
     context: QueueContext,
     keys: Memo<Vec<String>>,
     name: String,
@@ -322,18 +326,15 @@ fn row(
     };
 
     let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
-    let select = move |range: bool| {
-        context.selection.toggle(
-            &name.read_value(),
-            range,
-            &untrack(|| context.visible_items(keys)),
-        );
+    let select = move |mode: SelectionMode| {
+        let order = untrack(|| context.visible_items(keys));
+        context.selection.toggle(&name.read_value(), mode, &order);
     };
 
     let handle_key = move |event: web_sys::KeyboardEvent| match event.key().as_str() {
         "Enter" => open(),
-        "x" if !has_modifier(&event) => select(false),
-        "X" if !has_modifier(&event) => select(true),
+        "x" if !has_modifier(&event) => select(SelectionMode::Item),
+        "X" if !has_modifier(&event) => select(SelectionMode::Range),
         _ => {}
     };
 
@@ -382,11 +383,17 @@ fn row(
     .into_any()
 }
 
-/// Calls `select(true)` to select a range of rows.
-fn selection_cell(name: &str, is_selected: Memo<bool>, select: impl Fn(bool) + 'static) -> AnyView {
+fn selection_cell(
+    name: &str,
+    is_selected: Memo<bool>,
+    select: impl Fn(SelectionMode) + 'static,
+) -> AnyView {
     let press = move |event: web_sys::MouseEvent| {
         event.stop_propagation();
-        select(event.shift_key());
+        select(match event.shift_key() {
+            true => SelectionMode::Range,
+            false => SelectionMode::Item,
+        });
 
         // The browser has already toggled the checkbox, even if the selection did not change.
         event_target::<web_sys::HtmlInputElement>(&event).set_checked(is_selected.get_untracked());
@@ -518,26 +525,8 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     });
 
     let data = move || {
-        let loaded = full_data.value(|node| (node.data.0.clone(), node.truncated));
-        let (bytes, truncated) = match loaded {
-            Some(loaded) => loaded,
-            None => item.with(|item| {
-                let preview = item
-                    .as_ref()
-                    .map(|item| item.preview.0.clone())
-                    .unwrap_or_default();
-                let size = item.as_ref().map_or(0, |item| item.size as usize);
-                let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
-                (preview, is_longer)
-            }),
-        };
-
-        ZnodeData {
-            bytes,
-            truncated,
-            is_queue_item: true,
-            ..ZnodeData::default()
-        }
+        let loaded = full_data.value(|node| item_data(node.data.0.clone(), node.truncated));
+        loaded.unwrap_or_else(|| preview_data(item.read().as_ref()))
     };
 
     let failed = move || {
@@ -581,6 +570,24 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     }
 }
 
+fn item_data(bytes: Vec<u8>, truncated: bool) -> ZnodeData {
+    ZnodeData {
+        bytes,
+        truncated,
+        is_queue_item: true,
+        ..ZnodeData::default()
+    }
+}
+
+/// The beginning of the data, which the stream has. Empty if the item is gone.
+fn preview_data(item: Option<&Item>) -> ZnodeData {
+    let preview = item.map(|item| item.preview.0.clone()).unwrap_or_default();
+    let size = item.map_or(0, |item| item.size as usize);
+
+    let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
+    item_data(preview, is_longer)
+}
+
 fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let entry = router.href(Page::Audit(Some(letter.audit_id.clone())));
@@ -602,8 +609,5 @@ fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
 }
 
 pub(crate) fn format_optional_count(number: Option<u32>) -> String {
-    number.map_or_else(
-        || UNKNOWN.to_owned(),
-        |number| format_number(u64::from(number)),
-    )
+    or_unknown(number.map(|number| format_number(u64::from(number))))
 }

@@ -11,6 +11,41 @@ use crate::pages::queue::menu::parse_local_time;
 use crate::state::Reviews;
 use crate::text;
 
+/// A field that only some kinds of queues have.
+struct OptionalInput {
+    label: &'static str,
+    /// The `type` of the element.
+    kind: &'static str,
+    testid: &'static str,
+}
+
+const ID: OptionalInput = OptionalInput {
+    label: "ID",
+    kind: "text",
+    testid: "put-id",
+};
+const PRIORITY: OptionalInput = OptionalInput {
+    label: "Priority (lower runs first)",
+    kind: "number",
+    testid: "put-priority",
+};
+const NOT_BEFORE: OptionalInput = OptionalInput {
+    label: "Not before (local time)",
+    kind: "datetime-local",
+    testid: "put-time",
+};
+
+impl OptionalInput {
+    fn view(self, value: RwSignal<String>) -> impl IntoView {
+        view! {
+            <label>
+                <span>{self.label}</span>
+                <input type=self.kind autocomplete="off" data-testid=self.testid bind:value=value/>
+            </label>
+        }
+    }
+}
+
 pub(crate) fn put_button(context: QueueContext) -> impl IntoView {
     let open = move || context.put_dialog_open.set(true);
     guarded_button(
@@ -33,12 +68,15 @@ pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
 fn put_form(context: QueueContext) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let close = move || context.put_dialog_open.set(false);
+
     let data = RwSignal::new(String::new());
     let base64 = RwSignal::new(false);
-    let [priority, time, id]: [RwSignal<String>; 3] = Default::default();
+    let priority = RwSignal::new(String::new());
+    let time = RwSignal::new(String::new());
+    let id = RwSignal::new(String::new());
+
     let has_priority = context.supports_priorities();
     let has_time = context.supports_delays();
-
     let has_id = context
         .queue
         .read()
@@ -82,21 +120,6 @@ fn put_form(context: QueueContext) -> AnyView {
     let put = Memo::new(move |_| put().map_err(str::to_owned));
     let review = move |put: Put| reviews.start_next(put.queue.clone(), Action::Put(put), None);
 
-    let field =
-        |label: &'static str, kind: &'static str, testid: &'static str, value: RwSignal<String>| {
-            view! {
-                <label>
-                    <span>{label}</span>
-                    <input
-                        type=kind
-                        autocomplete="off"
-                        data-testid=testid
-                        bind:value=value
-                    />
-                </label>
-            }
-        };
-
     let formats = vec![(false, "Text"), (true, "Base64")];
     let path = context.path.with_value(ToString::to_string);
 
@@ -113,9 +136,9 @@ fn put_form(context: QueueContext) -> AnyView {
                 bind:value=data
             ></textarea>
         </label>
-        {has_id.then(|| field("ID", "text", "put-id", id))}
-        {has_priority.then(|| field("Priority (lower runs first)", "number", "put-priority", priority))}
-        {has_time.then(|| field("Not before (local time)", "datetime-local", "put-time", time))}
+        {has_id.then(|| ID.view(id))}
+        {has_priority.then(|| PRIORITY.view(priority))}
+        {has_time.then(|| NOT_BEFORE.view(time))}
     };
 
     input_dialog("Add a test item", "put", path, put, review, close, content)

@@ -3,15 +3,46 @@
 use leptos::prelude::*;
 use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, QueueFilter, SelectedItems, Selection};
-use zooscope_protocol::{Item, Permission};
+use zooscope_protocol::{DeadLetterOrigin, Item, Permission};
 
 use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
-use crate::pages::queue::context::QueueContext;
+use crate::pages::queue::context::{ItemControl, QueueContext};
 use crate::router::Router;
-use crate::state::{JobReview, JobSource, Review, Reviews};
+use crate::state::{JobSource, Review, Reviews};
 
 pub(crate) const FILTER_KEY: &str = "has";
+
+const REQUEUE: ItemControl = ItemControl {
+    label: "Requeue…",
+    testid: "bulk-requeue",
+    permission: Permission::Requeue,
+};
+const MAKE_AVAILABLE: ItemControl = ItemControl {
+    label: "Make available now…",
+    testid: "bulk-now",
+    permission: Permission::Requeue,
+};
+const GIVE_BACK: ItemControl = ItemControl {
+    label: "Return…",
+    testid: "bulk-give_back",
+    permission: Permission::GiveBack,
+};
+const DEAD_LETTER: ItemControl = ItemControl {
+    label: "Move to dead letters…",
+    testid: "bulk-dead_letter",
+    permission: Permission::DeadLetter,
+};
+const REPLAY: ItemControl = ItemControl {
+    label: "Put back…",
+    testid: "bulk-replay",
+    permission: Permission::Replay,
+};
+const DELETE: ItemControl = ItemControl {
+    label: "Delete…",
+    testid: "bulk-delete",
+    permission: Permission::Delete,
+};
 
 pub(crate) fn filter_text(router: Router) -> String {
     router.query(FILTER_KEY).trim().to_owned()
@@ -20,13 +51,12 @@ pub(crate) fn filter_text(router: Router) -> String {
 /// Must match the server's filter. `text` is in lower case.
 pub(crate) fn item_matches(item: &Item, text: &str) -> bool {
     let has = |value: &str| value.to_lowercase().contains(text);
+    let has_origin = |letter: &DeadLetterOrigin| has(&letter.reason) || has(letter.origin.as_str());
+
     text.is_empty()
         || has(&item.name)
         || has(&String::from_utf8_lossy(&item.preview.0))
-        || item
-            .dead_letter_origin
-            .as_ref()
-            .is_some_and(|letter| has(&letter.reason) || has(letter.origin.as_str()))
+        || item.dead_letter_origin.as_ref().is_some_and(has_origin)
 }
 
 pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
@@ -63,14 +93,9 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     // Clear the selection when a job that was planned here has started.
     let reviews = expect_context::<Reviews>();
     Effect::new(move || {
-        let is_new_job = |review: &Option<Review>| {
-            matches!(
-                review,
-                Some(Review::Job(JobReview {
-                    source: JobSource::New(_),
-                    ..
-                }))
-            )
+        let is_new_job = |review: &Option<Review>| match review {
+            Some(Review::Job(job)) => matches!(job.source, JobSource::New(_)),
+            _ => false,
         };
 
         if reviews.shown_job.with(Option::is_some) && reviews.open.with_untracked(is_new_job) {
@@ -79,11 +104,11 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     });
 
     let buttons = move || {
-        let button = |texts, action| bulk_button(context, texts, action);
+        let button = |control, action| bulk_button(context, control, action);
         if is_dead_letter_queue.get() {
             return view! {
-                {button(("bulk-replay", Permission::Replay, "Put back…"), BulkAction::Replay {})}
-                {button(("bulk-delete", Permission::Delete, "Delete…"), BulkAction::Delete {})}
+                {button(REPLAY, BulkAction::Replay {})}
+                {button(DELETE, BulkAction::Delete {})}
             }
             .into_any();
         }
@@ -103,11 +128,11 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         };
 
         view! {
-            {button(("bulk-requeue", Permission::Requeue, "Requeue…"), tail)}
-            {supports_delays.get().then(|| button(("bulk-now", Permission::Requeue, "Make available now…"), now))}
-            {button(("bulk-give_back", Permission::GiveBack, "Return…"), back)}
-            {button(("bulk-dead_letter", Permission::DeadLetter, "Move to dead letters…"), BulkAction::DeadLetter {})}
-            {button(("bulk-delete", Permission::Delete, "Delete…"), BulkAction::Delete {})}
+            {button(REQUEUE, tail)}
+            {supports_delays.get().then(|| button(MAKE_AVAILABLE, now))}
+            {button(GIVE_BACK, back)}
+            {button(DEAD_LETTER, BulkAction::DeadLetter {})}
+            {button(DELETE, BulkAction::Delete {})}
         }
         .into_any()
     };
@@ -130,11 +155,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     when(move || has_selection.get() || filtered.get(), bar)
 }
 
-fn bulk_button(
-    context: QueueContext,
-    (testid, permission, label): (&'static str, Permission, &'static str),
-    action: BulkAction,
-) -> impl IntoView {
+fn bulk_button(context: QueueContext, control: ItemControl, action: BulkAction) -> impl IntoView {
     let reviews = expect_context::<Reviews>();
     let router = expect_context::<Router>();
     let press = move || {
@@ -167,10 +188,6 @@ fn bulk_button(
             .set(Some(Review::new_job(route.cluster, queue, request)));
     };
 
-    guarded_button(
-        testid,
-        label,
-        move || context.action_disabled_reason(permission),
-        press,
-    )
+    let disabled_reason = move || context.action_disabled_reason(control.permission);
+    guarded_button(control.testid, control.label, disabled_reason, press)
 }

@@ -120,6 +120,22 @@ impl QueueContext {
     }
 }
 
+/// The button or menu entry of an action on items.
+#[derive(Clone, Copy)]
+pub(crate) struct ItemControl {
+    pub(crate) label: &'static str,
+    pub(crate) testid: &'static str,
+    pub(crate) permission: Permission,
+}
+
+/// What a click on a checkbox selects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SelectionMode {
+    Item,
+    /// Everything from the last selected item.
+    Range,
+}
+
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ItemSelection {
     selected: RwSignal<BTreeMap<String, Target>>,
@@ -157,8 +173,7 @@ impl ItemSelection {
         self.anchor.set_value(None);
     }
 
-    /// With `range`, selects everything from the last selected item.
-    pub(crate) fn toggle(self, name: &str, range: bool, order: &[Item]) {
+    pub(crate) fn toggle(self, name: &str, mode: SelectionMode, order: &[Item]) {
         if self.all.get_untracked() {
             return self.all.set(false);
         }
@@ -167,7 +182,7 @@ impl ItemSelection {
         let from = self
             .anchor
             .with_value(|anchor| anchor.as_deref().and_then(position))
-            .filter(|_| range);
+            .filter(|_| mode == SelectionMode::Range);
         let Some(to) = position(name) else {
             self.selected.update(|selected| drop(selected.remove(name)));
             return;

@@ -6,9 +6,60 @@ use zooscope_protocol::{Action, Item, Permission, Target, Timestamp};
 
 use crate::browser::focus_clicked_button;
 use crate::components::{Icon, dynamic, icon, menu_choice, popup_menu};
-use crate::pages::queue::context::QueueContext;
+use crate::pages::queue::context::{ItemControl, QueueContext};
 use crate::state::{Reviews, expected_item};
 use crate::text;
+
+const MOVE_TO_END: ItemControl = ItemControl {
+    label: "Move to the end…",
+    testid: "item-tail",
+    permission: Permission::Requeue,
+};
+const MOVE_TO_FRONT: ItemControl = ItemControl {
+    label: "Move to the front…",
+    testid: "item-head",
+    permission: Permission::Requeue,
+};
+const CHANGE_PRIORITY: ItemControl = ItemControl {
+    label: "Change priority…",
+    testid: "item-priority",
+    permission: Permission::Requeue,
+};
+const MAKE_AVAILABLE: ItemControl = ItemControl {
+    label: "Make available now…",
+    testid: "item-now",
+    permission: Permission::Requeue,
+};
+const DELAY: ItemControl = ItemControl {
+    label: "Delay until this time…",
+    testid: "item-time",
+    permission: Permission::Requeue,
+};
+const GIVE_BACK: ItemControl = ItemControl {
+    label: "Return to its old position…",
+    testid: "item-give_back",
+    permission: Permission::GiveBack,
+};
+const GIVE_BACK_TO_END: ItemControl = ItemControl {
+    label: "Return to the end…",
+    testid: "item-give_back-tail",
+    permission: Permission::GiveBack,
+};
+const DEAD_LETTER: ItemControl = ItemControl {
+    label: "Move to dead letters…",
+    testid: "item-dead_letter",
+    permission: Permission::DeadLetter,
+};
+const REPLAY: ItemControl = ItemControl {
+    label: "Put back into its queue…",
+    testid: "item-replay",
+    permission: Permission::Replay,
+};
+const DELETE: ItemControl = ItemControl {
+    label: "Delete…",
+    testid: "item-delete",
+    permission: Permission::Delete,
+};
 
 pub(crate) fn menu_button(context: QueueContext, name: String) -> impl IntoView {
     view! {
@@ -40,94 +91,100 @@ pub(crate) fn item_menu(context: QueueContext) -> impl IntoView {
     })
 }
 
-/// Test ID, permission and label.
-type MenuEntry = (&'static str, Permission, &'static str);
-
 fn menu_dialog(context: QueueContext, name: String) -> AnyView {
     let item = Memo::new(move |_| context.item(&name));
-    let actionable = context.actionable_item(item);
     let close = move || context.menu_item.set(None);
-    let refuse_taken = |item: &Item| item.taken_by.is_some().then_some(text::ITEM_TAKEN);
 
-    let refuse_not_taken = |item: &Item| {
-        item.taken_by
-            .is_none()
-            .then_some("No consumer has taken this item.")
+    let choices = match context.is_dead_letter_queue() {
+        true => dead_letter_choices(context, item),
+        false => queue_choices(context, item),
     };
-
-    let delete = ("item-delete", Permission::Delete, "Delete…");
-    let body = if context.is_dead_letter_queue() {
-        let replay = (
-            "item-replay",
-            Permission::Replay,
-            "Put back into its queue…",
-        );
-
-        view! {
-            {item_choice(context, item, replay, |_| None, |target| Some(Action::Replay(target)))}
-            <div class="destructive">
-                {item_choice(context, item, delete, |_| None, |target| Some(Action::Delete(target)))}
-            </div>
-        }
-        .into_any()
-    } else {
-        let change = |entry: MenuEntry, action: fn(Target) -> Action| {
-            item_choice(context, actionable, entry, refuse_taken, move |target| {
-                Some(action(target))
-            })
-        };
-
-        let give_back = |entry: MenuEntry, to: ReturnPosition| {
-            item_choice(context, item, entry, refuse_not_taken, move |target| {
-                Some(Action::GiveBack(GiveBack {
-                    target,
-                    to,
-                    force: false,
-                }))
-            })
-        };
-
-        let give_back_choices = context.records_consumers().then(|| {
-            view! {
-                {give_back(("item-give_back", Permission::GiveBack, "Return to its old position…"), ReturnPosition::Same)}
-                {give_back(("item-give_back-tail", Permission::GiveBack, "Return to the end…"), ReturnPosition::Tail)}
-            }
-        });
-
-        view! {
-            {change(("item-tail", Permission::Requeue, "Move to the end…"), |target| Action::Requeue(target.into()))}
-            {change(("item-head", Permission::Requeue, "Move to the front…"), |target| {
-                Action::Requeue(Requeue { to: QueueEnd::Head, ..target.into() })
-            })}
-            {context.supports_priorities().then(|| priority_choice(context, actionable))}
-            {context.supports_delays().then(|| delay_choices(context, actionable))}
-            {give_back_choices}
-            {change(("item-dead_letter", Permission::DeadLetter, "Move to dead letters…"), |target| {
-                Action::DeadLetter(DeadLetter { target, to: None })
-            })}
-            <div class="destructive">{change(delete, Action::Delete)}</div>
-        }
-        .into_any()
-    };
-
-    popup_menu("All actions on this item", "item-menu", close, body)
+    popup_menu("All actions on this item", "item-menu", close, choices)
 }
 
+fn dead_letter_choices(context: QueueContext, item: Memo<Option<Item>>) -> AnyView {
+    let choice = |control: ItemControl, action: fn(Target) -> Action| {
+        item_choice(
+            context,
+            item,
+            control,
+            |_| None,
+            move |target| Some(action(target)),
+        )
+    };
+
+    view! {
+        {choice(REPLAY, Action::Replay)}
+        <div class="destructive">{choice(DELETE, Action::Delete)}</div>
+    }
+    .into_any()
+}
+
+fn queue_choices(context: QueueContext, item: Memo<Option<Item>>) -> AnyView {
+    let actionable = context.actionable_item(item);
+    let choice = |control: ItemControl, action: fn(Target) -> Action| {
+        item_choice(context, actionable, control, refuse_taken, move |target| {
+            Some(action(target))
+        })
+    };
+
+    view! {
+        {choice(MOVE_TO_END, |target| Action::Requeue(target.into()))}
+        {choice(MOVE_TO_FRONT, |target| Action::Requeue(Requeue { to: QueueEnd::Head, ..target.into() }))}
+        {context.supports_priorities().then(|| priority_choice(context, actionable))}
+        {context.supports_delays().then(|| delay_choices(context, actionable))}
+        {context.records_consumers().then(|| give_back_choices(context, item))}
+        {choice(DEAD_LETTER, |target| Action::DeadLetter(DeadLetter { target, to: None }))}
+        <div class="destructive">{choice(DELETE, Action::Delete)}</div>
+    }
+    .into_any()
+}
+
+fn give_back_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
+    let choice = |control: ItemControl, to: ReturnPosition| {
+        item_choice(context, item, control, refuse_not_taken, move |target| {
+            Some(Action::GiveBack(GiveBack {
+                target,
+                to,
+                force: false,
+            }))
+        })
+    };
+
+    view! {
+        {choice(GIVE_BACK, ReturnPosition::Same)}
+        {choice(GIVE_BACK_TO_END, ReturnPosition::Tail)}
+    }
+}
+
+fn refuse_taken(item: &Item) -> Option<&'static str> {
+    item.taken_by.is_some().then_some(text::ITEM_TAKEN)
+}
+
+fn refuse_not_taken(item: &Item) -> Option<&'static str> {
+    item.taken_by
+        .is_none()
+        .then_some("No consumer has taken this item.")
+}
+
+/// `item_reason` says why the action is disabled for this item. `action` returns `None` while its input is missing.
 fn item_choice(
     context: QueueContext,
     item: Memo<Option<Item>>,
-    (testid, permission, label): MenuEntry,
+    control: ItemControl,
     item_reason: impl Fn(&Item) -> Option<&'static str> + Send + Sync + 'static,
     action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> impl IntoView {
     let reviews = expect_context::<Reviews>();
     let disabled_reason = Memo::new(move |_| {
-        context.action_disabled_reason(permission).or_else(|| {
-            let item = item.read();
-            item.as_ref()
-                .map_or(Some(text::ITEM_GONE), &item_reason)
-                .map(str::to_owned)
-        })
+        context
+            .action_disabled_reason(control.permission)
+            .or_else(|| {
+                let item = item.read();
+                item.as_ref()
+                    .map_or(Some(text::ITEM_GONE), &item_reason)
+                    .map(str::to_owned)
+            })
     });
 
     let press = move || {
@@ -142,7 +199,7 @@ fn item_choice(
         reviews.start_next(context.path.get_value(), action, Some(seen));
     };
 
-    menu_choice(testid, label, disabled_reason, press)
+    menu_choice(control.testid, control.label, disabled_reason, press)
 }
 
 fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
@@ -158,14 +215,9 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
     let number = move || typed.read().trim().parse::<i32>().ok();
 
     let item_reason = move |item: &Item| {
-        if item.taken_by.is_some() {
-            Some(text::ITEM_TAKEN)
-        } else {
-            number().is_none().then_some("Enter a whole number.")
-        }
+        refuse_taken(item).or_else(|| number().is_none().then_some("Enter a whole number."))
     };
 
-    let entry = ("item-priority", Permission::Requeue, "Change priority…");
     view! {
         <div class="item-with">
             <input
@@ -177,7 +229,7 @@ fn priority_choice(context: QueueContext, item: Memo<Option<Item>>) -> impl Into
                 data-testid="item-priority-field"
                 bind:value=typed
             />
-            {item_choice(context, item, entry, item_reason, move |target| {
+            {item_choice(context, item, CHANGE_PRIORITY, item_reason, move |target| {
                 let priority = untrack(number);
                 Some(Action::Requeue(Requeue { priority: Some(priority?), ..target.into() }))
             })}
@@ -189,16 +241,10 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
     let typed = RwSignal::new(String::new());
     let time = move || parse_local_time(&typed.read());
 
-    let item_reason = move |item: &Item, missing: bool| {
-        if item.taken_by.is_some() {
-            Some(text::ITEM_TAKEN)
-        } else {
-            missing.then_some("Enter a date and time.")
-        }
+    let delay_reason = move |item: &Item| {
+        let missing = time().is_none().then_some("Enter a date and time.");
+        refuse_taken(item).or(missing)
     };
-
-    let now_entry = ("item-now", Permission::Requeue, "Make available now…");
-    let time_entry = ("item-time", Permission::Requeue, "Delay until this time…");
 
     let due = |target: Target, due| {
         Some(Action::Requeue(Requeue {
@@ -208,7 +254,7 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
     };
 
     view! {
-        {item_choice(context, item, now_entry, move |item| item_reason(item, false), move |target| {
+        {item_choice(context, item, MAKE_AVAILABLE, refuse_taken, move |target| {
             due(target, Due::Now)
         })}
         <div class="item-with">
@@ -219,7 +265,7 @@ fn delay_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoVi
                 data-testid="item-time-field"
                 bind:value=typed
             />
-            {item_choice(context, item, time_entry, move |item| item_reason(item, time().is_none()), move |target| {
+            {item_choice(context, item, DELAY, delay_reason, move |target| {
                 due(target, Due::At(untrack(time)?))
             })}
         </div>
