@@ -35,7 +35,7 @@ pub(crate) struct RecipeForm {
     runbook: RwSignal<String>,
     /// The saved recipe that is being edited.
     edited_name: RwSignal<Option<String>>,
-    first: NodeRef<leptos::html::Input>,
+    name_input: NodeRef<leptos::html::Input>,
 }
 
 impl RecipeForm {
@@ -55,7 +55,7 @@ impl RecipeForm {
             note: RwSignal::default(),
             runbook: RwSignal::default(),
             edited_name: RwSignal::new(None),
-            first: NodeRef::new(),
+            name_input: NodeRef::new(),
         }
     }
 
@@ -72,6 +72,7 @@ impl RecipeForm {
             IdentityDecoder::Json(pointer) => (IdentityDecoder::Json(String::new()), pointer),
             other => (other, String::new()),
         };
+
         self.name.set(declaration.name.clone());
         self.path.set(declaration.path.clone());
         self.kind.set(declaration.kind);
@@ -86,18 +87,14 @@ impl RecipeForm {
             field.set(text.clone().unwrap_or_default());
         }
 
-        self.capacity.set(
-            declaration
-                .capacity
-                .map(|capacity| capacity.to_string())
-                .unwrap_or_default(),
-        );
+        let capacity = declaration.capacity.map(|capacity| capacity.to_string());
+        self.capacity.set(capacity.unwrap_or_default());
         self.identity.set(identity);
         self.pointer.set(pointer);
         self.persistent.set(declaration.persistent);
         self.unique.set(declaration.unique_names);
         self.edited_name.set(Some(declaration.name.clone()));
-        set_focus(self.first.get_untracked());
+        set_focus(self.name_input.get_untracked());
     }
 
     pub(crate) fn prefill(self, route: &Route) {
@@ -225,63 +222,110 @@ pub(crate) fn recipe_form(form: RecipeForm, recipes: Fetch<RecipesBody>) -> impl
     }
 }
 
-fn form_fields(form: RecipeForm) -> impl IntoView {
-    let input = move |label: &'static str,
-                      hint: &'static str,
-                      help: Option<Signal<&'static str>>,
-                      field: RwSignal<String>,
-                      testid: &'static str| {
-        let first = if testid == "recipe-name" {
-            form.first
-        } else {
-            NodeRef::new()
-        };
+#[derive(Clone, Copy)]
+struct TextInput {
+    label: &'static str,
+    hint: &'static str,
+    help: Option<&'static str>,
+    testid: &'static str,
+}
 
-        view! {
-            <label class="form-field">
-                <span>{label}</span>
-                <input
-                    node_ref=first
-                    class="mono"
-                    type="text"
-                    placeholder=hint
-                    autocomplete="off"
-                    autocapitalize="off"
-                    spellcheck="false"
-                    data-testid=testid
-                    bind:value=field
-                />
-                {help.map(|help| view! { <span class="help">{help}</span> })}
-            </label>
-        }
+const NAME: TextInput = TextInput {
+    label: "Name",
+    hint: "billing-locks",
+    help: None,
+    testid: "recipe-name",
+};
+const DIRECTORIES: TextInput = TextInput {
+    label: "Directories",
+    hint: "/app/locks/*",
+    help: Some(text::DIRECTORIES_HELP),
+    testid: "recipe-path",
+};
+const MEMBERS: TextInput = TextInput {
+    label: "Member names",
+    hint: "lock-(?<sequence>\\d{10})",
+    help: None,
+    testid: "recipe-members",
+};
+const READERS: TextInput = TextInput {
+    label: "Reader names",
+    hint: "read-.*",
+    help: Some("Regular expression for members that request a read lock."),
+    testid: "recipe-readers",
+};
+const CAPACITY: TextInput = TextInput {
+    label: "Maximum number of holders",
+    hint: "3",
+    help: None,
+    testid: "recipe-capacity",
+};
+const POINTER: TextInput = TextInput {
+    label: "JSON pointer",
+    hint: "/owner/host",
+    help: None,
+    testid: "recipe-pointer",
+};
+const NOTE: TextInput = TextInput {
+    label: "Note",
+    hint: "Ask the billing team first.",
+    help: Some(text::NOTE_HELP),
+    testid: "recipe-note",
+};
+const RUNBOOK: TextInput = TextInput {
+    label: "Runbook",
+    hint: "https://wiki.example.com/billing",
+    help: None,
+    testid: "recipe-runbook",
+};
+
+/// `help` takes the place of the input's own, because it may depend on other fields.
+fn text_field(
+    input: &TextInput,
+    field: RwSignal<String>,
+    help: Option<Signal<&'static str>>,
+    element: NodeRef<leptos::html::Input>,
+) -> impl IntoView + use<> {
+    let TextInput {
+        label,
+        hint,
+        testid,
+        ..
+    } = *input;
+
+    view! {
+        <label class="form-field">
+            <span>{label}</span>
+            <input
+                node_ref=element
+                class="mono"
+                type="text"
+                placeholder=hint
+                autocomplete="off"
+                autocapitalize="off"
+                spellcheck="false"
+                data-testid=testid
+                bind:value=field
+            />
+            {help.map(|help| view! { <span class="help">{help}</span> })}
+        </label>
+    }
+}
+
+fn form_fields(form: RecipeForm) -> impl IntoView {
+    let input = |input: TextInput, field: RwSignal<String>| {
+        text_field(&input, field, input.help.map(Signal::from), NodeRef::new())
     };
 
     let kind = Memo::new(move |_| form.kind.get());
     let kind_field = move || match kind.get() {
-        Some(DeclaredKind::ReadWrite) => {
-            let help = Some("Regular expression for members that request a read lock.".into());
-            input(
-                "Reader names",
-                "read-.*",
-                help,
-                form.readers,
-                "recipe-readers",
-            )
-            .into_any()
-        }
-        Some(DeclaredKind::Semaphore) => input(
-            "Maximum number of holders",
-            "3",
-            None,
-            form.capacity,
-            "recipe-capacity",
-        )
-        .into_any(),
+        Some(DeclaredKind::ReadWrite) => input(READERS, form.readers).into_any(),
+        Some(DeclaredKind::Semaphore) => input(CAPACITY, form.capacity).into_any(),
         _ => ().into_any(),
     };
 
     let is_lock = Memo::new(move |_| !is_queue(kind.get()));
-    let help = Signal::derive(move || match kind.get() {
+    let members_help = Signal::derive(move || match kind.get() {
         Some(DeclaredKind::PriorityQueue) => text::MEMBERS_PRIORITY_HELP,
         _ => text::MEMBERS_HELP,
     });
@@ -296,31 +340,24 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
     };
 
     let pointer = move || {
-        matches!(*form.identity.read(), IdentityDecoder::Json(_)).then(|| {
-            input(
-                "JSON pointer",
-                "/owner/host",
-                None,
-                form.pointer,
-                "recipe-pointer",
-            )
-        })
+        let is_json = matches!(*form.identity.read(), IdentityDecoder::Json(_));
+        is_json.then(|| input(POINTER, form.pointer))
     };
 
     view! {
         <form class="trial-form" on:submit=|event| event.prevent_default()>
-            {input("Name", "billing-locks", None, form.name, "recipe-name")}
+            {text_field(&NAME, form.name, None, form.name_input)}
             {select_field("Type", &text::DECLARED_KINDS, form.kind, "recipe-kind")}
-            {input("Directories", "/app/locks/*", Some(text::DIRECTORIES_HELP.into()), form.path, "recipe-path")}
-            {input("Member names", "lock-(?<sequence>\\d{10})", Some(help), form.members, "recipe-members")}
+            {input(DIRECTORIES, form.path)}
+            {text_field(&MEMBERS, form.members, Some(members_help), NodeRef::new())}
             {dynamic(kind_field)}
             {dynamic(move || is_lock.get().then(identity))}
             {dynamic(pointer)}
             {dynamic(move || is_lock.get().then(|| checkbox("Members are persistent znodes", None, form.persistent)))}
             {checkbox("Names are never reused", Some(text::UNIQUE_HELP), form.unique)}
             {checkbox("Disable actions", Some(text::ACTIONS_OFF_HELP), form.actions_off)}
-            {input("Note", "Ask the billing team first.", Some(text::NOTE_HELP.into()), form.note, "recipe-note")}
-            {input("Runbook", "https://wiki.example.com/billing", None, form.runbook, "recipe-runbook")}
+            {input(NOTE, form.note)}
+            {input(RUNBOOK, form.runbook)}
         </form>
     }
 }
@@ -478,18 +515,16 @@ fn save_button(
         };
 
         let replaced_name = form.edited_name.get_untracked();
-        let verb = match replaced_name {
-            Some(_) => "Changed",
-            None => "Saved",
-        };
 
         toasts.run_exclusive(is_saving, async move {
             api::save_recipe(&declaration, replaced_name.as_deref()).await?;
 
             let name = &declaration.name;
-            toasts.show_success(format!(
-                "{verb} declared.{name}. The tree is being scanned again."
-            ));
+            toasts.show_success(match replaced_name {
+                Some(_) => format!("Changed declared.{name}. The tree is being scanned again."),
+                None => format!("Saved declared.{name}. The tree is being scanned again."),
+            });
+
             form.clear();
             recipes.refetch();
             Ok(())

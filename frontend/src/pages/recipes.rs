@@ -212,11 +212,12 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
         }
     };
 
-    let group = |queues: bool| {
-        let is_in_group =
-            |recipe: &&BuiltInRecipe| matches!(recipe.kind, RecipeKind::Queue(_)) == queues;
-        let rows: Vec<_> = recipes.iter().filter(is_in_group).map(row).collect();
-        let title = if queues { "Queues" } else { "Locks" };
+    let (queues, locks) = recipes
+        .iter()
+        .partition::<Vec<_>, _>(|recipe| matches!(recipe.kind, RecipeKind::Queue(_)));
+
+    let group = |title: &'static str, recipes: Vec<&BuiltInRecipe>| {
+        let rows: Vec<_> = recipes.into_iter().map(row).collect();
 
         (!rows.is_empty()).then(|| {
             view! {
@@ -238,7 +239,7 @@ fn recipe_catalogue(recipes: &[BuiltInRecipe]) -> impl IntoView + use<> {
                     <th scope="col">"Znodes"</th>
                 </tr>
             </thead>
-            {group(false)} {group(true)}
+            {group("Locks", locks)} {group("Queues", queues)}
         </table>
     }
 }

@@ -45,9 +45,9 @@ pub(crate) fn session_page(id: String) -> AnyView {
         }
         DetailState::Found => view! {
             {session_figures(session)}
-            {membership_section("Held locks", "No locks held.", holds, Some(session_id))}
-            {membership_section("Waiting for", "Not waiting for any lock.", waits, None)}
-            {ephemerals(own_znodes, session)}
+            {membership_section(Relation::Holds, session_id, holds)}
+            {membership_section(Relation::WaitsFor, session_id, waits)}
+            {ephemeral_section(own_znodes, session)}
         }
         .into_any(),
     };
@@ -170,94 +170,126 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
     }
 }
 
-/// The locks that the session holds (if `holder` is set) or waits for.
-fn membership_section(
-    title: &'static str,
-    empty_text: &'static str,
-    memberships: Memo<Vec<LockMembership>>,
-    holder: Option<SessionId>,
-) -> impl IntoView {
-    let holding = holder.is_some();
-    let router = expect_context::<Router>();
+/// What a session has to do with a lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Relation {
+    Holds,
+    WaitsFor,
+}
 
-    let key = |membership: &LockMembership| {
-        (
-            membership.lock.to_string(),
-            membership.member.path.to_string(),
-        )
-    };
+/// The paths of a lock and of the session's znode in it.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct MembershipKey {
+    lock: String,
+    member: String,
+}
 
-    let keys =
-        move || memberships.with(|memberships| memberships.iter().map(key).collect::<Vec<_>>());
-
-    let row = move |(lock, member): (String, String)| {
-        let path = lock.clone();
-        let membership = latest(move || {
-            let is_same = |membership: &&LockMembership| {
-                membership.lock.as_str() == path && membership.member.path.as_str() == member
-            };
-            memberships.read().iter().find(is_same).cloned()
-        });
-
-        let facts = move || {
-            let LockMembership { member, kind, .. } = membership.get()?;
-            Some(
-                view! { <span class="soft">{text::mode(member.mode).unwrap_or(text::lock_kind(kind))}</span> },
-            )
-        };
-
-        let blocked = move || {
-            let count = membership.read().as_ref()?.waiter_count;
-            let kind = membership.read().as_ref()?.kind;
-            (holding && count > 0)
-                .then(|| view! { <span class="num tail">{text::waiters(kind, count)}</span> })
-        };
-
-        let has_no_stat = move || {
-            let membership = membership.read();
-            membership
-                .as_ref()
-                .is_some_and(|membership| !membership.member.has_stat())
-        };
-
-        let button = holding.then(|| release_membership(membership));
-
-        view! {
-            <li
-                class="line"
-                data-row=""
-                tabindex="0"
-                data-testid=if holding { "session-holds" } else { "session-waits" }
-                data-path=lock.clone()
-            >
-                <span class=if holding { "marker holds" } else { "marker waits" } aria-hidden="true"></span>
-                <a class="link mono grow" href=router.live_href(Page::Lock(lock.clone()))>{path_text(&lock)}</a>
-                {dynamic(facts)}
-                {dynamic(blocked)}
-                <span class="queued soft">
-                    {if holding { "queued" } else { "waiting for" }} " "
-                    {lower_bound_sign(has_no_stat)}
-                    {elapsed(move || membership.read().as_ref().map(|membership| membership.member.created))}
-                    {holding.then_some(" ago")}
-                </span>
-                {button}
-            </li>
+impl MembershipKey {
+    fn of(membership: &LockMembership) -> Self {
+        Self {
+            lock: membership.lock.to_string(),
+            member: membership.member.path.to_string(),
         }
+    }
+
+    fn matches(&self, membership: &LockMembership) -> bool {
+        membership.lock.as_str() == self.lock && membership.member.path.as_str() == self.member
+    }
+}
+
+fn membership_section(
+    relation: Relation,
+    session: SessionId,
+    memberships: Memo<Vec<LockMembership>>,
+) -> impl IntoView {
+    let (title, empty_text) = match relation {
+        Relation::Holds => ("Held locks", "No locks held."),
+        Relation::WaitsFor => ("Waiting for", "Not waiting for any lock."),
     };
 
-    let button = holder
-        .map(|session| view! { <span class="more">{evict_button(session, memberships)}</span> });
+    let keys = move || {
+        memberships
+            .read()
+            .iter()
+            .map(MembershipKey::of)
+            .collect::<Vec<_>>()
+    };
+    let row = move |key: MembershipKey, _| membership_row(relation, memberships, key);
+
+    let button = (relation == Relation::Holds)
+        .then(|| view! { <span class="more">{evict_button(session, memberships)}</span> });
     let is_empty = move || memberships.read().is_empty();
     let list = view! {
-        <ul class="lines">{keyed_rows(keys, move |key, _| row(key))}</ul>
+        <ul class="lines">{keyed_rows(keys, row)}</ul>
         {dynamic(move || is_empty().then(|| absence_note(empty_text)))}
     };
     section(title, button, list)
 }
 
-fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) -> impl IntoView {
+fn membership_row(
+    relation: Relation,
+    memberships: Memo<Vec<LockMembership>>,
+    key: MembershipKey,
+) -> impl IntoView {
     let router = expect_context::<Router>();
-    let all = RwSignal::new(false);
+    let holding = relation == Relation::Holds;
+    let lock = key.lock.clone();
+    let membership = latest(move || {
+        let memberships = memberships.read();
+        memberships.iter().find(|other| key.matches(other)).cloned()
+    });
+
+    let facts = move || {
+        let LockMembership { member, kind, .. } = membership.get()?;
+        let label = text::mode(member.mode).unwrap_or(text::lock_kind(kind));
+        Some(view! { <span class="soft">{label}</span> })
+    };
+
+    let blocked = move || {
+        let count = membership.read().as_ref()?.waiter_count;
+        let kind = membership.read().as_ref()?.kind;
+        (holding && count > 0)
+            .then(|| view! { <span class="num tail">{text::waiters(kind, count)}</span> })
+    };
+
+    let has_no_stat = move || {
+        let membership = membership.read();
+        membership
+            .as_ref()
+            .is_some_and(|membership| !membership.member.has_stat())
+    };
+
+    let button = holding.then(|| release_membership(membership));
+
+    view! {
+        <li
+            class="line"
+            data-row=""
+            tabindex="0"
+            data-testid=if holding { "session-holds" } else { "session-waits" }
+            data-path=lock.clone()
+        >
+            <span class=if holding { "marker holds" } else { "marker waits" } aria-hidden="true"></span>
+            <a class="link mono grow" href=router.live_href(Page::Lock(lock.clone()))>{path_text(&lock)}</a>
+            {dynamic(facts)}
+            {dynamic(blocked)}
+            <span class="queued soft">
+                {if holding { "queued" } else { "waiting for" }} " "
+                {lower_bound_sign(has_no_stat)}
+                {elapsed(move || membership.read().as_ref().map(|membership| membership.member.created))}
+                {holding.then_some(" ago")}
+            </span>
+            {button}
+        </li>
+    }
+}
+
+fn ephemeral_section(
+    own_znodes: Memo<Vec<ZnodePath>>,
+    session: Memo<Option<Session>>,
+) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let shows_all = RwSignal::new(false);
 
     let count = move || {
         session
@@ -266,7 +298,7 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
             .map_or(0, |session| session.ephemerals as usize)
     };
 
-    let limit = move || match all.get() {
+    let limit = move || match shows_all.get() {
         true => usize::MAX,
         false => INITIAL_ZNODES,
     };
@@ -291,8 +323,8 @@ fn ephemerals(own_znodes: Memo<Vec<ZnodePath>>, session: Memo<Option<Session>>) 
     let rest = move || {
         let loaded = own_znodes.read().len();
         let rest = count().saturating_sub(loaded.min(limit()));
-        let can_show = !all.get() && loaded > INITIAL_ZNODES;
-        (rest > 0).then(|| view! { <p class="footnote">{show_more(rest, all, can_show)}</p> })
+        let can_show = !shows_all.get() && loaded > INITIAL_ZNODES;
+        (rest > 0).then(|| view! { <p class="footnote">{show_more(rest, shows_all, can_show)}</p> })
     };
 
     let hint = move || (count() > 0).then_some("Deleted when the session ends.");

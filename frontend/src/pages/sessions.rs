@@ -11,19 +11,39 @@ use crate::pages::session::{data_sources, session_page, session_timeout};
 use crate::router::Page;
 use crate::text;
 
+/// Shows whether a session holds a lock or waits for one.
+struct Marker {
+    class: &'static str,
+    /// For screen readers.
+    label: &'static str,
+}
+
+impl Marker {
+    fn of(session: Option<&Session>) -> Self {
+        match session {
+            Some(session) if !session.holds.is_empty() => Self {
+                class: "marker holds",
+                label: "Holds",
+            },
+            Some(session) if !session.waits.is_empty() => Self {
+                class: "marker waits",
+                label: "Waits for",
+            },
+            _ => Self {
+                class: "marker none",
+                label: "",
+            },
+        }
+    }
+}
+
 const COLUMNS: &[Column<Row<Session>>] = &[
     Column::untitled("c-marker", "State", |session| {
-        let state = move || {
-            session.with(|session| match session {
-                Some(session) if !session.holds.is_empty() => ("marker holds", "Holds"),
-                Some(session) if !session.waits.is_empty() => ("marker waits", "Waits for"),
-                _ => ("marker none", ""),
-            })
-        };
+        let marker = move || Marker::of(session.read().as_ref());
 
         view! {
-            <span class=move || state().0 aria-hidden="true"></span>
-            <span class="hidden-label">{dynamic(move || state().1)}</span>
+            <span class=move || marker().class aria-hidden="true"></span>
+            <span class="hidden-label">{dynamic(move || marker().label)}</span>
         }
         .into_any()
     }),

@@ -36,12 +36,14 @@ pub(crate) fn SignIn() -> impl IntoView {
     let content = move || {
         visitor.with(|load| match load {
             Load::Pending | Load::Ready(Visitor::Redirected) => skeleton(3),
-            Load::Failed(error) => unavailable(
-                "The console does not answer",
-                &error.message(),
-                "Try again",
-                try_again,
-            ),
+            Load::Failed(error) => {
+                let notice = Notice {
+                    title: "The console does not answer",
+                    body: &error.message(),
+                    button: "Try again",
+                };
+                notice.view(try_again)
+            }
             Load::Ready(Visitor::SignedIn) => open_console_button(),
             Load::Ready(Visitor::Anonymous(method)) => method_view(method, try_again),
         })
@@ -79,18 +81,8 @@ async fn load_visitor() -> Result<Visitor, ApiError> {
 fn method_view(method: &LoginMethod, try_again: impl Fn() + 'static) -> AnyView {
     match (method.mode, &method.start) {
         (AuthMode::Oidc, Some(start)) => provider_link(start),
-        (AuthMode::Proxy, _) => unavailable(
-            "Not signed in by the proxy",
-            text::SIGN_IN_PROXY_BODY,
-            "Try again",
-            try_again,
-        ),
-        (AuthMode::None, _) => unavailable(
-            "Sign-in is disabled",
-            text::SIGN_IN_NONE_BODY,
-            "Open console",
-            leave_sign_in_page,
-        ),
+        (AuthMode::Proxy, _) => NO_PROXY_USER.view(try_again),
+        (AuthMode::None, _) => SIGN_IN_DISABLED.view(leave_sign_in_page),
         _ => password_form().into_any(),
     }
 }
@@ -212,18 +204,37 @@ fn provider_link(start: &str) -> AnyView {
     .into_any()
 }
 
-fn unavailable(
+/// Takes the place of the form if the user cannot sign in here.
+struct Notice<'a> {
     title: &'static str,
-    body: &str,
-    label: &'static str,
-    press: impl Fn() + 'static,
-) -> AnyView {
-    view! {
-        <div class="sign-in-form" data-testid="sign-in-dead-end">
-            <h2>{title}</h2>
-            <p class="soft">{body.to_owned()}</p>
-            <button type="button" class="button" autofocus=true on:click=move |_| press()>{label}</button>
-        </div>
+    body: &'a str,
+    button: &'static str,
+}
+
+const NO_PROXY_USER: Notice<'static> = Notice {
+    title: "Not signed in by the proxy",
+    body: text::SIGN_IN_PROXY_BODY,
+    button: "Try again",
+};
+const SIGN_IN_DISABLED: Notice<'static> = Notice {
+    title: "Sign-in is disabled",
+    body: text::SIGN_IN_NONE_BODY,
+    button: "Open console",
+};
+
+impl Notice<'_> {
+    fn view(&self, press: impl Fn() + 'static) -> AnyView {
+        let title = self.title;
+        let body = self.body.to_owned();
+        let label = self.button;
+
+        view! {
+            <div class="sign-in-form" data-testid="sign-in-dead-end">
+                <h2>{title}</h2>
+                <p class="soft">{body}</p>
+                <button type="button" class="button" autofocus=true on:click=move |_| press()>{label}</button>
+            </div>
+        }
+        .into_any()
     }
-    .into_any()
 }
