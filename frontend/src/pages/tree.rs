@@ -100,7 +100,7 @@ pub(crate) fn Tree() -> impl IntoView {
         dialogs,
     };
 
-    directories.load("/", 0, None);
+    directories.open("/");
     Effect::new(move || {
         let listing = listing.get();
         untrack(|| directories.set_listing(listing));
@@ -127,15 +127,9 @@ pub(crate) fn Tree() -> impl IntoView {
         None => empty_state(Icon::TREE, "No znode selected", text::CHOOSE_BODY),
     };
 
-    let dialog = move || match dialogs.get()? {
-        TreeDialog::Menu(path) => Some(untrack(|| menu_dialog(dialogs, path))),
-        TreeDialog::Create(parent) => Some(untrack(|| create_dialog(dialogs, parent))),
-        TreeDialog::Transfer(draft) => Some(untrack(|| {
-            transfer_dialog(draft, move || dialogs.set(None))
-        })),
-        TreeDialog::Export(path) => {
-            Some(untrack(|| export_dialog(&path, move || dialogs.set(None))))
-        }
+    let dialog = move || {
+        let dialog = dialogs.get()?;
+        Some(untrack(|| dialog_view(dialogs, dialog)))
     };
 
     view! {
@@ -148,6 +142,17 @@ pub(crate) fn Tree() -> impl IntoView {
             <section class="page scrolls" aria-label="Znode">{dynamic(panel)}</section>
         </div>
         {dynamic(dialog)}
+    }
+}
+
+fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
+    let close = move || dialogs.set(None);
+
+    match dialog {
+        TreeDialog::Menu(path) => menu_dialog(dialogs, path),
+        TreeDialog::Create(parent) => create_dialog(dialogs, parent),
+        TreeDialog::Transfer(draft) => transfer_dialog(draft, close),
+        TreeDialog::Export(path) => export_dialog(&path, close),
     }
 }
 
@@ -211,18 +216,27 @@ fn sort_order() -> Memo<ChildSort> {
     Memo::new(move |_| router.option("sort", &ORDERS))
 }
 
+/// A selected znode with the directory that the filter applies to.
+#[derive(PartialEq)]
+struct FilterScope {
+    selected: Option<String>,
+    directory: Option<String>,
+}
+
 /// The selected znode, or its parent if it has no children. `None` until this is known.
 fn filtered_directory(
     directories: OpenDirectories,
     selected: Memo<Option<String>>,
 ) -> Memo<Option<String>> {
-    type Directory = (Option<String>, Option<String>);
-
     let router = expect_context::<Router>();
-    let known = Memo::new(move |before: Option<&Directory>| {
+    let scope = Memo::new(move |before: Option<&FilterScope>| {
         let selected = selected.get();
         let Some(path) = selected.as_deref().filter(|path| *path != "/") else {
-            return (selected, Some("/".to_owned()));
+            let directory = Some("/".to_owned());
+            return FilterScope {
+                selected,
+                directory,
+            };
         };
 
         let directory = match directories.child(path) {
@@ -230,14 +244,17 @@ fn filtered_directory(
             Some(_) => Some(path.to_owned()),
             // The filter may hide the znode itself.
             None => before
-                .filter(|before| before.0 == selected)
-                .and_then(|before| before.1.clone()),
+                .filter(|before| before.selected == selected)
+                .and_then(|before| before.directory.clone()),
         };
 
-        (selected, directory)
+        FilterScope {
+            selected,
+            directory,
+        }
     });
 
-    let directory = Memo::new(move |_| known.get().1);
+    let directory = Memo::new(move |_| scope.read().directory.clone());
 
     // The filter ends when another directory is selected.
     Effect::new(move |before: Option<Option<String>>| {
@@ -258,10 +275,8 @@ fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyVi
     let total = directories.with(directory, |list| list.total)?;
 
     let note = if !listing.query.is_empty() {
-        format!(
-            "{} in {directory}",
-            text::many(u64::from(total), "match", "matches")
-        )
+        let matches = text::many(u64::from(total), "match", "matches");
+        format!("{matches} in {directory}")
     } else if total > ChildSort::MAX_CHILDREN && listing.sort != ChildSort::Name {
         text::SORTED_BY_NAME.to_owned()
     } else {
@@ -314,12 +329,8 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
 
     Effect::new(move || {
         // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
-        if tree
-            .focus
-            .read()
-            .as_ref()
-            .is_some_and(|path| directories.expects(path))
-        {
+        let is_expected = |path: &String| directories.expects(path);
+        if tree.focus.read().as_ref().is_some_and(is_expected) {
             return;
         }
 

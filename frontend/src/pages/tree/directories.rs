@@ -76,8 +76,13 @@ impl OpenDirectories {
         directories
     }
 
-    /// Opens a directory, or loads another part of it.
-    pub(super) fn load(self, path: &str, start: usize, around: Option<&str>) {
+    /// Loads the first children of a directory.
+    pub(super) fn open(self, path: &str) {
+        self.load(path, 0, None);
+    }
+
+    /// Loads the window of a directory that begins at the position `start`, or that contains the child `around`.
+    fn load(self, path: &str, start: usize, around: Option<&str>) {
         let Some(parent) = ZnodePath::parse(path).ok().filter(|_| !is_too_long(path)) else {
             return;
         };
@@ -99,13 +104,13 @@ impl OpenDirectories {
         let mut replaced = None;
         self.windows.update(|windows| match windows.get_mut(path) {
             Some(window) => replaced = window.next.replace(next),
-            None => drop(windows.insert(
-                path.to_owned(),
-                Window {
+            None => {
+                let window = Window {
                     shown: next,
                     next: None,
-                },
-            )),
+                };
+                windows.insert(path.to_owned(), window);
+            }
         });
 
         if let Some(replaced) = replaced {
@@ -168,7 +173,7 @@ impl OpenDirectories {
 
         for path in &open {
             if before.sort != listing.sort || before.query_of(path) != listing.query_of(path) {
-                self.load(path, 0, None);
+                self.open(path);
             }
         }
 
@@ -176,18 +181,14 @@ impl OpenDirectories {
             && !listing.query.is_empty()
             && !open.contains(path)
         {
-            self.load(path, 0, None);
+            self.open(path);
         }
     }
 
     /// Loads another part of a directory if these children are not loaded.
     pub(super) fn follow(self, path: &str, visible: &Range<usize>) {
-        if self
-            .windows
-            .read()
-            .get(path)
-            .is_none_or(|window| window.next.is_some())
-        {
+        let window = self.windows.read().get(path).copied();
+        if window.is_none_or(|window| window.next.is_some()) {
             return;
         }
 

@@ -97,7 +97,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
         after_dialog_closes(move || dialogs.set(Some(TreeDialog::Export(path))));
     };
 
-    let copy = move || {
+    let copy_path = move || {
         spawn_local(async move {
             write_clipboard(&path.get_value()).await;
             close();
@@ -114,17 +114,24 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
         }
     };
 
-    let delete = move || {
-        let (testid, label, action): (_, _, fn(Target) -> Action) = match has_children.get() {
-            true => ("znode-delete-tree", "Delete subtree…", Action::DeleteTree),
-            false => ("znode-delete", "Delete…", Action::Delete),
-        };
-        menu_choice(testid, label, cannot_delete, review(action))
+    let delete = move || match has_children.get() {
+        true => menu_choice(
+            "znode-delete-tree",
+            "Delete subtree…",
+            cannot_delete,
+            review(Action::DeleteTree),
+        ),
+        false => menu_choice(
+            "znode-delete",
+            "Delete…",
+            cannot_delete,
+            review(Action::Delete),
+        ),
     };
 
     let choices = view! {
         {menu_choice("znode-create", "New child znode…", cannot_create, create)}
-        {menu_choice("znode-copy", "Copy path", Memo::new(|_| None), copy)}
+        {menu_choice("znode-copy", "Copy path", Memo::new(|_| None), copy_path)}
         {menu_choice("znode-export", "Export…", Memo::new(|_| None), export)}
         {(!shows_files()).then(|| transfer_choices(dialogs, znode, cannot_create, cannot_delete))}
         <div class="destructive live-only">{dynamic(delete)}</div>

@@ -50,7 +50,7 @@ impl TreeRow {
         if self.is_open.get_untracked() {
             self.tree.directories.close(&path);
         } else {
-            self.tree.directories.load(&path, 0, None);
+            self.tree.directories.open(&path);
         }
     }
 
@@ -90,6 +90,14 @@ impl TreeRow {
     }
 }
 
+/// The place of a row in its directory, for screen readers.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Position {
+    /// From 1.
+    number: usize,
+    siblings: usize,
+}
+
 /// `index` is its position in the list.
 pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> AnyView {
     let path = StoredValue::new(key.clone());
@@ -101,6 +109,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         }
     };
 
+    // The key of a row that is not loaded yet has a character that no path has.
     if key.contains('\0') {
         return view! {
             <div class="row" role="treeitem" aria-busy="true" aria-label="Loading" tabindex=tabindex data-row="">
@@ -119,8 +128,11 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
 
     let position = Memo::new(move |_| {
         let row = tree.rows.read().rows(index.get()..index.get() + 1).pop();
-        row.map(|row| (row.index + 1, row.siblings))
-            .unwrap_or_default()
+        let position = row.map(|row| Position {
+            number: row.index + 1,
+            siblings: row.siblings,
+        });
+        position.unwrap_or_default()
     });
 
     let child = latest(move || tree.directories.child(&path.read_value()));
@@ -164,8 +176,8 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             data-testid="tree-row"
             data-path=key
             attr:aria-level=(depth + 1).to_string()
-            aria-setsize=move || position.get().1.to_string()
-            aria-posinset=move || position.get().0.to_string()
+            aria-setsize=move || position.get().siblings.to_string()
+            aria-posinset=move || position.get().number.to_string()
             aria-expanded=move || has_children.get().then(|| is_open.get().to_string())
             aria-selected=move || is_chosen.get().to_string()
             on:click=move |_| row.choose()
