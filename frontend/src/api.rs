@@ -6,22 +6,19 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
-    CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, PermissionsBody,
-    SignInSession, StepUpRequest, UserBody,
+    CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, StepUpRequest, UserBody,
 };
-use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
-use zooscope_protocol::compare::{ComparedZnode, TreeSource, Upload};
-use zooscope_protocol::history::{IncidentPage, MuteRequest, RecordedPeriod};
+use zooscope_protocol::compare::{TreeSource, Upload};
+use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::operation::{
     ApprovalDecision, Operation, OperationPlanBody, PlanRequest, Requirements,
 };
 use zooscope_protocol::problem::DismissRequest;
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::request::{
-    AuditRequest, ClustersRequest, Download, ProblemRequest, Request,
+    AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
 };
-use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{Declaration, Node, RefusalCode, Timestamp, ZnodePath};
+use zooscope_protocol::{Declaration, RefusalCode, ZnodePath};
 
 use crate::router::{encode, redirect_to_sign_in, site_url};
 
@@ -102,6 +99,13 @@ pub(crate) async fn read_part<T: DeserializeOwned>(
     get(&format!("{API}{}", request.url(cluster))).await
 }
 
+/// The whole URL of a request, for other programs.
+pub(crate) fn absolute_url(cluster: &str, request: &impl Request) -> String {
+    let origin = leptos::prelude::window().location().origin();
+    let path = site_url(&format!("{API}{}", request.url(cluster)));
+    origin.unwrap_or_default() + &path
+}
+
 /// The `href` of a download.
 pub(crate) fn link(cluster: &str, request: &impl Request<Answer = Download>) -> String {
     site_url(&format!("{API}{}", request.url(cluster)))
@@ -115,32 +119,6 @@ pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
 pub(crate) async fn clusters() -> Result<Vec<String>> {
     let clusters: Vec<ClusterName> = read_part("", &ClustersRequest {}).await?;
     Ok(clusters.into_iter().map(|cluster| cluster.name).collect())
-}
-
-pub(crate) async fn node(
-    cluster: &str,
-    path: &str,
-    at: Option<Timestamp>,
-    max_bytes: usize,
-) -> Result<Node> {
-    get(&format!(
-        "{}&bytes={max_bytes}",
-        znode_url(cluster, "node", path, at)
-    ))
-    .await
-}
-
-fn znode_url(cluster: &str, route: &str, path: &str, at: Option<Timestamp>) -> String {
-    format!(
-        "{}/{route}?path={}{}",
-        cluster_url(cluster),
-        encode(path, true),
-        at_parameter(at)
-    )
-}
-
-fn at_parameter(at: Option<Timestamp>) -> String {
-    at.map(|at| format!("&at={at}")).unwrap_or_default()
 }
 
 pub(crate) async fn upload(cluster: &str, content: JsValue) -> Result<Upload> {
@@ -160,73 +138,6 @@ pub(crate) struct ComparedTrees {
     pub(crate) cluster: String,
     pub(crate) source: TreeSource,
     pub(crate) target: ZnodePath,
-}
-
-impl ComparedTrees {
-    /// Leaves out parameters with an empty value.
-    fn url(&self, route: &str, parameters: &[(&str, &str)]) -> String {
-        let source = match &self.source {
-            TreeSource::Upload { upload } => [("upload", upload.as_str()), ("source", "")],
-            TreeSource::Subtree { cluster, path } => [
-                ("source_cluster", cluster.as_deref().unwrap_or_default()),
-                ("source", path.as_str()),
-            ],
-        };
-
-        let target = encode(self.target.as_str(), true);
-        let mut url = format!("{}/{route}?path={target}", cluster_url(&self.cluster));
-        for (key, value) in source.iter().chain(parameters) {
-            if !value.is_empty() {
-                url.push_str(&format!("&{key}={}", encode(value, true)));
-            }
-        }
-
-        url
-    }
-}
-
-/// `path` is in the target.
-pub(crate) async fn compared_znode(trees: ComparedTrees, path: String) -> Result<ComparedZnode> {
-    get(&trees.url("compare/znode", &[("znode", &path)])).await
-}
-
-pub(crate) async fn search(
-    cluster: &str,
-    query: &str,
-    at: Option<Timestamp>,
-    all_data: bool,
-    after: Option<&ZnodePath>,
-    limit: usize,
-) -> Result<SearchPage> {
-    let after = after
-        .map(|after| format!("&after={}", encode(after.as_str(), true)))
-        .unwrap_or_default();
-    let query = encode(query, true);
-    let at = at_parameter(at);
-
-    get(&format!(
-        "{}/search?q={query}&all_data={all_data}&limit={limit}{after}{at}",
-        cluster_url(cluster)
-    ))
-    .await
-}
-
-pub(crate) async fn recorded_period(cluster: &str) -> Result<RecordedPeriod> {
-    get(&format!("{}/history", cluster_url(cluster))).await
-}
-
-/// The newest first. `open` selects open or closed incidents.
-pub(crate) async fn incidents(
-    cluster: &str,
-    open: Option<bool>,
-    limit: usize,
-) -> Result<IncidentPage> {
-    let open = open.map(|open| format!("&open={open}")).unwrap_or_default();
-    get(&format!(
-        "{}/incidents?limit={limit}{open}",
-        cluster_url(cluster)
-    ))
-    .await
 }
 
 /// A report for the post-mortem.
@@ -299,15 +210,11 @@ pub(crate) struct StoredPlan {
 
 /// For the owner of the operation, and for approvers.
 pub(crate) async fn stored_plan(cluster: &str, id: &str) -> Result<StoredPlan> {
-    get(&plan_url(cluster, id)).await
-}
-
-pub(crate) async fn planned_changes(cluster: &str, id: &str, after: u32) -> Result<PlannedChanges> {
-    get(&format!("{}/changes?after={after}", plan_url(cluster, id))).await
-}
-
-pub(crate) async fn change_content(cluster: &str, id: &str, index: u32) -> Result<ChangeContent> {
-    get(&format!("{}/change?index={index}", plan_url(cluster, id))).await
+    let request = OperationRequest {
+        id: id.to_owned(),
+        ..OperationRequest::default()
+    };
+    read_part(cluster, &request).await
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -339,10 +246,6 @@ fn plan_url(cluster: &str, id: &str) -> String {
     format!("{}/plans/{}", cluster_url(cluster), encode(id, false))
 }
 
-pub(crate) async fn session() -> Result<UserBody> {
-    get("/api/v1/session").await
-}
-
 /// The session is a cookie that scripts cannot read.
 pub(crate) async fn sign_in(body: &LoginRequest) -> Result<UserBody> {
     post(LOGIN, body).await
@@ -354,10 +257,6 @@ pub(crate) async fn sign_out() -> Result<()> {
 
 pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
     post("/api/v1/session/step-up", body).await
-}
-
-pub(crate) async fn sign_ins() -> Result<Vec<SignInSession>> {
-    get(SIGN_INS).await
 }
 
 pub(crate) async fn end_sign_in(id: &str) -> Result<()> {
@@ -378,15 +277,6 @@ pub(crate) async fn end_other_sign_ins() -> Result<()> {
 
 pub(crate) async fn freeze(body: &FreezeBody) -> Result<UserBody> {
     post("/api/v1/freeze", body).await
-}
-
-pub(crate) async fn permissions(cluster: &str, path: &str) -> Result<PermissionsBody> {
-    get(&format!(
-        "{}/may?path={}",
-        cluster_url(cluster),
-        encode(path, true)
-    ))
-    .await
 }
 
 pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Result<RecipeTrial> {

@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{SignInSession, UserBody};
+use zooscope_protocol::request::SignInsRequest;
 
 use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
@@ -204,7 +205,7 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
     let toasts = expect_context::<Toasts>();
 
     let user_sessions = UserSessions {
-        sessions: use_fetch(|| Some(()), |()| api::sign_ins()),
+        sessions: use_fetch(|| Some(()), |()| api::read_console(&SignInsRequest {})),
         working: RwSignal::default(),
         toasts,
     };

@@ -7,9 +7,10 @@ use zooscope_protocol::finding::CureKind;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::protection::Protection;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
+use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
-    Action, Confidence, Item, Lock, Member, MemberState, Permission, SessionId, Target, View,
+    Action, Confidence, Item, Lock, Member, MemberState, Node, Permission, SessionId, Target, View,
     ZnodePath,
 };
 
@@ -437,10 +438,14 @@ pub(crate) fn cure_button(
         let cluster = untrack(|| router.cluster());
         let identity = owner(&target);
         toasts.run(async move {
+            let request = NodeRequest {
+                path: target.path.clone(),
+                bytes: Some(1),
+                at: None,
+            };
+
             // If the znode is gone or was replaced, the plan says so.
-            let node = api::node(&cluster, target.path.as_str(), None, 1)
-                .await
-                .ok();
+            let node = api::read_part::<Node>(&cluster, &request).await.ok();
             let mut seen = node
                 .as_ref()
                 .map(expected_node)

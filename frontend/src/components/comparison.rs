@@ -2,8 +2,9 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::compare::{
-    ComparedZnode, Comparison, DifferenceKind, ZnodeContent, ZnodeDifference,
+    ComparedZnode, Comparison, DifferenceKind, TreeSource, ZnodeContent, ZnodeDifference,
 };
+use zooscope_protocol::request::CompareZnodeRequest;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
 use crate::api::{self, ComparedTrees};
@@ -57,7 +58,7 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
         DifferenceKind::Unknown => "masked or unreadable",
     };
 
-    let path = difference.path.to_string();
+    let path = difference.path.clone();
     let is_counter = difference.kind == DifferenceKind::Counter;
     znode_row(&difference.path, label.to_owned(), move || {
         if is_counter {
@@ -66,11 +67,13 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
             );
         }
 
-        let path = path.clone();
+        let cluster = trees.read_value().cluster.clone();
+        let request = znode_request(trees.get_value(), path.clone());
         let znode = use_fetch(
-            || Some(()),
-            move |()| api::compared_znode(trees.get_value(), path.clone()),
+            move || Some((cluster.clone(), request.clone())),
+            |(cluster, request)| async move { api::read(&cluster, &request).await },
         );
+
         loaded(znode, |znode: &ComparedZnode| {
             znode_diff(
                 znode.target.as_ref(),
@@ -79,6 +82,29 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
             )
         })
     })
+}
+
+/// `znode` is in the target.
+fn znode_request(trees: ComparedTrees, znode: ZnodePath) -> CompareZnodeRequest {
+    let without_source = CompareZnodeRequest {
+        path: trees.target,
+        source: None,
+        source_cluster: None,
+        upload: None,
+        znode,
+    };
+
+    match trees.source {
+        TreeSource::Upload { upload } => CompareZnodeRequest {
+            upload: Some(upload),
+            ..without_source
+        },
+        TreeSource::Subtree { cluster, path } => CompareZnodeRequest {
+            source: Some(path),
+            source_cluster: cluster,
+            ..without_source
+        },
+    }
 }
 
 /// `content` is called when the row is opened for the first time.

@@ -5,10 +5,12 @@ use std::time::Duration;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::request::NodeRequest;
 
 use crate::browser::{closest_target, open_dialog, set_focus};
 use crate::components::{Icon, dynamic, icon};
-use crate::router::{Router, UrlOption, encode, site_url};
+use crate::router::{Router, UrlOption};
 use crate::{api, text};
 
 /// Bound to a query parameter.
@@ -292,16 +294,16 @@ pub(crate) fn config_line(reason: &'static str, line: &str) -> AnyView {
 }
 
 pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
-    let origin = window().location().origin().unwrap_or_default();
-    let cluster = expect_context::<Router>()
-        .route_untracked()
-        .map(|route| route.cluster)
-        .unwrap_or_default();
-    let node = format!(
-        "{origin}{}/node?path={}",
-        site_url(&api::cluster_url(&cluster)),
-        encode(path, true)
-    );
+    let cluster = untrack(|| expect_context::<Router>().cluster());
+    let curl = ZnodePath::parse(path).ok().map(|path| {
+        let request = NodeRequest {
+            path,
+            bytes: None,
+            at: None,
+        };
+        let url = api::absolute_url(&cluster, &request);
+        format!("curl -s {}", shell_quote(&url))
+    });
 
     let button = |name: &'static str, what: &'static str, value: String| {
         view! { <span class="copy-of">{name} <CopyButton value what/></span> }
@@ -310,7 +312,7 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
     view! {
         <p class="copies soft">
             {button("zkCli", "command", format!("get -s {}", shell_quote(path)))}
-            {button("curl", "command", format!("curl -s {}", shell_quote(&node)))}
+            {curl.map(|command| button("curl", "command", command))}
         </p>
     }
 }

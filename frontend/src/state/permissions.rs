@@ -3,8 +3,9 @@
 use std::collections::{HashMap, VecDeque};
 
 use leptos::prelude::*;
-use zooscope_protocol::Permission;
 use zooscope_protocol::api::PermissionsBody;
+use zooscope_protocol::request::PermissionsRequest;
+use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::api;
 use crate::router::Router;
@@ -16,8 +17,11 @@ const MAX_PATHS: usize = 512;
 const MAX_QUEUED: usize = 64;
 const MAX_PARALLEL_REQUESTS: usize = 4;
 
-/// A cluster and a path.
-type PathKey = (String, String);
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct PathKey {
+    cluster: String,
+    path: ZnodePath,
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct Permissions {
@@ -79,7 +83,9 @@ impl Permissions {
             return None;
         }
 
-        let key = (cluster, path.to_owned());
+        let path = ZnodePath::parse(path).ok()?;
+        let key = PathKey { cluster, path };
+
         let mut cache = self.cache.write_value();
         if cache.len() >= MAX_PATHS && !cache.contains_key(&key) {
             cache.clear();
@@ -127,7 +133,9 @@ impl Permissions {
     fn serve(self, slot: Slot) {
         let response = use_fetch(
             move || slot.get(),
-            |((cluster, path), _)| async move { api::permissions(&cluster, &path).await },
+            |(PathKey { cluster, path }, _)| async move {
+                api::read(&cluster, &PermissionsRequest { path }).await
+            },
         );
 
         Effect::new(move || {

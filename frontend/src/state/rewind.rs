@@ -6,7 +6,9 @@ use zooscope_protocol::gap::GapCauseCode;
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, ContentionRow, Direction, Incident, RecordingGap,
 };
-use zooscope_protocol::request::{ContentionRequest, HistoryStepRequest};
+use zooscope_protocol::request::{
+    ContentionRequest, HistoryStepRequest, IncidentsRequest, RecordedPeriodRequest,
+};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api::ApiError;
@@ -18,7 +20,7 @@ use crate::{api, text};
 /// How often the newest part of the chart is loaded.
 const REFRESH_INTERVAL_MS: i64 = 30_000;
 const MAX_ROWS: u32 = 50;
-const MAX_INCIDENTS: usize = 200;
+const MAX_INCIDENTS: u32 = 200;
 
 pub(crate) static CHART_SPANS: [UrlOption<i64>; 3] = [
     (HOUR_MS, "hour", "Hour"),
@@ -51,7 +53,7 @@ struct Chart {
 impl Chart {
     async fn load(request: ChartRequest) -> Result<Self, ApiError> {
         let ChartRequest { cluster, range, by } = &request;
-        let period = api::recorded_period(cluster).await;
+        let period = api::read(cluster, &RecordedPeriodRequest {}).await;
         let fitted = range.fitted(period.as_ref().ok().and_then(|period| period.since));
         let is_fitted = fitted != *range;
 
@@ -62,7 +64,12 @@ impl Chart {
             limit: Some(MAX_ROWS),
         };
         let mut map = api::read(cluster, &contention).await?;
-        let incidents = api::incidents(cluster, None, MAX_INCIDENTS).await;
+
+        let newest_incidents = IncidentsRequest {
+            limit: Some(MAX_INCIDENTS),
+            ..IncidentsRequest::default()
+        };
+        let incidents = api::read(cluster, &newest_incidents).await;
 
         let (start, mut recording_gaps) = match period {
             Ok(period) => (period.since, period.gaps),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::request::SearchRequest;
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{RefusalCode, Timestamp, ZnodePath};
 
@@ -44,23 +45,20 @@ struct PageRequest {
 impl PageRequest {
     async fn load(self) -> Result<SearchPage, ApiError> {
         let (cluster, text) = &self.query;
-        let after = self.after.as_ref();
+        let request = SearchRequest {
+            q: text.clone(),
+            all_data: self.all_data,
+            after: self.after.as_ref().map(ToString::to_string),
+            limit: Some(self.budget.matches as u32),
+            at: self.at,
+        };
 
         if let Some(delay) = self.delay {
             sleep(delay).await;
         }
 
         loop {
-            match api::search(
-                cluster,
-                text,
-                self.at,
-                self.all_data,
-                after,
-                self.budget.matches,
-            )
-            .await
-            {
+            match api::read(cluster, &request).await {
                 Err(error) if error.code() == Some(RefusalCode::Busy) => sleep(BUSY_DELAY).await,
                 response => return response,
             }

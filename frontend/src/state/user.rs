@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use zooscope_protocol::api::UserBody;
+use zooscope_protocol::request::CurrentUserRequest;
 
 use crate::api;
 use crate::state::{Clock, ConnectionState, Stream, browser_time_ms, use_fetch};
@@ -33,7 +34,7 @@ impl CurrentUser {
                 let version = stream.permissions_version.get();
                 Some((connected.get(), version, stream.connection_losses.get()))
             },
-            |_| api::session(),
+            |_| api::read_console(&CurrentUserRequest {}),
         );
 
         Effect::new(move || {

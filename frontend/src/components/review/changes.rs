@@ -2,24 +2,40 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::bulk::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
+use zooscope_protocol::request::{ChangeContentRequest, PlannedChangesRequest};
 
 use crate::api;
 use crate::components::{button, dynamic, loaded, znode_diff, znode_row};
 use crate::state::use_fetch;
 
-/// The cluster and the ID of an operation.
-type JobKey = StoredValue<(String, String)>;
+/// The job need not be in the cluster of the page.
+#[derive(Clone, PartialEq)]
+struct JobKey {
+    cluster: String,
+    id: String,
+}
 
 pub(super) fn change_list(cluster: &str, id: &str) -> AnyView {
-    let job = StoredValue::new((cluster.to_owned(), id.to_owned()));
+    let job = StoredValue::new(JobKey {
+        cluster: cluster.to_owned(),
+        id: id.to_owned(),
+    });
+
     view! { <div class="comparison" data-testid="plan-changes">{pages_from(job, 0)}</div> }
         .into_any()
 }
 
-fn pages_from(job: JobKey, after: u32) -> AnyView {
+fn pages_from(job: StoredValue<JobKey>, after: u32) -> AnyView {
     let page = use_fetch(
         move || job.try_get_value(),
-        move |(cluster, id)| async move { api::planned_changes(&cluster, &id, after).await },
+        move |JobKey { cluster, id }| async move {
+            let request = PlannedChangesRequest {
+                id,
+                after: Some(after),
+                limit: None,
+            };
+            api::read(&cluster, &request).await
+        },
     );
 
     loaded(page, move |page: &PlannedChanges| {
@@ -36,14 +52,14 @@ fn pages_from(job: JobKey, after: u32) -> AnyView {
     })
 }
 
-fn change_row(job: JobKey, change: &PlannedChange) -> AnyView {
+fn change_row(job: StoredValue<JobKey>, change: &PlannedChange) -> AnyView {
     let verb = match change.kind {
         WriteKind::Create => "create",
         WriteKind::SetData => "replace data",
         WriteKind::SetAcl => "replace ACL",
         WriteKind::Delete => "delete",
     };
-    let label = match job.read_value().0 == change.cluster {
+    let label = match job.read_value().cluster == change.cluster {
         true => verb.to_owned(),
         false => format!("{verb} in {}", change.cluster),
     };
@@ -52,7 +68,9 @@ fn change_row(job: JobKey, change: &PlannedChange) -> AnyView {
     znode_row(&change.path, label, move || {
         let content = use_fetch(
             move || job.try_get_value(),
-            move |(cluster, id)| async move { api::change_content(&cluster, &id, index).await },
+            move |JobKey { cluster, id }| async move {
+                api::read(&cluster, &ChangeContentRequest { id, index }).await
+            },
         );
         loaded(content, content_view)
     })
