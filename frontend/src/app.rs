@@ -30,7 +30,8 @@ use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
 use crate::state::{
     Clock, ClusterState, ConnectionState, CurrentUser, Fetch, OpenProblems, Operations,
-    Permissions, Reviews, Rewind, Stream, Toasts, show_job_toasts, theme, use_fetch,
+    Permissions, Reviews, Rewind, Stream, Toasts, capabilities, show_job_toasts, shows_files,
+    theme, use_fetch,
 };
 use crate::{api, pages, text};
 
@@ -203,23 +204,27 @@ fn main_content(
     known_clusters: Fetch<Vec<String>>,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
-    let clock = expect_context::<Stream>().clock;
 
-    // Redraw the whole page when the cluster changes, or turns out to be files.
+    // Redraw the whole page when the cluster changes.
     let page = Memo::new(move |_| {
         let route = router.route();
         route.map(|route| (route.cluster, route.page.list_page()))
     });
 
+    // Pages may read these two only once, so redraw the page when they change. They change together.
+    let source = Memo::new(|_| (capabilities(), shows_files()));
+    let is_available = move |page: &Page| {
+        let (capabilities, _) = source.get();
+        page.is_available(capabilities)
+    };
+
     dynamic(move || match (unknown_cluster.get(), page.get()) {
         (Some(message), _) => error_state("Cluster not found", message),
-        (None, Some((_, page))) if clock.files().is_some() && page.needs_live_cluster() => {
-            empty_state(
-                Icon::SERVERS,
-                "Not available for files",
-                text::NEEDS_CLUSTER_BODY,
-            )
-        }
+        (None, Some((_, page))) if !is_available(&page) => empty_state(
+            Icon::SERVERS,
+            "Not available for files",
+            text::NEEDS_CLUSTER_BODY,
+        ),
         (None, Some((_, page))) => page_view(&page),
         (None, None) => match known_clusters.error() {
             Some(error) => error_state("Could not load the clusters", error.message()),

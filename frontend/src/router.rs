@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zooscope_protocol::auth::SignInError;
-use zooscope_protocol::{Event, EventKind, Timestamp};
+use zooscope_protocol::{Capabilities, Event, EventKind, Timestamp};
 
 pub use self::declaration::*;
 #[cfg(target_arch = "wasm32")]
@@ -119,9 +119,13 @@ impl Page {
         }
     }
 
-    /// Whether the page makes no sense for the files of a data directory.
-    pub fn needs_live_cluster(&self) -> bool {
-        matches!(self, Self::Ensemble | Self::Approvals | Self::Audit(_))
+    /// Whether a source with these capabilities has anything to show on the page.
+    pub fn is_available(&self, capabilities: Capabilities) -> bool {
+        match self {
+            Self::Ensemble => capabilities.servers,
+            Self::Approvals | Self::Audit(_) => capabilities.audit_log,
+            _ => true,
+        }
     }
 
     /// The other pages always show the present.
@@ -269,8 +273,8 @@ impl Route {
         self.rewound_to().filter(|_| self.page.has_past())
     }
 
-    /// Like [`Self::moment`], for the files of a data directory. They also have the past of the tree.
-    pub fn moment_in_files(&self) -> Option<Timestamp> {
+    /// Like [`Self::moment`], for a source that also knows the tree of the past.
+    pub fn moment_with_past_tree(&self) -> Option<Timestamp> {
         match self.page {
             Page::Tree(_) | Page::Search => self.rewound_to(),
             _ => self.moment(),
@@ -509,7 +513,7 @@ mod tests {
         let tree = locks.link(Page::Tree(None));
         assert_eq!(tree.href(), "/c/eu/tree?at=2026-03-04T05:06:07.089Z");
         assert_eq!((tree.moment(), tree.rewound_to()), (None, Some(moment)));
-        assert_eq!(tree.moment_in_files(), Some(moment));
+        assert_eq!(tree.moment_with_past_tree(), Some(moment));
         assert_eq!(locks.with(MOMENT, "yesterday").moment(), None);
     }
 

@@ -5,11 +5,11 @@ use zooscope_protocol::View;
 use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::view::Overview;
 
-use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_icon};
+use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_icon, when};
 use crate::connection_status::ConnectionStatus;
 use crate::format::{Level, format_number};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, OpenProblems, Operations, Stream, use_view};
+use crate::state::{ClusterState, OpenProblems, Operations, Stream, capabilities, use_view};
 use crate::text;
 
 /// The number beside a link.
@@ -101,7 +101,13 @@ pub(crate) fn Sidebar() -> impl IntoView {
         more.set(false);
     });
 
-    let item = move |page, symbol, badge| page_link(page, symbol, badge, current);
+    let item = move |page: Page, symbol: Icon, badge: Memo<Option<Badge>>| {
+        let linked = page.clone();
+        when(
+            move || page.is_available(capabilities()),
+            move || page_link(linked.clone(), symbol, badge, current),
+        )
+    };
     let group = |name: &'static str| view! { <p class="rail-group">{name}</p> };
 
     view! {
@@ -143,16 +149,11 @@ fn page_link(
     current: Memo<Option<Page>>,
 ) -> impl IntoView {
     let name = page.name();
-    let class = if page.needs_live_cluster() {
-        "rail-item live-only"
-    } else {
-        "rail-item"
-    };
     let href = expect_context::<Router>().live_href(page.clone());
     let aria_current = move || (current.read().as_ref() == Some(&page)).then_some("page");
 
     view! {
-        <a class=class href=href aria-current=aria_current title=name>
+        <a class="rail-item" href=href aria-current=aria_current title=name>
             {icon(symbol)}
             <span class="rail-label">{name}</span>
             {dynamic(move || badge.get().map(Badge::view))}

@@ -1,7 +1,7 @@
 //! The top bar: cluster, connection state, search and user menu.
 
 use leptos::prelude::*;
-use zooscope_protocol::{FallbackCause, notice};
+use zooscope_protocol::notice;
 
 use crate::app::freeze::FreezeDialogState;
 use crate::app::global_search::GlobalSearch;
@@ -11,7 +11,7 @@ use crate::components::{
 };
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, Rewind, Stream, Theme};
+use crate::state::{ClusterState, Rewind, Stream, Theme, capabilities, shows_files};
 use crate::text;
 
 /// Smaller differences between the clocks are not shown.
@@ -23,7 +23,6 @@ pub(crate) fn TopBar(
     freeze_dialog_state: FreezeDialogState,
 ) -> impl IntoView {
     let stream = expect_context::<Stream>();
-    let cluster = expect_context::<ClusterState>();
 
     let read_only = Memo::new(move |_| {
         if stream
@@ -35,12 +34,8 @@ pub(crate) fn TopBar(
             return Some("Read-only mode: actions are disabled.");
         }
 
-        cluster
-            .info
-            .read()
-            .as_ref()?
-            .is_keeper()
-            .then_some(notice::KEEPER_ACTIONS)
+        // The files of a data directory need no such note.
+        (!capabilities().actions && !shows_files()).then_some(notice::KEEPER_ACTIONS)
     });
 
     let read_only_chip = |reason: &'static str| view! { <span class="chip live-only" title=reason>"read-only"</span> };
@@ -85,12 +80,12 @@ fn FallbackButton() -> impl IntoView {
     dynamic(move || {
         let cause = cause.get()?;
         let explanation = notice::fallback_cause(cause);
-        let is_keeper = cause == FallbackCause::Keeper;
 
         let dialog = move || {
+            let no_actions = (!capabilities().actions).then_some(notice::KEEPER_ACTIONS);
             let content = view! {
                 <p>{prose(explanation)} " " {notice::FALLBACK_EFFECT}</p>
-                <p>"The last scan is " {scan_age()} " old. " {is_keeper.then_some(notice::KEEPER_ACTIONS)}</p>
+                <p>"The last scan is " {scan_age()} " old. " {no_actions}</p>
             };
 
             card_dialog(

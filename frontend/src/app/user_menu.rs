@@ -12,7 +12,7 @@ use crate::components::{
 };
 use crate::format::{browser_name, format_duration};
 use crate::router::{Page, Router, sign_in_url};
-use crate::state::{CurrentUser, Fetch, Load, Toasts, use_fetch};
+use crate::state::{CurrentUser, Fetch, Load, Toasts, capabilities, use_fetch};
 use crate::{api, text};
 
 #[component]
@@ -104,8 +104,6 @@ fn menu_panel(
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let can_step_up = matches!(session.mode, AuthMode::Static | AuthMode::Oidc);
-    let frozen = session.frozen.is_some();
-    let disabled_reason = freeze_disabled_reason(!frozen);
 
     let press_sign_out = move |_| {
         toasts.run(async move {
@@ -124,7 +122,7 @@ fn menu_panel(
     let link = move |page: Page, symbol: Icon| {
         let name = page.name();
         view! {
-            <a class="user-menu-item live-only" href=router.live_href(page) on:click=move |_| open.set(false)>
+            <a class="user-menu-item" href=router.live_href(page) on:click=move |_| open.set(false)>
                 {icon(symbol)} {name}
             </a>
         }
@@ -155,23 +153,11 @@ fn menu_panel(
                 <p class="quiet">{text::signed_in_by(session.mode)}</p>
                 <dl class="facts">{dynamic(last_step_up)}</dl>
             </div>
-            {link(Page::Approvals, Icon::APPROVE)}
-            {link(Page::Audit(None), Icon::AUDIT)}
-            <span class="live-only" title=disabled_reason>
-                <button
-                    type="button"
-                    class="user-menu-item"
-                    data-testid="freeze-button"
-                    prop:disabled=move || disabled_reason().is_some()
-                    aria-description=disabled_reason
-                    on:click=move |_| {
-                        open.set(false);
-                        freeze_dialog_state.set(Some(!frozen));
-                    }
-                >
-                    {icon(Icon::STOP)} {if frozen { "Resume actions…" } else { "Stop all actions…" }}
-                </button>
-            </span>
+            {capabilities().audit_log.then(|| view! {
+                {link(Page::Approvals, Icon::APPROVE)}
+                {link(Page::Audit(None), Icon::AUDIT)}
+                {freeze_button(session, open, freeze_dialog_state)}
+            })}
             {can_step_up.then(|| view! {
                 {button("prove-button", Icon::SHIELD, "Confirm your identity…", step_up_open)}
                 {button("sign-ins-button", Icon::SESSIONS, "Your sessions…", sessions_open)}
@@ -180,6 +166,36 @@ fn menu_panel(
                 </button>
             })}
         </div>
+    }
+    .into_any()
+}
+
+fn freeze_button(
+    session: &UserBody,
+    open: RwSignal<bool>,
+    freeze_dialog_state: FreezeDialogState,
+) -> AnyView {
+    let frozen = session.frozen.is_some();
+    let disabled_reason = freeze_disabled_reason(!frozen);
+
+    let press = move |_| {
+        open.set(false);
+        freeze_dialog_state.set(Some(!frozen));
+    };
+
+    view! {
+        <span title=disabled_reason>
+            <button
+                type="button"
+                class="user-menu-item"
+                data-testid="freeze-button"
+                prop:disabled=move || disabled_reason().is_some()
+                aria-description=disabled_reason
+                on:click=press
+            >
+                {icon(Icon::STOP)} {if frozen { "Resume actions…" } else { "Stop all actions…" }}
+            </button>
+        </span>
     }
     .into_any()
 }

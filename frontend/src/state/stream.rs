@@ -554,8 +554,8 @@ fn has_past(view: &View) -> bool {
     )
 }
 
-/// The files of a data directory also have the past of the tree, and the certainty of each moment.
-fn has_past_in_files(view: &View) -> bool {
+/// These views have a past only if the source has [`Capabilities::past_tree`]. The status then has the certainty of the moment.
+fn needs_past_tree(view: &View) -> bool {
     matches!(view, View::Status | View::Children(_) | View::Node { .. })
 }
 
@@ -596,7 +596,7 @@ pub(crate) fn use_cluster_view(
         let (cluster, view) = view()?;
         let at = if has_past(&view) {
             stream.clock.moment.get()
-        } else if has_past_in_files(&view) {
+        } else if needs_past_tree(&view) {
             stream.clock.tree_moment.get()
         } else {
             None
