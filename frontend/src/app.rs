@@ -183,11 +183,7 @@ fn unknown_cluster_message(
 ) -> Memo<Option<String>> {
     Memo::new(move |_| {
         let cluster_name = router.cluster();
-        let known = stream
-            .server
-            .read()
-            .as_ref()
-            .map(|server| server.clusters.clone());
+        let known = stream.cluster_names();
         let known = known.or_else(|| known_clusters.last_value(Vec::clone))?;
 
         (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
@@ -288,18 +284,16 @@ fn fetch_clusters(router: Router, stream: Stream) -> Fetch<Vec<String>> {
 /// Asks the user to reload after the server was updated.
 fn notify_version_change(stream: Stream) {
     let toasts = expect_context::<Toasts>();
-    Effect::new(move |first: Option<Option<String>>| {
-        let version = stream
-            .server
-            .read()
-            .as_ref()
-            .map(|server| server.version.clone());
-        match first.flatten() {
-            Some(first) if version.as_ref().is_some_and(|version| *version != first) => {
-                toasts.show_message(Level::Warn, text::UPDATED.to_owned());
-                version
-            }
-            first => first.or(version),
+    let known_version = StoredValue::new(None::<String>);
+
+    Effect::new(move || {
+        let Some(version) = stream.server_version() else {
+            return;
+        };
+
+        let previous = known_version.write_value().replace(version.clone());
+        if previous.is_some_and(|previous| previous != version) {
+            toasts.show_message(Level::Warn, text::UPDATED.to_owned());
         }
     });
 }

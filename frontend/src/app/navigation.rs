@@ -206,27 +206,17 @@ fn footer() -> impl IntoView {
         is_known.then(|| text::many(count, "znode", "znodes"))
     };
 
-    let server = move || {
-        cluster
-            .info
-            .read()
-            .as_ref()
-            .and_then(|info| info.server_version.clone())
+    let zookeeper_version = move || {
+        let version = cluster.info.read().as_ref()?.server_version.clone()?;
+        Some(format!("ZooKeeper {version}"))
     };
-
-    let version = move || {
-        stream
-            .server
-            .read()
-            .as_ref()
-            .map(|server| format!("Zooscope {}", server.version))
-    };
+    let own_version = move || Some(format!("Zooscope {}", stream.server_version()?));
 
     view! {
         <div class="rail-foot num">
             <div>{dynamic(znodes)}</div>
-            <div>{dynamic(move || server().map(|version| format!("ZooKeeper {version}")))}</div>
-            <div>{dynamic(version)}</div>
+            <div>{dynamic(zookeeper_version)}</div>
+            <div>{dynamic(own_version)}</div>
         </div>
     }
 }

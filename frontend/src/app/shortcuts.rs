@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::Element;
+use zooscope_protocol::history::Direction;
 
 use crate::browser::{find_element, has_modifier, open_dialog};
 use crate::components::{dialog_head, focus_next_row, focused_row, modal};
@@ -30,8 +31,8 @@ pub(crate) fn listen(router: Router, rewind: Rewind, help: RwSignal<bool>, theme
         match event.key().as_str() {
             key if after_g => handled = open_page_for(router, key),
             "g" => g_pressed.set_value(true),
-            "[" => rewind.step(false),
-            "]" => rewind.step(true),
+            "[" => rewind.step(Direction::Previous),
+            "]" => rewind.step(Direction::Next),
             "?" => help.set(true),
             "t" => theme.update(|theme| *theme = theme.next()),
             "l" | "L" => handled = rewind.leave(),

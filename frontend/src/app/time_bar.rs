@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::history::Incident;
+use zooscope_protocol::history::{Direction, Incident};
 use zooscope_protocol::moment::parse_moment;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
@@ -123,8 +123,8 @@ fn time_bar() -> AnyView {
         None => text::day_and_age(at(), clock.present(), utc_offset_minutes(at())),
     };
 
-    let previous = move || rewind.step(false);
-    let next = move || rewind.step(true);
+    let previous = move || rewind.step(Direction::Previous);
+    let next = move || rewind.step(Direction::Next);
 
     view! {
         <section class="time-bar" aria-label="Time" data-testid="time-bar">

@@ -25,13 +25,8 @@ pub(crate) fn TopBar(
     let stream = expect_context::<Stream>();
 
     let read_only = Memo::new(move |_| {
-        if stream
-            .server
-            .read()
-            .as_ref()
-            .is_some_and(|server| server.read_only)
-        {
-            return Some("Read-only mode: actions are disabled.");
+        if stream.is_read_only() {
+            return Some(text::READ_ONLY_ACTIONS);
         }
 
         // The files of a data directory need no such note.
@@ -179,14 +174,7 @@ fn ClusterSelect() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let router = expect_context::<Router>();
 
-    let names = Memo::new(move |_| {
-        stream
-            .server
-            .read()
-            .as_ref()
-            .map(|server| server.clusters.clone())
-            .unwrap_or_default()
-    });
+    let names = Memo::new(move |_| stream.cluster_names().unwrap_or_default());
 
     let choose = move |event: web_sys::Event| {
         let page = router.route_untracked().map(|route| route.page.list_page());

@@ -52,7 +52,8 @@ struct Content {
 }
 
 pub(crate) fn review_dialog(review: Review) -> AnyView {
-    let (title, path) = review.heading();
+    let title = review.title();
+    let subject = review.subject();
     let dialog = Dialog::open(review.clone());
     let stage = dialog.stage;
 
@@ -77,7 +78,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let replacement = content.replacement;
     let body = view! {
         <div class="sheet-body" class:changed=dialog.has_changed data-action=kind>
-            {review_head(title, &path, move || dialog.close())}
+            {review_head(title, &subject, move || dialog.close())}
             {dynamic(move || problem(dialog, replacement))}
             {when(move || matches!(*stage.read(), Stage::Planning), || skeleton(9))}
             {when(move || stage.read().plan().is_some(), plan_and_form)}

@@ -37,31 +37,7 @@ impl ClusterState {
         let status =
             Memo::new(move |_| connection_status(stream, rewind, &name.get(), info.get().as_ref()));
 
-        let disabled_reason = Memo::new(move |_| {
-            let read_only = stream
-                .server
-                .read()
-                .as_ref()
-                .is_some_and(|server| server.read_only);
-
-            match status.get() {
-                ConnectionStatus::Live(_) if read_only => {
-                    Some("Read-only mode: actions are disabled.".to_owned())
-                }
-                ConnectionStatus::Live(_) if !stream.capabilities.get().actions => {
-                    Some(notice::KEEPER_ACTIONS.to_owned())
-                }
-                ConnectionStatus::Live(_) => user.freeze_reason().map(|reason| {
-                    format!("All actions are stopped. {}.", reason.trim_end_matches('.'))
-                }),
-                ConnectionStatus::Files(_) => Some(text::FILES_ACTIONS.to_owned()),
-                ConnectionStatus::Past { .. } => Some(text::PAST_ACTIONS.to_owned()),
-                other => Some(format!(
-                    "Not available while the connection is “{}”.",
-                    other.label()
-                )),
-            }
-        });
+        let disabled_reason = Memo::new(move |_| disabled_reason(stream, user, status.get()));
 
         let unavailable = Memo::new(move |_| {
             let has_tree = matches!(
@@ -106,6 +82,29 @@ impl ClusterState {
 
     pub(crate) fn is_stale(self) -> bool {
         !self.has_evidence.get() && !self.unavailable.get()
+    }
+}
+
+/// Why no action is possible now. Reactive.
+fn disabled_reason(stream: Stream, user: CurrentUser, status: ConnectionStatus) -> Option<String> {
+    match status {
+        ConnectionStatus::Live(_) if stream.is_read_only() => {
+            Some(text::READ_ONLY_ACTIONS.to_owned())
+        }
+        ConnectionStatus::Live(_) if !stream.capabilities.get().actions => {
+            Some(notice::KEEPER_ACTIONS.to_owned())
+        }
+        ConnectionStatus::Live(_) => {
+            let reason = user.freeze_reason()?;
+            let reason = reason.trim_end_matches('.');
+            Some(format!("All actions are stopped. {reason}."))
+        }
+        ConnectionStatus::Files(_) => Some(text::FILES_ACTIONS.to_owned()),
+        ConnectionStatus::Past { .. } => Some(text::PAST_ACTIONS.to_owned()),
+        other => {
+            let state = other.label();
+            Some(format!("Not available while the connection is “{state}”."))
+        }
     }
 }
 

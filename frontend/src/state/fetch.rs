@@ -125,7 +125,7 @@ impl<T: Send + Sync + 'static> Fetch<T> {
 
     /// Like [`Self::error`], but keeps the error while a new key is loading. For keys that move with the clock.
     pub(crate) fn last_error(self) -> Option<ApiError> {
-        self.requests.last_outcome.get()?.1.err()
+        self.requests.last_finished.get()?.outcome.err()
     }
 
     /// Whether a request is running, also for a key that already has a response.
@@ -155,14 +155,19 @@ type Value = Box<dyn Any + Send + Sync>;
 type Loading = Pin<Box<dyn Future<Output = Result<Value, ApiError>>>>;
 type Outcome = Result<(), ApiError>;
 
+#[derive(Clone)]
+struct FinishedRequest {
+    key_number: u32,
+    outcome: Outcome,
+}
+
 /// A [`Fetch`] without the types of its key and value. Signals of each such type would make the program larger.
 #[derive(Clone, Copy)]
 struct Requests {
     resource: LocalResource<()>,
     /// Stands for the key: it increases whenever the key changes.
     key_number: Memo<u32>,
-    /// The outcome of the last finished request, with the number of its key.
-    last_outcome: RwSignal<Option<(u32, Outcome)>>,
+    last_finished: RwSignal<Option<FinishedRequest>>,
     /// The last successful response, of any key.
     last_value: RwSignal<Option<Value>>,
     is_running: RwSignal<bool>,
@@ -174,7 +179,7 @@ impl Requests {
         update_key: Box<dyn Fn() -> bool + Send + Sync>,
         start: Box<dyn Fn() -> Option<Loading>>,
     ) -> Self {
-        let last_outcome = RwSignal::new(None);
+        let last_finished = RwSignal::new(None);
         let last_value = RwSignal::new(None);
         let is_running = RwSignal::new(false);
 
@@ -204,7 +209,10 @@ impl Requests {
                 let is_wanted = move || key_number.try_get() == Some(number);
                 if let Some(response) = run_while(request, is_wanted, waker).await {
                     let outcome = response.map(|value| drop(last_value.try_set(Some(value))));
-                    last_outcome.try_set(Some((number, outcome)));
+                    last_finished.try_set(Some(FinishedRequest {
+                        key_number: number,
+                        outcome,
+                    }));
                 }
                 is_running.try_set(false);
             }
@@ -213,7 +221,7 @@ impl Requests {
         Self {
             resource,
             key_number,
-            last_outcome,
+            last_finished,
             last_value,
             is_running,
         }
@@ -222,8 +230,8 @@ impl Requests {
     /// `None` until a request for the current key has finished. Reactive.
     fn outcome(self) -> Option<Outcome> {
         let current = self.key_number.get();
-        let (number, outcome) = self.last_outcome.get()?;
-        (number == current).then_some(outcome)
+        let finished = self.last_finished.get()?;
+        (finished.key_number == current).then_some(finished.outcome)
     }
 }
 

@@ -38,6 +38,7 @@ pub(crate) fn show_job_toasts(
         }
     };
 
+    // Returns the cluster whose running jobs are followed.
     Effect::new(move |known_cluster: Option<Option<String>>| {
         let cluster = router.cluster();
         operations.all.read().as_ref()?;
@@ -68,12 +69,8 @@ pub(crate) fn show_job_toasts(
 
             let Some(current) = current else {
                 if is_connected {
-                    spawn_local(forget_if_unknown(
-                        followed,
-                        job.cluster.clone(),
-                        job.id.clone(),
-                        toasts,
-                    ));
+                    let cluster = job.cluster.clone();
+                    spawn_local(forget_if_unknown(followed, cluster, job.id.clone(), toasts));
                 }
                 return true;
             };

@@ -33,8 +33,14 @@ pub(crate) struct Permissions {
     requests_sent: StoredValue<u64>,
 }
 
-/// The path that is being loaded. The number of the request tells two requests for the same path apart.
-type Slot = RwSignal<Option<(PathKey, u64)>>;
+type Slot = RwSignal<Option<RunningRequest>>;
+
+#[derive(Clone, PartialEq)]
+struct RunningRequest {
+    key: PathKey,
+    /// Tells two requests for the same path apart.
+    number: u64,
+}
 
 #[derive(Default)]
 struct CachedPermissions {
@@ -126,17 +132,17 @@ impl Permissions {
         };
 
         self.requests_sent.update_value(|count| *count += 1);
-        slot.set(Some((key, self.requests_sent.get_value())));
+        let number = self.requests_sent.get_value();
+        slot.set(Some(RunningRequest { key, number }));
     }
 
     /// Loads the paths that are put into the slot, and frees it after each.
     fn serve(self, slot: Slot) {
-        let response = use_fetch(
-            move || slot.get(),
-            |(PathKey { cluster, path }, _)| async move {
-                api::read(&cluster, &PermissionsRequest { path }).await
-            },
-        );
+        let load = |request: RunningRequest| async move {
+            let PathKey { cluster, path } = request.key;
+            api::read(&cluster, &PermissionsRequest { path }).await
+        };
+        let response = use_fetch(move || slot.get(), load);
 
         Effect::new(move || {
             response.with(|load| match load {
@@ -149,7 +155,7 @@ impl Permissions {
 
     /// Without a response the path is forgotten, so that it is requested again when it is needed.
     fn finish(self, slot: Slot, response: Option<PermissionsBody>) {
-        let Some((key, _)) = slot.write().take() else {
+        let Some(RunningRequest { key, .. }) = slot.write().take() else {
             return;
         };
 

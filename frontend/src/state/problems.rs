@@ -40,10 +40,8 @@ impl OpenProblems {
         }
 
         self.view.read(|list: &ProblemList| {
-            list.items
-                .iter()
-                .find(|problem| is_wanted(problem))
-                .cloned()
+            let mut problems = list.items.iter();
+            problems.find(|problem| is_wanted(problem)).cloned()
         })?
     }
 }

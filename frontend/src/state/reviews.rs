@@ -140,19 +140,21 @@ impl Review {
         }
     }
 
-    /// The title of the dialog, and the path or session that completes it.
-    pub(crate) fn heading(&self) -> (&'static str, String) {
+    pub(crate) fn title(&self) -> &'static str {
         match self {
-            Self::Action(review) => (text::review_title(self.kind()).0, review.title()),
-            Self::Job(review) => {
-                let title = match &review.source {
-                    JobSource::New(request) => text::bulk_title(&request.action),
-                    JobSource::Requested { .. } | JobSource::Started(_) => {
-                        text::job_title(review.kind)
-                    }
-                };
-                (title, review.scope.to_string())
-            }
+            Self::Action(review) => text::review_title(review.action.kind()),
+            Self::Job(review) => match &review.source {
+                JobSource::New(request) => text::bulk_title(&request.action),
+                JobSource::Requested { .. } | JobSource::Started(_) => text::job_title(review.kind),
+            },
+        }
+    }
+
+    /// The path or session that completes the title.
+    pub(crate) fn subject(&self) -> String {
+        match self {
+            Self::Action(review) => review.subject(),
+            Self::Job(review) => review.scope.to_string(),
         }
     }
 
@@ -194,7 +196,7 @@ impl ActionReview {
             .unwrap_or(&self.scope)
     }
 
-    pub(crate) fn title(&self) -> String {
+    fn subject(&self) -> String {
         match &self.action {
             Action::Evict(owner) => owner.session.to_string(),
             Action::Delete(target) => target.path.to_string(),
@@ -204,7 +206,7 @@ impl ActionReview {
 
     pub(crate) fn target_name(&self) -> String {
         match &self.action {
-            Action::Evict(_) => self.title(),
+            Action::Evict(_) => self.subject(),
             _ => self.target_path().to_string(),
         }
     }
@@ -311,28 +313,38 @@ enum Progress {
     WaitingForMirror(RevisionId),
 }
 
+#[derive(PartialEq, Eq, Hash)]
+struct ActionTarget {
+    cluster: String,
+    path: ZnodePath,
+}
+
+struct RequestedJob {
+    digest: String,
+    review: Review,
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
-    /// The last jobs for which this page has requested approval, by digest. The console does not keep their selection.
-    requested_jobs: StoredValue<Vec<(String, Review)>>,
-    /// Of single actions, by cluster and target.
-    progress: RwSignal<HashMap<(String, ZnodePath), Progress>>,
+    /// The last jobs for which this page has requested approval. The console does not keep their selection.
+    requested_jobs: StoredValue<Vec<RequestedJob>>,
+    /// Of single actions.
+    progress: RwSignal<HashMap<ActionTarget, Progress>>,
     router: Router,
     toasts: Toasts,
 }
 
 impl Reviews {
     pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts) -> Self {
-        let progress = RwSignal::<HashMap<(String, ZnodePath), Progress>>::default();
+        let progress = RwSignal::<HashMap<ActionTarget, Progress>>::default();
 
-        let is_mirrored =
-            move |(cluster, _): &(String, ZnodePath), progress: &Progress| match progress {
-                Progress::WaitingForMirror(revision) => stream.revision(cluster) >= *revision,
-                Progress::Sent => false,
-            };
+        let is_mirrored = move |target: &ActionTarget, progress: &Progress| match progress {
+            Progress::WaitingForMirror(revision) => stream.revision(&target.cluster) >= *revision,
+            Progress::Sent => false,
+        };
 
         Effect::new(move || {
             if progress.with(|all| all.iter().any(|(key, state)| is_mirrored(key, state))) {
@@ -415,7 +427,7 @@ impl Reviews {
             self.set_progress(&review, progress);
 
             if let Some(unseen) = stage.try_set(next) {
-                self.show_toast(review, unseen);
+                self.show_toast(&review, unseen);
             }
         });
     }
@@ -428,7 +440,11 @@ impl Reviews {
 
         if can_plan_again {
             self.requested_jobs.update_value(|jobs| {
-                jobs.insert(0, (plan.digest.clone(), review.clone()));
+                let job = RequestedJob {
+                    digest: plan.digest.clone(),
+                    review: review.clone(),
+                };
+                jobs.insert(0, job);
                 jobs.truncate(MAX_REMEMBERED_JOBS);
             });
         }
@@ -437,8 +453,8 @@ impl Reviews {
     /// The review that plans a requested job again. `None` if it was requested elsewhere, or before the page was loaded.
     pub(crate) fn original_job(self, digest: &str) -> Option<Review> {
         self.requested_jobs.with_value(|jobs| {
-            let (_, job) = jobs.iter().find(|(known, _)| known == digest)?;
-            Some(job.clone())
+            let job = jobs.iter().find(|job| job.digest == digest)?;
+            Some(job.review.clone())
         })
     }
 
@@ -447,57 +463,43 @@ impl Reviews {
             return;
         };
 
-        let key = (review.cluster.clone(), review.target_path().clone());
+        let key = ActionTarget {
+            cluster: review.cluster.clone(),
+            path: review.target_path().clone(),
+        };
+
         match progress {
             Some(progress) => self.progress.write().insert(key, progress),
             None => self.progress.write().remove(&key),
         };
     }
 
-    fn show_toast(self, review: Review, stage: Stage) {
-        let (heading, path) = review.heading();
-        let unchanged = "Nothing was changed";
-        let unknown = "Result unknown";
+    fn show_toast(self, review: &Review, stage: Stage) {
+        let heading = format!("{} {}", review.title(), review.subject());
 
-        let (title, body) = match (review, stage) {
-            (review, Stage::Started(id)) => {
-                let review = Review::Job(JobReview {
+        match (review, stage) {
+            (_, Stage::Started(id)) => {
+                let started = Review::Job(JobReview {
                     cluster: review.cluster().to_owned(),
                     kind: review.kind(),
                     scope: review.scope().clone(),
                     source: JobSource::Started(id),
                 });
-                self.toast_with_review(Level::Info, format!("{heading} {path}: Started"), review);
-                return;
+                self.toast_with_review(Level::Info, format!("{heading}: Started"), started);
             }
-            (Review::Action(review), Stage::Finished(result)) => match result.outcome {
-                Outcome::Done => {
-                    let message = text::result_message(review.action.kind(), &review.target_name());
-                    return self.toasts.show_success(message);
-                }
-                Outcome::Refused => {
-                    let reason = result.refusal.map(|refusal| refusal.to_string());
-                    (unchanged, reason.unwrap_or_default())
-                }
-                Outcome::Unknown => (unknown, text::OUTCOME_UNKNOWN_BODY.to_owned()),
-            },
-            (_, Stage::ResultUnknown(_, error)) => (unknown, error.message()),
-            (
-                _,
-                Stage::NotExecuted(_, error)
-                | Stage::Changed(_, Err(error))
-                | Stage::Refused(error),
-            ) => (unchanged, error.message()),
-            (_, Stage::Changed(..)) => (unchanged, text::CHANGED_BODY.to_owned()),
-            (_, Stage::StepUpRequired(_)) => {
-                let body = "Confirm your identity to execute the action.";
-                (unchanged, body.to_owned())
+            (Review::Action(review), Stage::Finished(result))
+                if result.outcome == Outcome::Done =>
+            {
+                let message = text::result_message(review.action.kind(), &review.target_name());
+                self.toasts.show_success(message);
             }
-            _ => return,
-        };
-
-        let message = format!("{heading} {path}: {title}. {body}");
-        self.toasts.show_message(Level::Warn, message);
+            (_, stage) => {
+                if let Some(failure) = failure_message(stage) {
+                    self.toasts
+                        .show_message(Level::Warn, format!("{heading}: {failure}"));
+                }
+            }
+        }
     }
 
     /// Shows a toast with a button that opens the review, and returns its ID.
@@ -506,9 +508,42 @@ impl Reviews {
         self.toasts.show(level, message, Some(("Show", open)))
     }
 
-    pub(crate) fn is_in_progress(self, target: ZnodePath) -> bool {
-        self.progress
-            .with(|all| !all.is_empty() && all.contains_key(&(self.router.cluster(), target)))
+    pub(crate) fn is_in_progress(self, path: ZnodePath) -> bool {
+        let progress = self.progress.read();
+        if progress.is_empty() {
+            return false;
+        }
+
+        let cluster = self.router.cluster();
+        progress.contains_key(&ActionTarget { cluster, path })
+    }
+}
+
+/// `None` unless the stage follows a failed execution.
+fn failure_message(stage: Stage) -> Option<String> {
+    let unchanged = |reason: &str| Some(format!("Nothing was changed. {reason}"));
+    let unknown = |reason: &str| Some(format!("Result unknown. {reason}"));
+
+    match stage {
+        Stage::Finished(result) => match result.outcome {
+            Outcome::Done => None,
+            Outcome::Refused => {
+                let reason = result.refusal.map(|refusal| refusal.to_string());
+                unchanged(&reason.unwrap_or_default())
+            }
+            Outcome::Unknown => unknown(text::OUTCOME_UNKNOWN_BODY),
+        },
+        Stage::ResultUnknown(_, error) => unknown(&error.message()),
+        Stage::NotExecuted(_, error) | Stage::Changed(_, Err(error)) | Stage::Refused(error) => {
+            unchanged(&error.message())
+        }
+        Stage::Changed(_, Ok(_)) => unchanged(text::CHANGED_BODY),
+        Stage::StepUpRequired(_) => unchanged("Confirm your identity to execute the action."),
+        Stage::Planning
+        | Stage::Ready(_)
+        | Stage::Gone(_)
+        | Stage::Working(_)
+        | Stage::Started(_) => None,
     }
 }
 

@@ -124,15 +124,17 @@ impl Rewind {
         // Stands still in a hidden tab, so that nothing is loaded there.
         let tick = Memo::new(move |before: Option<&i64>| {
             let tick = clock.present().0 / REFRESH_INTERVAL_MS;
-            before
-                .copied()
-                .filter(|_| document().hidden())
-                .unwrap_or(tick)
+            match before {
+                Some(before) if document().hidden() => *before,
+                _ => tick,
+            }
         });
 
         let range = Memo::new(move |before: Option<&TimeRange>| {
+            // The present also jumps when the period of the files arrives.
             tick.track();
             clock.files();
+
             let now = untrack(|| clock.present());
             let at = clock.moment.get().unwrap_or(now);
             TimeRange::following(before, at, span.get(), now)
@@ -269,17 +271,17 @@ impl Rewind {
 
     /// Returns to the present. `false` if the page is live.
     pub(crate) fn leave(self) -> bool {
-        let route = self
-            .router
-            .route_untracked()
-            .filter(|route| route.rewound_to().is_some());
-        route
-            .map(|route| self.router.navigate(route.with(MOMENT, "")))
-            .is_some()
+        let route = self.router.route_untracked();
+        let Some(route) = route.filter(|route| route.rewound_to().is_some()) else {
+            return false;
+        };
+
+        self.router.navigate(route.with(MOMENT, ""));
+        true
     }
 
     /// Opens the next or previous change of the open lock, or of any lock.
-    pub(crate) fn step(self, forward: bool) {
+    pub(crate) fn step(self, to: Direction) {
         let Some(route) = self.router.route_untracked() else {
             return;
         };
@@ -293,15 +295,11 @@ impl Rewind {
                 Page::Lock(path) => ZnodePath::parse(path).ok(),
                 _ => None,
             };
-            let to = match forward {
-                true => Direction::Next,
-                false => Direction::Previous,
-            };
             let step = api::read(&route.cluster, &HistoryStepRequest { at, to, path }).await?;
 
             match step.at {
                 Some(at) => self.open(at),
-                None => self.toasts.show_success(text::no_further_change(forward)),
+                None => self.toasts.show_success(text::no_further_change(to)),
             }
             Ok(())
         });

@@ -51,8 +51,7 @@ pub(crate) struct Stream {
     inner: StoredValue<StreamInner, LocalStorage>,
     pub(crate) connection: RwSignal<ConnectionState>,
     pub(crate) server: RwSignal<Option<ServerInfo>>,
-    /// The last heartbeat and its time in the browser's clock.
-    heartbeats: RwSignal<(Vec<ClusterHeartbeat>, i64)>,
+    heartbeat: RwSignal<Heartbeat>,
     /// Changes when the permissions of the user may have changed.
     pub(crate) permissions_version: RwSignal<u64>,
     /// Counts lost connections and failed attempts.
@@ -67,6 +66,22 @@ pub(crate) struct ServerInfo {
     pub(crate) version: String,
     pub(crate) clusters: Vec<String>,
     pub(crate) read_only: bool,
+}
+
+struct Heartbeat {
+    /// In the order of [`ServerInfo::clusters`].
+    clusters: Vec<ClusterHeartbeat>,
+    /// By the browser's clock.
+    received_at: i64,
+}
+
+impl Heartbeat {
+    fn received(clusters: Vec<ClusterHeartbeat>) -> Self {
+        Self {
+            clusters,
+            received_at: browser_time_ms(),
+        }
+    }
 }
 
 #[derive(Default)]
@@ -85,8 +100,10 @@ struct StreamInner {
     /// Snapshots and deltas of the current socket.
     received_frames: Cell<u64>,
     drawn_frames: Cell<u64>,
-    /// Bytes of deltas since the last heartbeat, and between the last two.
-    delta_bytes: Cell<(usize, usize)>,
+    /// Since the last heartbeat.
+    delta_bytes: Cell<usize>,
+    /// Between the last two heartbeats.
+    previous_delta_bytes: Cell<usize>,
 }
 
 #[derive(Clone, Default)]
@@ -101,7 +118,7 @@ impl Stream {
             inner: StoredValue::new_local(StreamInner::default()),
             connection: RwSignal::new(ConnectionState::Connecting),
             server: RwSignal::new(None),
-            heartbeats: RwSignal::new((Vec::new(), browser_time_ms())),
+            heartbeat: RwSignal::new(Heartbeat::received(Vec::new())),
             permissions_version: RwSignal::new(0),
             connection_losses: RwSignal::new(0),
             clock,
@@ -119,11 +136,11 @@ impl Stream {
         };
 
         let host = location.host().unwrap_or_default();
-        let url = format!(
-            "{scheme}://{host}{}/stream",
-            site_url(&api::cluster_url(cluster))
-        );
-        if self.inner.with_value(|inner| inner.url.set(url).is_ok()) {
+        let path = site_url(&api::cluster_url(cluster));
+        let url = format!("{scheme}://{host}{path}/stream");
+
+        let is_first_call = self.inner.with_value(|inner| inner.url.set(url).is_ok());
+        if is_first_call {
             self.open_socket();
             self.watch_network();
         }
@@ -183,28 +200,42 @@ impl Stream {
         self.has_content(id) || self.refusal(id).is_some()
     }
 
+    /// Whether the console was started without actions. Reactive.
+    pub(crate) fn is_read_only(self) -> bool {
+        let server = self.server.read();
+        server.as_ref().is_some_and(|server| server.read_only)
+    }
+
+    /// `None` until the server has greeted. Reactive.
+    pub(crate) fn cluster_names(self) -> Option<Vec<String>> {
+        Some(self.server.read().as_ref()?.clusters.clone())
+    }
+
+    /// `None` until the server has greeted. Reactive.
+    pub(crate) fn server_version(self) -> Option<String> {
+        Some(self.server.read().as_ref()?.version.clone())
+    }
+
     pub(crate) fn heartbeat(self, cluster: &str) -> Option<ClusterHeartbeat> {
-        let at = self
-            .server
-            .read()
-            .as_ref()?
-            .clusters
-            .iter()
-            .position(|name| name == cluster)?;
-        self.heartbeats
-            .with(|(heartbeats, _)| heartbeats.get(at).copied())
+        let server = self.server.read();
+        let names = &server.as_ref()?.clusters;
+        let index = names.iter().position(|name| name == cluster)?;
+
+        self.heartbeat.read().clusters.get(index).copied()
     }
 
     /// Milliseconds since the last heartbeat. Reactive.
     pub(crate) fn ms_since_heartbeat(self) -> u64 {
+        // Notify once a second.
         self.clock.present();
-        self.heartbeats
-            .with(|(_, received_at)| u64::try_from(browser_time_ms() - received_at).unwrap_or(0))
+
+        let received_at = self.heartbeat.read().received_at;
+        u64::try_from(browser_time_ms() - received_at).unwrap_or(0)
     }
 
     /// By the server's clock. Reactive.
     pub(crate) fn last_heartbeat(self) -> Timestamp {
-        Timestamp(self.heartbeats.with(|(_, received_at)| *received_at) + self.clock.skew())
+        Timestamp(self.heartbeat.read().received_at + self.clock.skew())
     }
 
     pub(crate) fn revision(self, cluster: &str) -> RevisionId {
@@ -215,8 +246,13 @@ impl Stream {
 
     /// Whether so much changes that animations would never end.
     pub(crate) fn is_busy(self) -> bool {
-        let (current, previous) = self.inner.with_value(|inner| inner.delta_bytes.get());
-        current.max(previous) > BUSY_BYTES
+        self.inner.with_value(|inner| {
+            inner
+                .delta_bytes
+                .get()
+                .max(inner.previous_delta_bytes.get())
+                > BUSY_BYTES
+        })
     }
 
     fn open_socket(self) {
@@ -225,6 +261,7 @@ impl Stream {
             inner.received_frames.set(0);
             inner.drawn_frames.set(0);
             inner.last_event_at.set(js_sys::Date::now());
+
             let socket = WebSocket::new_with_str(inner.url.get()?, SUBPROTOCOL).ok()?;
             socket.set_binary_type(web_sys::BinaryType::Arraybuffer);
 
@@ -246,44 +283,38 @@ impl Stream {
             .with_value(|inner| inner.last_event_at.set(js_sys::Date::now()));
 
         match event.type_().as_str() {
-            "open" => self.inner.with_value(|inner| {
-                inner.acknowledge();
-                inner
-                    .replica
-                    .borrow()
-                    .subscribe_frames()
-                    .iter()
-                    .for_each(|frame| inner.send(frame));
-            }),
-            "message" => {
-                let bytes =
-                    js_sys::Uint8Array::new(&event.unchecked_ref::<MessageEvent>().data()).to_vec();
-                match postcard::from_bytes(&bytes) {
-                    Ok(frame) => {
-                        self.count(&frame, bytes.len());
-                        self.receive(frame);
-                    }
-                    // The server has another version. Reloading the page helps.
-                    Err(_) => self.handle_loss(),
-                }
-            }
+            "open" => self.inner.with_value(StreamInner::resubscribe),
+            "message" => self.handle_message(event.unchecked_ref()),
             _ => self.handle_loss(),
+        }
+    }
+
+    fn handle_message(self, message: &MessageEvent) {
+        let bytes = js_sys::Uint8Array::new(&message.data()).to_vec();
+
+        match postcard::from_bytes(&bytes) {
+            Ok(frame) => {
+                self.count_bytes(&frame, bytes.len());
+                self.schedule_drawing(&frame);
+                self.receive(frame);
+            }
+            // The server has another version. Reloading the page helps.
+            Err(_) => self.handle_loss(),
         }
     }
 
     fn handle_loss(self) {
         let attempt = self.inner.with_value(|inner| {
             inner.close_socket();
-            inner
-                .failed_attempts
-                .replace(inner.failed_attempts.get().saturating_add(1))
+
+            let attempt = inner.failed_attempts.get();
+            inner.failed_attempts.set(attempt.saturating_add(1));
+            attempt
         });
 
-        let is_online = window().navigator().on_line();
-        self.set_state(if is_online {
-            ConnectionState::Lost
-        } else {
-            ConnectionState::Offline
+        self.set_state(match window().navigator().on_line() {
+            true => ConnectionState::Lost,
+            false => ConnectionState::Offline,
         });
         self.connection_losses
             .update(|count| *count = count.wrapping_add(1));
@@ -301,10 +332,10 @@ impl Stream {
             Duration::from_millis(millis.into()),
         );
 
-        if let Some(previous) = self
+        let previous = self
             .inner
-            .with_value(|inner| inner.retry.replace(timer.ok()))
-        {
+            .with_value(|inner| inner.retry.replace(timer.ok()));
+        if let Some(previous) = previous {
             previous.clear();
         }
     }
@@ -337,28 +368,32 @@ impl Stream {
         set_interval(detect_silence, Duration::from_secs(1));
     }
 
-    fn count(self, frame: &ServerFrame, bytes: usize) {
-        self.inner.with_value(|inner| {
-            let (current, previous) = inner.delta_bytes.get();
-            match frame {
-                ServerFrame::Delta { .. } => inner.delta_bytes.set((current + bytes, previous)),
-                ServerFrame::Heartbeat { .. } => inner.delta_bytes.set((0, current)),
-                _ => {}
+    fn count_bytes(self, frame: &ServerFrame, bytes: usize) {
+        self.inner.with_value(|inner| match frame {
+            ServerFrame::Delta { .. } => inner.delta_bytes.set(inner.delta_bytes.get() + bytes),
+            ServerFrame::Heartbeat { .. } => {
+                inner.previous_delta_bytes.set(inner.delta_bytes.take());
             }
+            _ => {}
         });
+    }
 
-        // The server also waits for frames of subscriptions that have ended.
-        if matches!(
+    /// Also for frames of subscriptions that have ended, because the server waits for their acknowledgement too.
+    fn schedule_drawing(self, frame: &ServerFrame) {
+        if !matches!(
             frame,
             ServerFrame::Snapshot { .. } | ServerFrame::Delta { .. }
         ) {
-            let is_first = self.inner.with_value(|inner| {
-                inner.received_frames.set(inner.received_frames.get() + 1);
-                !inner.frame_requested.replace(true)
-            });
-            if is_first {
-                request_animation_frame(move || self.notify_changed());
-            }
+            return;
+        }
+
+        let was_scheduled = self.inner.with_value(|inner| {
+            inner.received_frames.set(inner.received_frames.get() + 1);
+            inner.frame_requested.replace(true)
+        });
+
+        if !was_scheduled {
+            request_animation_frame(move || self.notify_changed());
         }
     }
 
@@ -400,7 +435,7 @@ impl Stream {
                 self.inner.with_value(|inner| inner.failed_attempts.set(0));
                 self.send(&ClientFrame::Pong { at });
                 self.clock.synchronize(at);
-                self.heartbeats.set((clusters, browser_time_ms()));
+                self.heartbeat.set(Heartbeat::received(clusters));
                 self.permissions_version
                     .maybe_update(|current| std::mem::replace(current, notice) != notice);
             }
@@ -436,12 +471,12 @@ impl Stream {
         let changed: Vec<SubscriptionSignals> = self.inner.with_value(|inner| {
             inner.frame_requested.set(false);
             inner.drawn_frames.set(inner.received_frames.get());
+
             let signals = inner.subscriptions.borrow();
-            inner
-                .changed
-                .borrow_mut()
-                .drain()
-                .filter_map(|id| signals.get(&id).cloned())
+            let changed = inner.changed.take();
+            changed
+                .iter()
+                .filter_map(|id| signals.get(id).cloned())
                 .collect()
         });
 
@@ -469,6 +504,15 @@ impl StreamInner {
         {
             // If sending fails, the socket closes and is replaced.
             let _ = socket.send_with_u8_array(&bytes);
+        }
+    }
+
+    fn resubscribe(&self) {
+        self.acknowledge();
+
+        let frames = self.replica.borrow().subscribe_frames();
+        for frame in &frames {
+            self.send(frame);
         }
     }
 
@@ -635,11 +679,9 @@ pub(crate) fn use_cluster_view(
     on_cleanup(move || {
         let shown = handle.shown_id.try_get_untracked().flatten();
         let requested = handle.requested_id.try_get_untracked().flatten();
+        let pending = requested.filter(|requested| Some(*requested) != shown);
 
-        for id in shown
-            .into_iter()
-            .chain(requested.filter(|requested| Some(*requested) != shown))
-        {
+        for id in shown.into_iter().chain(pending) {
             stream.unsubscribe(id);
         }
     });
@@ -699,9 +741,7 @@ impl ViewHandle {
     /// Whether there is content to show. Lists are empty until the first scan has finished, which must not look like
     /// an empty cluster. Reactive.
     pub(crate) fn is_ready(self) -> bool {
-        !self
-            .unavailable
-            .is_some_and(|unavailable| unavailable.get())
-            && self.with(|content| content.is_some())
+        let is_unavailable = self.unavailable.is_some_and(|memo| memo.get());
+        !is_unavailable && self.with(|content| content.is_some())
     }
 }

@@ -29,10 +29,9 @@ impl Theme {
     }
 
     fn load() -> Self {
-        match storage()
-            .and_then(|storage| storage.get_item(STORAGE_KEY).ok().flatten())
-            .as_deref()
-        {
+        let stored = storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok()?);
+
+        match stored.as_deref() {
             Some("dark") => Self::Dark,
             Some("light") => Self::Light,
             _ => Self::System,

@@ -10,28 +10,53 @@ use zooscope_protocol::remedy::RemedyKind;
 use crate::format::format_number;
 use crate::text::many;
 
-/// The title of the review, which the path follows, and the label of its button.
-pub fn review_title(kind: ActionKind) -> (&'static str, &'static str) {
+/// The path or the session follows it.
+pub fn review_title(kind: ActionKind) -> &'static str {
     match kind {
-        ActionKind::Requeue => ("Requeue an item of", "Requeue item"),
-        ActionKind::Release => ("Release", "Release lock"),
-        ActionKind::Revoke => ("Ask the holder to release", "Ask holder"),
-        ActionKind::Evict => ("Release all locks of", "Release all"),
-        ActionKind::Cure => ("Repair", "Delete znode"),
-        ActionKind::GiveBack => ("Return an item to", "Return item"),
-        ActionKind::DeadLetter => ("Move to dead letters: an item of", "Move to dead letters"),
-        ActionKind::Replay => ("Put back an item of", "Put item back"),
-        ActionKind::Delete => ("Delete", "Delete"),
-        ActionKind::DeleteTree => ("Delete subtree", "Delete subtree"),
-        ActionKind::Create => ("Create", "Create znode"),
-        ActionKind::SetData => ("Change data of", "Save"),
-        ActionKind::Put => ("Add an item to", "Add item"),
-        ActionKind::SetAcl => ("Replace the ACL of", "Replace ACL"),
-        ActionKind::Restore => ("Restore", "Restore"),
-        ActionKind::Import => ("Import to", "Import"),
-        ActionKind::Copy => ("Copy to", "Copy"),
-        ActionKind::Move => ("Move to", "Move"),
-        ActionKind::Batch => ("Change several items of", "Change items"),
+        ActionKind::Requeue => "Requeue an item of",
+        ActionKind::Release => "Release",
+        ActionKind::Revoke => "Ask the holder to release",
+        ActionKind::Evict => "Release all locks of",
+        ActionKind::Cure => "Repair",
+        ActionKind::GiveBack => "Return an item to",
+        ActionKind::DeadLetter => "Move to dead letters: an item of",
+        ActionKind::Replay => "Put back an item of",
+        ActionKind::Delete => "Delete",
+        ActionKind::DeleteTree => "Delete subtree",
+        ActionKind::Create => "Create",
+        ActionKind::SetData => "Change data of",
+        ActionKind::Put => "Add an item to",
+        ActionKind::SetAcl => "Replace the ACL of",
+        ActionKind::Restore => "Restore",
+        ActionKind::Import => "Import to",
+        ActionKind::Copy => "Copy to",
+        ActionKind::Move => "Move to",
+        ActionKind::Batch => "Change several items of",
+    }
+}
+
+/// The label of the button that executes the plan.
+pub fn execute_button(kind: ActionKind) -> &'static str {
+    match kind {
+        ActionKind::Requeue => "Requeue item",
+        ActionKind::Release => "Release lock",
+        ActionKind::Revoke => "Ask holder",
+        ActionKind::Evict => "Release all",
+        ActionKind::Cure => "Delete znode",
+        ActionKind::GiveBack => "Return item",
+        ActionKind::DeadLetter => "Move to dead letters",
+        ActionKind::Replay => "Put item back",
+        ActionKind::Delete => "Delete",
+        ActionKind::DeleteTree => "Delete subtree",
+        ActionKind::Create => "Create znode",
+        ActionKind::SetData => "Save",
+        ActionKind::Put => "Add item",
+        ActionKind::SetAcl => "Replace ACL",
+        ActionKind::Restore => "Restore",
+        ActionKind::Import => "Import",
+        ActionKind::Copy => "Copy",
+        ActionKind::Move => "Move",
+        ActionKind::Batch => "Change items",
     }
 }
 
@@ -210,7 +235,7 @@ pub fn job_title(kind: ActionKind) -> &'static str {
         | ActionKind::Create
         | ActionKind::SetData
         | ActionKind::Put
-        | ActionKind::Batch => review_title(kind).0,
+        | ActionKind::Batch => review_title(kind),
     }
 }
 
@@ -226,7 +251,7 @@ pub fn bulk_button(action: &BulkAction, count: u32) -> String {
         BulkAction::Restore {}
         | BulkAction::Import {}
         | BulkAction::Copy {}
-        | BulkAction::Move {} => review_title(action.kind()).1.to_owned(),
+        | BulkAction::Move {} => execute_button(action.kind()).to_owned(),
     }
 }
 

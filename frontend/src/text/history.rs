@@ -2,6 +2,7 @@
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::Direction;
 
 use crate::format::{format_duration, format_number, format_timestamp};
 use crate::text::{and_more, many};
@@ -18,11 +19,10 @@ pub const TIMELINE_KEYS: &str =
     "Use the arrow keys to move, plus and minus to zoom, and Enter to open the selected time.";
 pub const NO_CONTENDERS_BODY: &str = "No client held or awaited this lock in this time.";
 
-pub fn no_further_change(forward: bool) -> &'static str {
-    if forward {
-        "There is no later change."
-    } else {
-        "There is no earlier change."
+pub fn no_further_change(direction: Direction) -> &'static str {
+    match direction {
+        Direction::Next => "There is no later change.",
+        Direction::Previous => "There is no earlier change.",
     }
 }
 

@@ -95,7 +95,7 @@ impl Dialog {
         }
 
         match self.shown_plan.read().as_ref().map(|body| &body.plan.work) {
-            Some(Work::Transaction(work)) => text::review_title(work.action.kind()).1.to_owned(),
+            Some(Work::Transaction(work)) => text::execute_button(work.action.kind()).to_owned(),
             Some(Work::Batches(work)) => text::bulk_button(&work.action, work.count),
             None => String::new(),
         }
