@@ -92,7 +92,7 @@ fn App() -> impl IntoView {
 
     let shortcuts_open = RwSignal::new(false);
     let freeze_dialog_state = RwSignal::new(None);
-    shortcuts::listen(router, expect_context(), shortcuts_open, expect_context());
+    shortcuts::listen(shortcuts_open);
 
     let known_clusters = fetch_clusters(router, stream);
     connect_or_redirect(router, stream, known_clusters);
@@ -102,9 +102,8 @@ fn App() -> impl IntoView {
     let unknown_cluster = unknown_cluster_message(router, stream, known_clusters);
     let class = move || frame_class(cluster);
     let freeze_view = move || {
-        freeze_dialog_state
-            .get()
-            .map(|on| untrack(|| freeze_dialog(on, freeze_dialog_state)))
+        let change = freeze_dialog_state.get()?;
+        Some(untrack(|| freeze_dialog(change, freeze_dialog_state)))
     };
 
     view! {
@@ -186,12 +185,14 @@ fn unknown_cluster_message(
         let known = stream.cluster_names();
         let known = known.or_else(|| known_clusters.last_value(Vec::clone))?;
 
-        (!cluster_name.is_empty() && !known.contains(&cluster_name)).then(|| {
-            format!(
-                "There is no cluster “{cluster_name}”. Available clusters: {}.",
-                known.join(", ")
-            )
-        })
+        if cluster_name.is_empty() || known.contains(&cluster_name) {
+            return None;
+        }
+
+        let known = known.join(", ");
+        Some(format!(
+            "There is no cluster “{cluster_name}”. Available clusters: {known}."
+        ))
     })
 }
 

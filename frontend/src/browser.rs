@@ -42,13 +42,21 @@ pub(crate) fn is_inside(container: NodeRef<Div>, target: Option<EventTarget>) ->
         .is_some_and(|container| container.contains(node))
 }
 
-/// Shift does not count.
 /// Whether the window has the layout for phones.
 pub(crate) fn is_narrow() -> bool {
-    let query = window().match_media("(max-width: 719px)");
-    query.ok().flatten().is_some_and(|query| query.matches())
+    matches_media("(max-width: 719px)")
 }
 
+pub(crate) fn is_touch_screen() -> bool {
+    matches_media("(pointer: coarse)")
+}
+
+fn matches_media(query: &str) -> bool {
+    let result = window().match_media(query).ok().flatten();
+    result.is_some_and(|result| result.matches())
+}
+
+/// Shift does not count.
 pub(crate) fn has_modifier(event: &KeyboardEvent) -> bool {
     event.ctrl_key() || event.meta_key() || event.alt_key()
 }

@@ -11,8 +11,12 @@ pub enum ConnectionStatus {
     /// Milliseconds since the last message from the console.
     Disconnected(u64),
     ConnectingToZooKeeper,
-    /// Znodes read so far and in total (0 if unknown).
-    Scanning(u64, u64),
+    Scanning {
+        /// Znodes so far.
+        read: u64,
+        /// 0 if it is unknown.
+        total: u64,
+    },
     /// The page shows a moment in the past. In a gap it shows the last known state before it.
     Past {
         in_gap: bool,
@@ -40,7 +44,7 @@ impl ConnectionStatus {
             Self::Connecting => "connecting",
             Self::Disconnected(_) => "lost",
             Self::ConnectingToZooKeeper => "reaching",
-            Self::Scanning(..) => "scanning",
+            Self::Scanning { .. } => "scanning",
             Self::Past { .. } => "past",
             Self::Files(_) => "files",
             Self::Live(_) => "live",
@@ -58,8 +62,8 @@ impl ConnectionStatus {
                 format!("disconnected · stale {}", format_duration(*millis))
             }
             Self::ConnectingToZooKeeper => "connecting to ZooKeeper".to_owned(),
-            Self::Scanning(read, 0) => format!("scanning · {}", format_number(*read)),
-            Self::Scanning(read, total) => {
+            Self::Scanning { read, total: 0 } => format!("scanning · {}", format_number(*read)),
+            Self::Scanning { read, total } => {
                 format!("scanning · {} %", (read * 100 / total).min(100))
             }
             Self::Past { .. } => "not live".to_owned(),
@@ -83,8 +87,10 @@ impl ConnectionStatus {
             Self::Connecting => "Connecting to the console.",
             Self::Disconnected(_) => "The console is unreachable. Reconnecting.",
             Self::ConnectingToZooKeeper => "The console is connecting to ZooKeeper.",
-            Self::Scanning(read, 0) => return format!("{} znodes read", format_number(*read)),
-            Self::Scanning(read, total) => {
+            Self::Scanning { read, total: 0 } => {
+                return format!("{} znodes read", format_number(*read));
+            }
+            Self::Scanning { read, total } => {
                 return format!(
                     "{} of about {} znodes read",
                     format_number(*read),
@@ -132,15 +138,27 @@ mod tests {
     #[test]
     fn scan_progress_handles_unknown_total() {
         assert_eq!(
-            ConnectionStatus::Scanning(1_200, 0).label(),
+            ConnectionStatus::Scanning {
+                read: 1_200,
+                total: 0
+            }
+            .label(),
             "scanning · 1\u{202f}200"
         );
         assert_eq!(
-            ConnectionStatus::Scanning(50, 200).label(),
+            ConnectionStatus::Scanning {
+                read: 50,
+                total: 200
+            }
+            .label(),
             "scanning · 25 %"
         );
         assert_eq!(
-            ConnectionStatus::Scanning(500, 200).label(),
+            ConnectionStatus::Scanning {
+                read: 500,
+                total: 200
+            }
+            .label(),
             "scanning · 100 %"
         );
         assert_eq!(ConnectionStatus::Live(449).label(), "live · 0.4 s");

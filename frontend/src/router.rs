@@ -46,31 +46,38 @@ pub enum Page {
     Audit(Option<String>),
 }
 
-/// The pages without a selected object, each with its name and the key that opens it after `g`.
-pub static PAGES: [(&str, Page, &str); 14] = [
-    ("o", Page::Overview, "Overview"),
-    ("i", Page::Problems, "Problems"),
-    ("l", Page::Locks, "Locks"),
-    ("q", Page::Queues, "Queues"),
-    ("w", Page::Waits, "Waits"),
-    ("s", Page::Sessions, "Sessions"),
-    ("r", Page::Recipes, "Recipes"),
-    ("t", Page::Tree(None), "Tree"),
-    ("z", Page::Ensemble, "Ensemble"),
-    ("c", Page::Compare, "Compare"),
-    ("/", Page::Search, "Search"),
-    ("e", Page::Events, "Events"),
-    ("p", Page::Approvals, "Approvals"),
-    ("a", Page::Audit(None), "Audit"),
+/// A page without a selected object.
+#[derive(Debug)]
+pub struct ListPage {
+    pub page: Page,
+    pub name: &'static str,
+    /// The key that opens the page after `g`.
+    pub key: &'static str,
+}
+
+#[rustfmt::skip]
+pub static PAGES: [ListPage; 14] = [
+    ListPage { page: Page::Overview, name: "Overview", key: "o" },
+    ListPage { page: Page::Problems, name: "Problems", key: "i" },
+    ListPage { page: Page::Locks, name: "Locks", key: "l" },
+    ListPage { page: Page::Queues, name: "Queues", key: "q" },
+    ListPage { page: Page::Waits, name: "Waits", key: "w" },
+    ListPage { page: Page::Sessions, name: "Sessions", key: "s" },
+    ListPage { page: Page::Recipes, name: "Recipes", key: "r" },
+    ListPage { page: Page::Tree(None), name: "Tree", key: "t" },
+    ListPage { page: Page::Ensemble, name: "Ensemble", key: "z" },
+    ListPage { page: Page::Compare, name: "Compare", key: "c" },
+    ListPage { page: Page::Search, name: "Search", key: "/" },
+    ListPage { page: Page::Events, name: "Events", key: "e" },
+    ListPage { page: Page::Approvals, name: "Approvals", key: "p" },
+    ListPage { page: Page::Audit(None), name: "Audit", key: "a" },
 ];
 
 impl Page {
     pub fn name(&self) -> &'static str {
         let list = self.clone().list_page();
-        PAGES
-            .iter()
-            .find(|(_, page, _)| *page == list)
-            .map_or("", |(.., name)| name)
+        let known = PAGES.iter().find(|known| known.page == list);
+        known.map_or("", |known| known.name)
     }
 
     fn segment(&self) -> &'static str {
@@ -179,21 +186,16 @@ impl Route {
         };
         let route = Self::new(cluster, page);
 
-        match event
-            .previous_zxid
-            .filter(|_| event.kind == EventKind::DataChanged)
-        {
-            Some(zxid) => Some(route.with("change", &zxid.to_string())),
-            None => Some(route),
+        match (event.kind, event.previous_zxid) {
+            (EventKind::DataChanged, Some(zxid)) => Some(route.with("change", &zxid.to_string())),
+            _ => Some(route),
         }
     }
 
     /// `None` if there is no such page.
     pub fn parse(path: &str, query: &str) -> Option<Self> {
-        let mut segments = path
-            .strip_prefix(&site_url("/"))?
-            .trim_matches('/')
-            .split('/');
+        let path = path.strip_prefix(&site_url("/"))?;
+        let mut segments = path.trim_matches('/').split('/');
         if segments.next()? != "c" {
             return None;
         }
@@ -207,7 +209,8 @@ impl Route {
         let mut pairs = parse_query(query);
         let mut take = |name: &str| {
             let at = pairs.iter().position(|(key, _)| key == name)?;
-            Some(pairs.remove(at).1)
+            let (_, value) = pairs.remove(at);
+            Some(value)
         };
 
         let page = match segment {
@@ -219,11 +222,10 @@ impl Route {
             "findings" | "incidents" => Page::Problems,
             "tree" => Page::Tree(take("path")),
             "audit" => Page::Audit(take("id")),
-            _ => PAGES
-                .iter()
-                .map(|(_, page, _)| page)
-                .find(|page| page.segment() == segment)?
-                .clone(),
+            _ => {
+                let known = PAGES.iter().find(|known| known.page.segment() == segment)?;
+                known.page.clone()
+            }
         };
 
         Some(Self {
@@ -234,19 +236,16 @@ impl Route {
     }
 
     pub fn href(&self) -> String {
-        let mut text = site_url(&format!(
-            "/c/{}/{}",
-            encode(&self.cluster, false),
-            self.page.segment()
-        ));
-        let names = self.page.parameter();
+        let cluster = encode(&self.cluster, false);
+        let mut text = site_url(&format!("/c/{cluster}/{}", self.page.segment()));
 
-        let rest = self
+        let selection = self.page.parameter().into_iter();
+        let filters = self
             .query
             .iter()
             .map(|(key, value)| (key.as_str(), value.as_str()));
 
-        for (index, (key, value)) in names.into_iter().chain(rest).enumerate() {
+        for (index, (key, value)) in selection.chain(filters).enumerate() {
             text.push(if index == 0 { '?' } else { '&' });
             text.push_str(&encode(key, false));
             text.push('=');
@@ -336,6 +335,13 @@ fn parse_query(query: &str) -> Vec<(String, String)> {
         .collect()
 }
 
+fn query_value(query: &str, name: &str) -> Option<String> {
+    let (_, value) = parse_query(query)
+        .into_iter()
+        .find(|(key, _)| key == name)?;
+    Some(value)
+}
+
 /// Everything that `encodeURIComponent` escapes.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -373,12 +379,7 @@ pub fn sign_in_url(back: Option<&str>) -> String {
 
 /// The `back` parameter is parsed as a page and written again, so it can never leave the site.
 pub fn return_url(query: &str) -> String {
-    let back = parse_query(query)
-        .into_iter()
-        .find(|(key, _)| key == "back")
-        .map(|(_, back)| back);
-
-    let route = back.and_then(|back| {
+    let route = query_value(query, "back").and_then(|back| {
         let (path, query) = back.split_once('?').unwrap_or((&back, ""));
         Route::parse(path, query)
     });
@@ -387,10 +388,7 @@ pub fn return_url(query: &str) -> String {
 
 /// The error of the identity provider's redirect.
 pub fn parse_sign_in_error(query: &str) -> Option<SignInError> {
-    let (_, reason) = parse_query(query)
-        .into_iter()
-        .find(|(key, _)| key == "why")?;
-    reason.parse().ok()
+    query_value(query, "why")?.parse().ok()
 }
 
 #[cfg(test)]

@@ -10,21 +10,25 @@ use crate::components::{
 use crate::state::{CurrentUser, Permissions};
 use crate::{api, text};
 
-/// `Some(true)` while the dialog for stopping is open, `Some(false)` for resuming.
-pub(crate) type FreezeDialogState = RwSignal<Option<bool>>;
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum FreezeChange {
+    Stop,
+    Resume,
+}
 
-pub(crate) fn freeze_disabled_reason(on: bool) -> impl Fn() -> Option<String> + Copy + Send + Sync {
+/// `None` while the dialog is closed.
+pub(crate) type FreezeDialogState = RwSignal<Option<FreezeChange>>;
+
+pub(crate) fn freeze_disabled_reason(
+    change: FreezeChange,
+) -> impl Fn() -> Option<String> + Copy + Send + Sync {
     let permissions = expect_context::<Permissions>();
-    move || {
-        permissions.disabled_reason(
-            "/",
-            if on {
-                Permission::Freeze
-            } else {
-                Permission::Unfreeze
-            },
-        )
-    }
+    let permission = match change {
+        FreezeChange::Stop => Permission::Freeze,
+        FreezeChange::Resume => Permission::Unfreeze,
+    };
+
+    move || permissions.disabled_reason("/", permission)
 }
 
 #[component]
@@ -33,35 +37,33 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
     let reason = Memo::new(move |_| user.freeze_reason());
 
     dynamic(move || {
-        reason.get().map(|reason| {
-            view! {
-                <div class="page-banner" role="alert" data-testid="frozen">
-                    {icon(Icon::STOP)}
-                    <p class="grow">
-                        <span class="strong">"All actions are stopped"</span> " · " {prose(&reason)}
-                    </p>
-                    {guarded_button("unfreeze-button", "Resume actions…", freeze_disabled_reason(false), move || {
-                        freeze_dialog_state.set(Some(false));
-                    })}
-                </div>
-            }
+        let reason = reason.get()?;
+        let disabled_reason = freeze_disabled_reason(FreezeChange::Resume);
+        let resume = move || freeze_dialog_state.set(Some(FreezeChange::Resume));
+
+        Some(view! {
+            <div class="page-banner" role="alert" data-testid="frozen">
+                {icon(Icon::STOP)}
+                <p class="grow">
+                    <span class="strong">"All actions are stopped"</span> " · " {prose(&reason)}
+                </p>
+                {guarded_button("unfreeze-button", "Resume actions…", disabled_reason, resume)}
+            </div>
         })
     })
 }
 
-pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) -> AnyView {
+pub(crate) fn freeze_dialog(
+    change: FreezeChange,
+    freeze_dialog_state: FreezeDialogState,
+) -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let title = if on {
-        "Stop all actions"
-    } else {
-        "Resume actions"
+    let is_stop = change == FreezeChange::Stop;
+    let (title, body) = match change {
+        FreezeChange::Stop => ("Stop all actions", text::FREEZE_BODY),
+        FreezeChange::Resume => ("Resume actions", "All users can execute actions again."),
     };
 
-    let body = if on {
-        text::FREEZE_BODY
-    } else {
-        "All users can execute actions again."
-    };
     let reason = RwSignal::new(String::new());
     let submission = Submission::default();
     let close = move || freeze_dialog_state.set(None);
@@ -74,7 +76,7 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
         }
 
         let body = FreezeBody {
-            on,
+            on: is_stop,
             reason: reason.get_untracked().trim().to_owned(),
         };
 
@@ -106,7 +108,7 @@ pub(crate) fn freeze_dialog(on: bool, freeze_dialog_state: FreezeDialogState) ->
                 <button
                     type="submit"
                     class="button"
-                    class:danger=on
+                    class:danger=is_stop
                     data-testid="freeze-execute"
                     prop:disabled=move || missing() || submission.is_running.get()
                 >

@@ -220,12 +220,8 @@ fn follow_results(query: RwSignal<String>, znodes: ZnodeSearch) -> Memo<Vec<Sear
 
         let found = znodes.found.read();
         let in_tree = |path| Page::Tree(Some(path));
-        results.extend(
-            found
-                .items
-                .iter()
-                .map(|item| SearchResult::of_path(in_tree, &item.path)),
-        );
+        let paths = found.items.iter().map(|item| &item.path);
+        results.extend(paths.map(|path| SearchResult::of_path(in_tree, path)));
 
         if !found.items.is_empty() {
             results.push(SearchResult {

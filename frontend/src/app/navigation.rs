@@ -48,12 +48,14 @@ impl Badge {
     }
 
     fn requests(count: usize) -> Option<Self> {
-        let requests = text::many(count as u64, "request waits", "requests wait");
-
         (count > 0).then(|| Self {
             label: count.to_string(),
             level: Level::Info,
-            hint: Some(format!("{requests} for you")),
+            hint: Some(text::many(
+                count as u64,
+                "request waits for you",
+                "requests wait for you",
+            )),
         })
     }
 
@@ -92,13 +94,13 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let requests = Memo::new(move |_| Badge::requests(operations.pending_count()));
     let open_problems = expect_context::<OpenProblems>();
     let problems = Memo::new(move |_| open_problems.current(Badge::problems).flatten());
-    let none = count(|_| None);
+    let no_badge = count(|_| None);
 
     let current = Memo::new(move |_| router.route().map(|route| route.page.list_page()));
-    let more = RwSignal::new(false);
+    let more_open = RwSignal::new(false);
     Effect::new(move || {
         current.track();
-        more.set(false);
+        more_open.set(false);
     });
 
     let item = move |page: Page, symbol: Icon, badge: Memo<Option<Badge>>| {
@@ -116,26 +118,26 @@ pub(crate) fn Sidebar() -> impl IntoView {
                 {sized_icon(Icon::LOGO, "20")} <span>"Zooscope"</span>
             </a>
             <nav aria-label="Main navigation">
-                {item(Page::Overview, Icon::OVERVIEW, none)}
+                {item(Page::Overview, Icon::OVERVIEW, no_badge)}
                 {item(Page::Problems, Icon::WARN, problems)}
                 {group("Coordination")}
                 {item(Page::Locks, Icon::LOCK, locks)}
                 {item(Page::Queues, Icon::QUEUE, queues)}
-                <div class="rail-more" class:open=move || more.get() id="rail-more">
+                <div class="rail-more" class:open=move || more_open.get() id="rail-more">
                     {item(Page::Waits, Icon::WAITS, deadlocks)}
-                    {item(Page::Sessions, Icon::SESSIONS, none)}
+                    {item(Page::Sessions, Icon::SESSIONS, no_badge)}
                     {group("History")}
-                    {item(Page::Events, Icon::EVENTS, none)}
-                    {item(Page::Audit(None), Icon::AUDIT, none)}
+                    {item(Page::Events, Icon::EVENTS, no_badge)}
+                    {item(Page::Audit(None), Icon::AUDIT, no_badge)}
                     {group("ZooKeeper")}
-                    {item(Page::Tree(None), Icon::TREE, none)}
-                    {item(Page::Ensemble, Icon::SERVERS, none)}
-                    {item(Page::Compare, Icon::COMPARE, none)}
+                    {item(Page::Tree(None), Icon::TREE, no_badge)}
+                    {item(Page::Ensemble, Icon::SERVERS, no_badge)}
+                    {item(Page::Compare, Icon::COMPARE, no_badge)}
                     {group("Administration")}
                     {item(Page::Approvals, Icon::APPROVE, requests)}
-                    {item(Page::Recipes, Icon::RECIPES, none)}
+                    {item(Page::Recipes, Icon::RECIPES, no_badge)}
                 </div>
-                {more_button(more, current, requests)}
+                {more_button(more_open, current, requests)}
             </nav>
             {footer()}
         </aside>

@@ -61,13 +61,13 @@ pub(crate) fn OutageBanner() -> impl IntoView {
     };
 
     dynamic(move || {
-        title.get().map(|title| {
-            view! {
-                <section class="page-banner outage" aria-label="Outage" data-testid="outage">
-                    {icon(Icon::CRITICAL)}
-                    <p class="grow"><span class="strong" role="alert">{title}</span> {dynamic(details)}</p>
-                </section>
-            }
+        let title = title.get()?;
+
+        Some(view! {
+            <section class="page-banner outage" aria-label="Outage" data-testid="outage">
+                {icon(Icon::CRITICAL)}
+                <p class="grow"><span class="strong" role="alert">{title}</span> {dynamic(details)}</p>
+            </section>
         })
     })
 }
@@ -78,18 +78,18 @@ pub(crate) fn RollbackBanner() -> impl IntoView {
     let rollback = Memo::new(move |_| cluster.info.read().as_ref()?.rollback);
 
     dynamic(move || {
-        rollback.get().map(|rollback| {
-            view! {
-                <section class="page-banner" aria-label="Lost transactions" data-testid="rollback">
-                    {icon(Icon::WARN)}
-                    <p class="grow">
-                        <span class="strong" role="alert">"ZooKeeper went back to an earlier state"</span>
-                        " · noticed "
-                        <time class="num" title=local_and_utc(rollback.at)>{local_seconds(rollback.at)}</time>
-                        <span class="banner-cause">{notice::rollback(&rollback)}</span>
-                    </p>
-                </section>
-            }
+        let rollback = rollback.get()?;
+
+        Some(view! {
+            <section class="page-banner" aria-label="Lost transactions" data-testid="rollback">
+                {icon(Icon::WARN)}
+                <p class="grow">
+                    <span class="strong" role="alert">"ZooKeeper went back to an earlier state"</span>
+                    " · noticed "
+                    <time class="num" title=local_and_utc(rollback.at)>{local_seconds(rollback.at)}</time>
+                    <span class="banner-cause">{notice::rollback(&rollback)}</span>
+                </p>
+            </section>
         })
     })
 }

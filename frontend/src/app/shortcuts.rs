@@ -10,7 +10,11 @@ use crate::components::{dialog_head, focus_next_row, focused_row, modal};
 use crate::router::{PAGES, Router};
 use crate::state::{Rewind, Theme};
 
-pub(crate) fn listen(router: Router, rewind: Rewind, help: RwSignal<bool>, theme: RwSignal<Theme>) {
+pub(crate) fn listen(dialog_open: RwSignal<bool>) {
+    let router = expect_context::<Router>();
+    let rewind = expect_context::<Rewind>();
+    let theme = expect_context::<RwSignal<Theme>>();
+
     let g_pressed = StoredValue::new(false);
     let _ = window_event_listener(leptos::ev::keydown, move |event| {
         let after_g = g_pressed.get_value();
@@ -33,7 +37,7 @@ pub(crate) fn listen(router: Router, rewind: Rewind, help: RwSignal<bool>, theme
             "g" => g_pressed.set_value(true),
             "[" => rewind.step(Direction::Previous),
             "]" => rewind.step(Direction::Next),
-            "?" => help.set(true),
+            "?" => dialog_open.set(true),
             "t" => theme.update(|theme| *theme = theme.next()),
             "l" | "L" => handled = rewind.leave(),
             "j" => handled = focus_next_row(true),
@@ -52,11 +56,12 @@ pub(crate) fn listen(router: Router, rewind: Rewind, help: RwSignal<bool>, theme
 }
 
 fn open_page_for(router: Router, key: &str) -> bool {
-    let page = PAGES
-        .iter()
-        .find(|(known, ..)| *known == key)
-        .map(|(_, page, _)| page.clone());
-    page.map(|page| router.open_page(page)).is_some()
+    let Some(known) = PAGES.iter().find(|known| known.key == key) else {
+        return false;
+    };
+
+    router.open_page(known.page.clone());
+    true
 }
 
 fn is_on(event: &web_sys::KeyboardEvent, selector: &str) -> bool {
@@ -108,7 +113,7 @@ fn main_action() -> Option<Element> {
     button.dyn_into().ok()
 }
 
-/// The shortcuts that open a page are in `PAGES`.
+/// The keys and their effect. The shortcuts that open a page are in `PAGES`.
 const SHORTCUTS: [(&str, &str); 14] = [
     ("/", "Filter (Enter: go to the first row)"),
     ("j  k", "Next and previous row"),
@@ -127,9 +132,10 @@ const SHORTCUTS: [(&str, &str); 14] = [
 ];
 
 pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
+    let close = move || open.set(false);
     let pages = PAGES
         .iter()
-        .map(|(key, _, name)| (format!("g {key}"), *name));
+        .map(|page| (format!("g {}", page.key), page.name));
     let others = SHORTCUTS
         .into_iter()
         .map(|(keys, action)| (keys.to_owned(), action));
@@ -143,16 +149,10 @@ pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
 
     let content = view! {
         <div class="card">
-            {dialog_head(view! { <h2>"Keyboard shortcuts"</h2> }, move || open.set(false))}
+            {dialog_head(view! { <h2>"Keyboard shortcuts"</h2> }, close)}
             <dl class="keys">{pages.chain(others).map(row).collect_view()}</dl>
         </div>
     };
 
-    modal(
-        "help",
-        "Keyboard shortcuts",
-        "keys-sheet",
-        move || open.set(false),
-        content,
-    )
+    modal("help", "Keyboard shortcuts", "keys-sheet", close, content)
 }

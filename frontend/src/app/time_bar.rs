@@ -15,22 +15,31 @@ use crate::components::{
 };
 use crate::format::escape_invisible;
 use crate::router::{Page, Router, SPAN};
-use crate::state::{CHART_SPANS, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes};
+use crate::state::{
+    CHART_SPANS, Clock, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes,
+};
 use crate::text;
-use crate::timeline::{Shape, frame, gap_sides, total_shape};
+use crate::timeline::{Shape, TimeRange, frame, gap_sides, total_shape};
 
 /// The debounce delay of the scrubber.
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
-/// Minutes, the label, and the description.
-const STEPS: [(i64, &str, &str); 6] = [
-    (-60, "−1h", "Go back 1 hour"),
-    (-5, "−5m", "Go back 5 minutes"),
-    (-1, "−1m", "Go back 1 minute"),
-    (1, "+1m", "Go forward 1 minute"),
-    (5, "+5m", "Go forward 5 minutes"),
-    (60, "+1h", "Go forward 1 hour"),
+#[rustfmt::skip]
+const JUMPS: [Jump; 6] = [
+    Jump { minutes: -60, label: "−1h", title: "Go back 1 hour" },
+    Jump { minutes: -5, label: "−5m", title: "Go back 5 minutes" },
+    Jump { minutes: -1, label: "−1m", title: "Go back 1 minute" },
+    Jump { minutes: 1, label: "+1m", title: "Go forward 1 minute" },
+    Jump { minutes: 5, label: "+5m", title: "Go forward 5 minutes" },
+    Jump { minutes: 60, label: "+1h", title: "Go forward 1 hour" },
 ];
 const AXIS_LABELS: i64 = 9;
+
+/// A button that moves the shown moment.
+struct Jump {
+    minutes: i64,
+    label: &'static str,
+    title: &'static str,
+}
 
 #[derive(Clone, Copy, PartialEq)]
 enum Bar {
@@ -155,25 +164,21 @@ fn time_entry(rewind: Rewind) -> AnyView {
 
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        let now = untrack(|| clock.present());
 
-        error.set(
-            match parse_moment(&typed.get_untracked(), now, utc_offset_minutes) {
-                Err(_) => Some(text::TIME_FORMATS),
-                Ok(at) if untrack(|| clock.files()).is_some_and(|files| !files.contains(at)) => {
-                    Some("This time is not in the files.")
-                }
-                Ok(at) if at > now => Some("This time is in the future."),
-                Ok(at) => {
-                    rewind.open(at);
-                    typed.set(String::new());
-                    None
-                }
-            },
-        );
+        let moment = untrack(|| typed_moment(&typed.get(), clock));
+        if let Ok(at) = moment {
+            rewind.open(at);
+            typed.set(String::new());
+        }
+        error.set(moment.err());
     };
 
-    let step = move |(minutes, label, title): (i64, &'static str, &'static str)| {
+    let jump_button = move |jump: Jump| {
+        let Jump {
+            minutes,
+            label,
+            title,
+        } = jump;
         let press = move |_| {
             if let Some(at) = clock.moment.get_untracked() {
                 rewind.open(Timestamp(at.0 + minutes * 60_000));
@@ -199,11 +204,25 @@ fn time_entry(rewind: Rewind) -> AnyView {
                     on:input=move |event| typed.set(event_target_value(&event))
                 />
             </div>
-            <div class="time-jumps">{STEPS.into_iter().map(step).collect_view()}</div>
+            <div class="time-jumps">{JUMPS.into_iter().map(jump_button).collect_view()}</div>
             <span role="status" data-testid="time-error">{dynamic(move || error.get())}</span>
         </form>
     }
     .into_any()
+}
+
+/// The error is a sentence for the user.
+fn typed_moment(typed: &str, clock: Clock) -> Result<Timestamp, &'static str> {
+    let now = clock.present();
+    let at = parse_moment(typed, now, utc_offset_minutes).map_err(|_| text::TIME_FORMATS)?;
+
+    if clock.files().is_some_and(|files| !files.contains(at)) {
+        return Err("This time is not in the files.");
+    }
+    if at > now {
+        return Err("This time is in the future.");
+    }
+    Ok(at)
 }
 
 /// The blocked time of all locks, with a slider over it.
@@ -216,32 +235,11 @@ fn scrubber(
     let shapes = move || {
         let axis = rewind.axis();
         let total = rewind.with_map(|map| total_shape(&map.total));
+        let incidents = rewind.with_incidents(|incidents| incident_frames(axis, incidents));
 
-        let incidents = rewind.with_incidents(|incidents| {
-            let sides = |incident: &Incident| {
-                let start = axis.position(incident.since);
-                (
-                    start,
-                    axis.position(incident.until.unwrap_or(axis.to))
-                        .max(start + 2.0),
-                )
-            };
-
-            let is_visible = |incident: &&Incident| {
-                incident.since < axis.to && incident.until.is_none_or(|until| until > axis.from)
-            };
-            incidents
-                .iter()
-                .filter(is_visible)
-                .map(sides)
-                .map(frame)
-                .collect::<String>()
-        });
-
-        [("incident", incidents)]
-            .into_iter()
-            .chain(total)
-            .collect::<Vec<Shape>>()
+        let mut shapes: Vec<Shape> = vec![("incident", incidents)];
+        shapes.extend(total);
+        shapes
     };
 
     let marks = move || vec![("cursor", frame((position(), position())))];
@@ -275,6 +273,27 @@ fn scrubber(
     .into_any()
 }
 
+/// One path with a frame for each incident on the axis.
+fn incident_frames(axis: TimeRange, incidents: &[Incident]) -> String {
+    const MIN_WIDTH: f64 = 2.0;
+
+    let is_visible = |incident: &&Incident| {
+        incident.since < axis.to && incident.until.is_none_or(|until| until > axis.from)
+    };
+
+    let incident_frame = |incident: &Incident| {
+        let left = axis.position(incident.since);
+        let right = axis.position(incident.until.unwrap_or(axis.to));
+        frame((left, right.max(left + MIN_WIDTH)))
+    };
+
+    incidents
+        .iter()
+        .filter(is_visible)
+        .map(incident_frame)
+        .collect()
+}
+
 /// The gap or the worst problem at the shown moment.
 fn moment_note(rewind: Rewind, at: Timestamp) -> Option<AnyView> {
     let router = expect_context::<Router>();
@@ -293,17 +312,14 @@ fn moment_note(rewind: Rewind, at: Timestamp) -> Option<AnyView> {
         return None;
     }
 
-    let locks: Vec<&str> = worst
-        .finding
-        .deadlocked_locks()
-        .into_iter()
-        .map(ZnodePath::as_str)
-        .collect();
-    let scope = worst
-        .finding
-        .about
-        .path()
-        .map_or_else(|| locks.join(", "), ToString::to_string);
+    let scope = match worst.finding.about.path() {
+        Some(path) => path.to_string(),
+        None => {
+            let locks = worst.finding.deadlocked_locks().into_iter();
+            locks.map(ZnodePath::as_str).collect::<Vec<_>>().join(", ")
+        }
+    };
+
     let note = view! {
         <a class="link" href=router.live_href(Page::Problems) data-testid="moment-problem">
             {level_mark(problem_level(&worst))} " "

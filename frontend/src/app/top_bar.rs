@@ -218,7 +218,7 @@ fn ConnectionIndicator() -> impl IntoView {
         ConnectionStatus::Live(_) => "state live",
         ConnectionStatus::Connecting
         | ConnectionStatus::ConnectingToZooKeeper
-        | ConnectionStatus::Scanning(..) => "state busy",
+        | ConnectionStatus::Scanning { .. } => "state busy",
         ConnectionStatus::Past { .. } | ConnectionStatus::Files(_) => "state",
         ConnectionStatus::Stale { .. } | ConnectionStatus::ReadOnly => "state warn",
         ConnectionStatus::Offline
@@ -240,7 +240,7 @@ fn ConnectionIndicator() -> impl IntoView {
     // Screen readers announce only changes of the state, not of its age.
     let announcement = Memo::new(move |_| match cluster.status.get() {
         ConnectionStatus::Live(_) => "Live".to_owned(),
-        ConnectionStatus::Scanning(..) => "Loading all znodes".to_owned(),
+        ConnectionStatus::Scanning { .. } => "Loading all znodes".to_owned(),
         other => other.description(),
     });
 

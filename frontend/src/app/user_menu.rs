@@ -5,7 +5,7 @@ use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{SignInSession, UserBody};
 use zooscope_protocol::request::SignInsRequest;
 
-use crate::app::freeze::{FreezeDialogState, freeze_disabled_reason};
+use crate::app::freeze::{FreezeChange, FreezeDialogState, freeze_disabled_reason};
 use crate::browser::{is_inside, set_focus};
 use crate::components::{
     Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form, when,
@@ -14,6 +14,14 @@ use crate::format::{browser_name, format_duration};
 use crate::router::{Page, Router, sign_in_url};
 use crate::state::{CurrentUser, Fetch, Load, Toasts, capabilities, use_fetch};
 use crate::{api, text};
+
+/// The dialogs that the menu opens.
+#[derive(Clone, Copy)]
+struct MenuDialogs {
+    step_up_open: RwSignal<bool>,
+    sessions_open: RwSignal<bool>,
+    freeze: FreezeDialogState,
+}
 
 #[component]
 pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
@@ -49,8 +57,8 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
             open.set(false);
         }
     });
-
     on_cleanup(move || outside_clicks.remove());
+
     let button_content = move || {
         user.session().map(|session| {
             let title = format!("{} {}", session.name, session.role);
@@ -63,14 +71,15 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     };
 
     let label = move || user.with(|session| format!("{} {}", session.name, session.role));
+
+    let dialogs = MenuDialogs {
+        step_up_open,
+        sessions_open,
+        freeze: freeze_dialog_state,
+    };
     let menu = move || {
         let session = user.session().filter(|_| open.get())?;
-        Some(menu_panel(
-            &session,
-            open,
-            [step_up_open, sessions_open],
-            freeze_dialog_state,
-        ))
+        Some(menu_panel(&session, open, dialogs))
     };
 
     view! {
@@ -94,12 +103,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     }
 }
 
-fn menu_panel(
-    session: &UserBody,
-    open: RwSignal<bool>,
-    [step_up_open, sessions_open]: [RwSignal<bool>; 2],
-    freeze_dialog_state: FreezeDialogState,
-) -> AnyView {
+fn menu_panel(session: &UserBody, open: RwSignal<bool>, dialogs: MenuDialogs) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
@@ -156,11 +160,11 @@ fn menu_panel(
             {capabilities().audit_log.then(|| view! {
                 {link(Page::Approvals, Icon::APPROVE)}
                 {link(Page::Audit(None), Icon::AUDIT)}
-                {freeze_button(session, open, freeze_dialog_state)}
+                {freeze_button(session, open, dialogs.freeze)}
             })}
             {can_step_up.then(|| view! {
-                {button("prove-button", Icon::SHIELD, "Confirm your identity…", step_up_open)}
-                {button("sign-ins-button", Icon::SESSIONS, "Your sessions…", sessions_open)}
+                {button("prove-button", Icon::SHIELD, "Confirm your identity…", dialogs.step_up_open)}
+                {button("sign-ins-button", Icon::SESSIONS, "Your sessions…", dialogs.sessions_open)}
                 <button type="button" class="user-menu-item" data-testid="sign-out" on:click=press_sign_out>
                     {icon(Icon::LEAVE)} "Sign out"
                 </button>
@@ -175,12 +179,15 @@ fn freeze_button(
     open: RwSignal<bool>,
     freeze_dialog_state: FreezeDialogState,
 ) -> AnyView {
-    let frozen = session.frozen.is_some();
-    let disabled_reason = freeze_disabled_reason(!frozen);
+    let (change, label) = match session.frozen {
+        Some(_) => (FreezeChange::Resume, "Resume actions…"),
+        None => (FreezeChange::Stop, "Stop all actions…"),
+    };
+    let disabled_reason = freeze_disabled_reason(change);
 
     let press = move |_| {
         open.set(false);
-        freeze_dialog_state.set(Some(!frozen));
+        freeze_dialog_state.set(Some(change));
     };
 
     view! {
@@ -193,7 +200,7 @@ fn freeze_button(
                 aria-description=disabled_reason
                 on:click=press
             >
-                {icon(Icon::STOP)} {if frozen { "Resume actions…" } else { "Stop all actions…" }}
+                {icon(Icon::STOP)} {label}
             </button>
         </span>
     }
@@ -233,7 +240,7 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
             Load::Ready(sessions) => {
                 let rows: Vec<_> = sessions
                     .iter()
-                    .map(|session| row(session, user_sessions))
+                    .map(|session| session_row(session, user_sessions))
                     .collect();
                 view! { <ul class="sign-ins">{rows}</ul> }.into_any()
             }
@@ -271,7 +278,7 @@ impl UserSessions {
     }
 }
 
-fn row(session: &SignInSession, user_sessions: UserSessions) -> impl IntoView + use<> {
+fn session_row(session: &SignInSession, user_sessions: UserSessions) -> impl IntoView + use<> {
     let agent = if session.agent.trim().is_empty() {
         "Unknown program".to_owned()
     } else {

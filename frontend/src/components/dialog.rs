@@ -3,7 +3,9 @@
 use leptos::html::{Dialog as DialogElement, Input};
 use leptos::prelude::*;
 
-use crate::browser::{find_element, focus_without_scrolling, open_dialog, set_focus};
+use crate::browser::{
+    find_element, focus_without_scrolling, is_touch_screen, open_dialog, set_focus,
+};
 use crate::components::{
     EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark,
     path_text,
@@ -201,12 +203,7 @@ pub(crate) fn dialog_head(title: impl IntoView + 'static, close: impl Fn() + 'st
 
 /// Not on touch screens, where the keyboard would cover the text.
 pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
-    let touch = window()
-        .match_media("(pointer: coarse)")
-        .ok()
-        .flatten()
-        .is_some_and(|query| query.matches());
-    if !touch {
+    if !is_touch_screen() {
         focus_without_scrolling(field);
     }
 }

@@ -213,7 +213,7 @@ pub(crate) fn loading_state_of(
 
         match cluster.status.get() {
             ConnectionStatus::Failed(error) => error_state("Cannot connect to this cluster", error),
-            ConnectionStatus::Scanning(read, expected) => scan_progress(read, expected),
+            ConnectionStatus::Scanning { read, total } => scan_progress(read, total),
             ConnectionStatus::ConnectingToZooKeeper => empty_state(
                 Icon::SEARCH,
                 "Connecting to ZooKeeper",
@@ -225,11 +225,11 @@ pub(crate) fn loading_state_of(
     .into_any()
 }
 
-fn scan_progress(read: u64, expected: u64) -> AnyView {
-    let share = if expected == 0 {
+fn scan_progress(read: u64, total: u64) -> AnyView {
+    let share = if total == 0 {
         0.0
     } else {
-        (read as f64 / expected as f64).min(1.0) * 100.0
+        (read as f64 / total as f64).min(1.0) * 100.0
     };
 
     view! {
@@ -245,7 +245,7 @@ fn scan_progress(read: u64, expected: u64) -> AnyView {
             >
                 <span style:width=format!("{share:.1}%")></span>
             </div>
-            <p class="soft num">{ConnectionStatus::Scanning(read, expected).description()}</p>
+            <p class="soft num">{ConnectionStatus::Scanning { read, total }.description()}</p>
         </div>
     }
     .into_any()

@@ -10,6 +10,12 @@ use crate::text;
 /// A value with its name in the URL and its label. The default has an empty name.
 pub(crate) type UrlOption<T> = (T, &'static str, &'static str);
 
+#[derive(Clone, Copy)]
+enum HistoryEntry {
+    New,
+    Current,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Router {
     route: RwSignal<Option<Route>>,
@@ -40,21 +46,16 @@ impl Router {
     }
 
     pub(crate) fn cluster(self) -> String {
-        self.route.with(|route| {
-            route
-                .as_ref()
-                .map(|route| route.cluster.clone())
-                .unwrap_or_default()
-        })
+        let route = self.route.read();
+        route
+            .as_ref()
+            .map_or_else(String::new, |route| route.cluster.clone())
     }
 
     /// Whether the URL has a moment in the past. Reactive.
     pub(crate) fn is_rewound(self) -> bool {
-        self.route.with(|route| {
-            route
-                .as_ref()
-                .is_some_and(|route| route.rewound_to().is_some())
-        })
+        let route = self.route.read();
+        route.as_ref().and_then(Route::rewound_to).is_some()
     }
 
     pub(crate) fn route_untracked(self) -> Option<Route> {
@@ -62,13 +63,9 @@ impl Router {
     }
 
     pub(crate) fn query(self, key: &str) -> String {
-        self.route.with(|route| {
-            route
-                .as_ref()
-                .and_then(|route| route.get(key))
-                .unwrap_or_default()
-                .to_owned()
-        })
+        let route = self.route.read();
+        let value = route.as_ref().and_then(|route| route.get(key));
+        value.unwrap_or_default().to_owned()
     }
 
     /// A page of the current cluster, at the same moment. Reactive.
@@ -101,7 +98,7 @@ impl Router {
     /// Adds an entry to the browser's history.
     pub(crate) fn navigate(self, route: Route) {
         if self.route_untracked().as_ref() != Some(&route) && self.may_leave(Some(&route)) {
-            self.update_history(&route, false);
+            write_history(&route, HistoryEntry::New);
             self.route.set(Some(route));
         }
     }
@@ -139,7 +136,7 @@ impl Router {
     /// Replaces the current history entry, for example while a filter is typed.
     pub(crate) fn replace(self, route: Route) {
         if self.route_untracked().as_ref() != Some(&route) {
-            self.update_history(&route, true);
+            write_history(&route, HistoryEntry::Current);
             self.route.set(Some(route));
         }
     }
@@ -155,7 +152,7 @@ impl Router {
         if self.may_leave(route.as_ref()) {
             self.route.set(route);
         } else if let Some(route) = self.route_untracked() {
-            self.update_history(&route, false);
+            write_history(&route, HistoryEntry::New);
         }
     }
 
@@ -163,31 +160,19 @@ impl Router {
     fn may_leave(self, next: Option<&Route>) -> bool {
         let page = |route: &Route| (route.cluster.clone(), route.page.clone());
         let stays = self.route_untracked().as_ref().map(page) == next.map(page);
-        stays
-            || !self.unsaved.get_untracked()
-            || window()
-                .confirm_with_message(text::DISCARD_UNSAVED)
-                .unwrap_or(true)
-    }
+        if stays || !self.unsaved.get_untracked() {
+            return true;
+        }
 
-    fn update_history(self, route: &Route, replace: bool) {
-        let Ok(history) = window().history() else {
-            return;
-        };
-
-        let href = route.href();
-        let _ = if replace {
-            history.replace_state_with_url(&JsValue::NULL, "", Some(&href))
-        } else {
-            history.push_state_with_url(&JsValue::NULL, "", Some(&href))
-        };
+        let is_confirmed = window().confirm_with_message(text::DISCARD_UNSAVED);
+        is_confirmed.unwrap_or(true)
     }
 
     /// Handles plain clicks on links to pages of this site. The browser handles all others.
     fn handle_click(self, event: &web_sys::MouseEvent) {
-        let not_plain = event.default_prevented() || event.button() != 0;
-        if not_plain || event.meta_key() || event.ctrl_key() || event.shift_key() || event.alt_key()
-        {
+        let has_modifier =
+            event.meta_key() || event.ctrl_key() || event.shift_key() || event.alt_key();
+        if has_modifier || event.default_prevented() || event.button() != 0 {
             return;
         }
 
@@ -197,9 +182,9 @@ impl Router {
         else {
             return;
         };
-        if anchor.has_attribute("download")
-            || anchor.host() != window().location().host().unwrap_or_default()
-        {
+
+        let is_foreign = anchor.host() != window().location().host().unwrap_or_default();
+        if is_foreign || anchor.has_attribute("download") {
             return;
         }
 
@@ -208,6 +193,18 @@ impl Router {
             self.navigate(route);
         }
     }
+}
+
+fn write_history(route: &Route, entry: HistoryEntry) {
+    let Ok(history) = window().history() else {
+        return;
+    };
+
+    let href = route.href();
+    let _ = match entry {
+        HistoryEntry::New => history.push_state_with_url(&JsValue::NULL, "", Some(&href)),
+        HistoryEntry::Current => history.replace_state_with_url(&JsValue::NULL, "", Some(&href)),
+    };
 }
 
 fn current_route() -> Option<Route> {

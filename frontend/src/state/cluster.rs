@@ -166,7 +166,10 @@ fn connection_status(
     let error = info.error.as_ref().map(ToString::to_string);
     match info.status {
         ClusterStatus::Connecting => ConnectionStatus::ConnectingToZooKeeper,
-        ClusterStatus::Scanning => ConnectionStatus::Scanning(info.znodes, info.expected),
+        ClusterStatus::Scanning => ConnectionStatus::Scanning {
+            read: info.znodes,
+            total: info.expected,
+        },
         ClusterStatus::Live => ConnectionStatus::Live(age.unwrap_or(0)),
         ClusterStatus::Stale => ConnectionStatus::Stale {
             age_ms: age,
