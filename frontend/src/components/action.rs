@@ -1,7 +1,9 @@
 //! Buttons that open the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition, SessionTarget};
+use zooscope_protocol::action::{
+    DeadLetter, ExpectedZnode, GiveBack, ReturnPosition, SessionTarget,
+};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::finding::CureKind;
 use zooscope_protocol::problem::ProblemRow;
@@ -31,103 +33,104 @@ pub(crate) struct ActionButton {
     shortcut: Option<&'static str>,
 }
 
-impl ActionButton {
-    const fn new(
-        label: &'static str,
-        working: &'static str,
-        testid: &'static str,
-        permission: Permission,
-    ) -> Self {
-        Self {
-            label,
-            working,
-            testid,
-            permission,
-            shortcut: None,
-        }
-    }
+/// The shortcut for the main action of a row or page.
+const MAIN_ACTION: Option<&str> = Some(".");
 
-    /// The main action of a row or page has the shortcut `.`.
-    const fn main(self) -> Self {
-        Self {
-            shortcut: Some("."),
-            ..self
-        }
-    }
-}
-
-pub(crate) const RELEASE: ActionButton = ActionButton::new(
-    "Release…",
-    "Releasing…",
-    "release-button",
-    Permission::Release,
-)
-.main();
-pub(crate) const RELEASE_LOCK: ActionButton = ActionButton::new(
-    "Release lock…",
-    "Releasing…",
-    "release-button",
-    Permission::Release,
-)
-.main();
-pub(crate) const REQUEUE: ActionButton = ActionButton::new(
-    "Requeue…",
-    "Requeueing…",
-    "requeue-button",
-    Permission::Requeue,
-)
-.main();
-pub(crate) const REPLAY: ActionButton = ActionButton::new(
-    "Put back…",
-    "Putting back…",
-    "replay-button",
-    Permission::Replay,
-)
-.main();
-const REVOKE: ActionButton =
-    ActionButton::new("Ask…", "Asking…", "revoke-button", Permission::Revoke);
-const FORCE_RELEASE: ActionButton = ActionButton::new(
-    "Release…",
-    "Releasing…",
-    "remedy-release-button",
-    Permission::Release,
-);
-const CURE: ActionButton =
-    ActionButton::new("Repair…", "Repairing…", "cure-button", Permission::Cure);
+pub(crate) const RELEASE: ActionButton = ActionButton {
+    label: "Release…",
+    working: "Releasing…",
+    testid: "release-button",
+    permission: Permission::Release,
+    shortcut: MAIN_ACTION,
+};
+pub(crate) const RELEASE_LOCK: ActionButton = ActionButton {
+    label: "Release lock…",
+    working: "Releasing…",
+    testid: "release-button",
+    permission: Permission::Release,
+    shortcut: MAIN_ACTION,
+};
+pub(crate) const REQUEUE: ActionButton = ActionButton {
+    label: "Requeue…",
+    working: "Requeueing…",
+    testid: "requeue-button",
+    permission: Permission::Requeue,
+    shortcut: MAIN_ACTION,
+};
+pub(crate) const REPLAY: ActionButton = ActionButton {
+    label: "Put back…",
+    working: "Putting back…",
+    testid: "replay-button",
+    permission: Permission::Replay,
+    shortcut: MAIN_ACTION,
+};
+const REVOKE: ActionButton = ActionButton {
+    label: "Ask…",
+    working: "Asking…",
+    testid: "revoke-button",
+    permission: Permission::Revoke,
+    shortcut: None,
+};
+const FORCE_RELEASE: ActionButton = ActionButton {
+    label: "Release…",
+    working: "Releasing…",
+    testid: "remedy-release-button",
+    permission: Permission::Release,
+    shortcut: None,
+};
+const CURE: ActionButton = ActionButton {
+    label: "Repair…",
+    working: "Repairing…",
+    testid: "cure-button",
+    permission: Permission::Cure,
+    shortcut: None,
+};
 const CURE_BY_RELEASE: ActionButton = ActionButton {
     shortcut: None,
     ..RELEASE_LOCK
 };
-const DEAD_LETTER: ActionButton = ActionButton::new(
-    "Move to dead letters…",
-    "Moving…",
-    "dead-letter-button",
-    Permission::DeadLetter,
-);
-const GIVE_BACK: ActionButton = ActionButton::new(
-    "Return to the queue…",
-    "Returning…",
-    "give-back-button",
-    Permission::GiveBack,
-);
-const EVICT: ActionButton = ActionButton::new(
-    "Release all locks…",
-    "Releasing…",
-    "evict-button",
-    Permission::Evict,
-);
+const DEAD_LETTER: ActionButton = ActionButton {
+    label: "Move to dead letters…",
+    working: "Moving…",
+    testid: "dead-letter-button",
+    permission: Permission::DeadLetter,
+    shortcut: None,
+};
+const GIVE_BACK: ActionButton = ActionButton {
+    label: "Return to the queue…",
+    working: "Returning…",
+    testid: "give-back-button",
+    permission: Permission::GiveBack,
+    shortcut: None,
+};
+const EVICT: ActionButton = ActionButton {
+    label: "Release all locks…",
+    working: "Releasing…",
+    testid: "evict-button",
+    permission: Permission::Evict,
+    shortcut: None,
+};
 
-pub(crate) const EDIT_ACL: ActionButton =
-    ActionButton::new("Edit…", "Saving…", "acl-edit", Permission::SetAcl);
-pub(crate) const RESTORE_VALUE: ActionButton = ActionButton::new(
-    "Restore the value before…",
-    "Restoring…",
-    "restore-value",
-    Permission::SetData,
-);
+pub(crate) const EDIT_ACL: ActionButton = ActionButton {
+    label: "Edit…",
+    working: "Saving…",
+    testid: "acl-edit",
+    permission: Permission::SetAcl,
+    shortcut: None,
+};
+pub(crate) const RESTORE_VALUE: ActionButton = ActionButton {
+    label: "Restore the value before…",
+    working: "Restoring…",
+    testid: "restore-value",
+    permission: Permission::SetData,
+    shortcut: None,
+};
 pub(crate) const EDIT: ActionButton = ActionButton {
+    label: "Edit",
+    working: "Saving…",
+    testid: "edit-button",
+    permission: Permission::SetData,
     shortcut: Some("e"),
-    ..ActionButton::new("Edit", "Saving…", "edit-button", Permission::SetData)
 };
 
 /// Checks the permissions at `path`, and explains a denial in its tooltip. It is busy while an action on `target` runs.
@@ -250,11 +253,8 @@ pub(crate) fn release_member(
     member: Memo<Option<Member>>,
 ) -> AnyView {
     let disabled_reason = move || {
-        if member
-            .read()
-            .as_ref()
-            .is_none_or(|member| member.state != MemberState::Holding)
-        {
+        let state = member.read().as_ref().map(|member| member.state);
+        if state != Some(MemberState::Holding) {
             return Some(text::NOT_HOLDING.to_owned());
         }
 
@@ -270,19 +270,8 @@ pub(crate) fn release_member(
 
 /// Does not check whether the recipe allows a release. The plan reports that.
 pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> AnyView {
-    let lock = move || {
-        membership
-            .read()
-            .as_ref()
-            .map(|membership| membership.lock.clone())
-    };
-
-    let member = move || {
-        membership
-            .read()
-            .as_ref()
-            .map(|membership| membership.member.clone())
-    };
+    let lock = move || Some(membership.read().as_ref()?.lock.clone());
+    let member = move || Some(membership.read().as_ref()?.member.clone());
 
     let disabled_reason = move || {
         let holds = member().is_some_and(|member| member.state == MemberState::Holding);
@@ -354,13 +343,7 @@ pub(crate) fn remedy_button(
         Some(remedy) => (!remedy.offered).then(|| text::as_sentence(&remedy.why.to_string())),
     };
 
-    let target = move || {
-        remedy
-            .read()
-            .as_ref()
-            .and_then(|remedy| remedy.target.clone())
-    };
-
+    let target = move || remedy.read().as_ref()?.target.clone();
     let target_path = move || target().map(|target| target.path);
     let path = lock.clone();
     let lock = lock.clone();
@@ -415,7 +398,7 @@ pub(crate) fn cure_button(
     };
 
     let target = move || problem.read().as_ref()?.cure.as_ref()?.target.clone();
-    let owner = move |target: &Target| {
+    let owner_name = move |target: &Target| {
         let problem = problem.read_untracked();
         let mut clients = problem.as_ref()?.clients.iter();
         let owner =
@@ -436,23 +419,11 @@ pub(crate) fn cure_button(
         }
 
         let cluster = untrack(|| router.cluster());
-        let identity = owner(&target);
+        let identity = owner_name(&target);
         toasts.run(async move {
-            let request = NodeRequest {
-                path: target.path.clone(),
-                bytes: Some(1),
-                at: None,
-            };
-
             // If the znode is gone or was replaced, the plan says so.
-            let node = api::read_part::<Node>(&cluster, &request).await.ok();
-            let mut seen = node
-                .as_ref()
-                .map(expected_node)
-                .filter(|seen| seen.czxid == target.czxid);
-            if let Some(seen) = &mut seen {
-                seen.identity = identity;
-            }
+            let seen = load_target(&cluster, &target).await;
+            let seen = seen.map(|seen| ExpectedZnode { identity, ..seen });
 
             if untrack(|| router.cluster()) == cluster {
                 reviews.start(scope, action(target), seen);
@@ -471,14 +442,23 @@ pub(crate) fn cure_button(
     ))
 }
 
+/// `None` if the znode cannot be read, or was replaced.
+async fn load_target(cluster: &str, target: &Target) -> Option<ExpectedZnode> {
+    let request = NodeRequest {
+        path: target.path.clone(),
+        bytes: Some(1),
+        at: None,
+    };
+    let node: Node = api::read_part(cluster, &request).await.ok()?;
+
+    (node.stat.czxid == target.czxid).then(|| expected_node(&node))
+}
+
 pub(crate) fn evict_button(session: SessionId, holds: Memo<Vec<LockMembership>>) -> AnyView {
     let lock = move || {
         let holds = holds.read();
-        holds
-            .iter()
-            .map(|membership| &membership.lock)
-            .min_by_key(|lock| lock.as_str())
-            .cloned()
+        let locks = holds.iter().map(|membership| &membership.lock);
+        locks.min_by_key(|lock| lock.as_str()).cloned()
     };
 
     let disabled_reason = move || {

@@ -140,13 +140,7 @@ fn environment_label(environment: &Environment) -> Option<AnyView> {
 #[component]
 pub(crate) fn EnvironmentLabel() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
-    let environment = Memo::new(move |_| {
-        cluster
-            .info
-            .read()
-            .as_ref()
-            .map(|info| info.environment.clone())
-    });
+    let environment = Memo::new(move |_| Some(cluster.info.read().as_ref()?.environment.clone()));
     dynamic(move || environment.read().as_ref().and_then(environment_label))
 }
 

@@ -305,14 +305,14 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
         format!("curl -s {}", shell_quote(&url))
     });
 
-    let button = |name: &'static str, what: &'static str, value: String| {
-        view! { <span class="copy-of">{name} <CopyButton value what/></span> }
+    let button = |name: &'static str, value: String| {
+        view! { <span class="copy-of">{name} <CopyButton value what="command"/></span> }
     };
 
     view! {
         <p class="copies soft">
-            {button("zkCli", "command", format!("get -s {}", shell_quote(path)))}
-            {curl.map(|command| button("curl", "command", command))}
+            {button("zkCli", format!("get -s {}", shell_quote(path)))}
+            {curl.map(|command| button("curl", command))}
         </p>
     }
 }
@@ -337,30 +337,33 @@ pub(crate) async fn write_clipboard(value: &str) -> bool {
             .is_ok();
     }
 
-    let Ok(field) = document().create_element("textarea") else {
-        return false;
-    };
+    copy_from_hidden_field(value).is_some()
+}
 
+/// `None` if the browser refuses.
+fn copy_from_hidden_field(value: &str) -> Option<()> {
+    let field = document().create_element("textarea").ok()?;
     let field: web_sys::HtmlTextAreaElement = field.unchecked_into();
     field.set_value(value);
     field.set_class_name("hidden-label");
 
     // Elements outside of an open dialog cannot be focused.
-    let Some(parent) = open_dialog().or_else(|| document().body().map(Into::into)) else {
-        return false;
-    };
-    if parent.append_child(&field).is_err() {
-        return false;
-    }
+    let parent = open_dialog().or_else(|| document().body().map(Into::into))?;
+    parent.append_child(&field).ok()?;
 
     let focused = document().active_element();
     field.select();
-    let copied = js_sys::Reflect::get(&document(), &"execCommand".into())
-        .ok()
-        .and_then(|command| command.dyn_into::<js_sys::Function>().ok())
-        .and_then(|command| command.call1(&document(), &"copy".into()).ok())
-        .is_some_and(|copied| copied.is_truthy());
+    let copied = copy_selection();
+
     field.remove();
     set_focus(focused);
     copied
+}
+
+fn copy_selection() -> Option<()> {
+    let exec_command = js_sys::Reflect::get(&document(), &"execCommand".into()).ok()?;
+    let exec_command: js_sys::Function = exec_command.dyn_into().ok()?;
+    let result = exec_command.call1(&document(), &"copy".into()).ok()?;
+
+    result.is_truthy().then_some(())
 }

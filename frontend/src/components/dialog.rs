@@ -66,10 +66,8 @@ fn dialog_element(
 ) -> AnyView {
     let dialog = open_on_mount();
     let handle_click = move |event: web_sys::MouseEvent| {
-        if dialog
-            .get_untracked()
-            .is_some_and(|dialog| is_on_backdrop(&dialog, &event))
-        {
+        let dialog = dialog.get_untracked();
+        if dialog.is_some_and(|dialog| is_on_backdrop(&dialog, &event)) {
             close();
         }
     };
@@ -212,11 +210,8 @@ pub(crate) fn focus_field_on_mount(field: NodeRef<Input>) {
 fn restore_focus(before: Option<web_sys::Element>) {
     // Another dialog may have opened in the meantime.
     if open_dialog().is_none() {
-        set_focus(
-            before
-                .filter(|element| element.is_connected())
-                .or_else(|| find_element("#main")),
-        );
+        let before = before.filter(|element| element.is_connected());
+        set_focus(before.or_else(|| find_element("#main")));
     }
 }
 

@@ -86,12 +86,11 @@ pub(crate) fn data_change(before: Option<&ShownData>, after: Option<&ShownData>)
     let diff = (old != new).then(|| data_diff(old, new));
 
     let note = (is_truncated || has_null).then(|| {
-        let cut = match is_truncated {
-            true => " Only the beginning is compared here.",
-            false => "",
-        };
         let [old, new] = [before, after].map(text::data_size);
-        footnote(format!("Before: {old}. After: {new}.{cut}"))
+        footnote(match is_truncated {
+            true => format!("Before: {old}. After: {new}. Only the beginning is compared here."),
+            false => format!("Before: {old}. After: {new}."),
+        })
     });
 
     view! { {diff} {note} }.into_any()
@@ -128,22 +127,14 @@ fn diff_view(before: &str, after: &str) -> AnyView {
     let lines = number_lines(diff_lines(before, after));
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
 
+    let views = |lines: &[NumberedLine]| lines.iter().map(NumberedLine::view).collect_view();
     let part = |(index, lines): (usize, &&[NumberedLine])| {
-        let folded = folded_range(
-            lines[0].line.kind,
-            lines.len(),
-            index == 0,
-            index + 1 == parts.len(),
-        );
-        let start = lines[..folded.start]
-            .iter()
-            .map(NumberedLine::view)
-            .collect_view();
+        let is_first = index == 0;
+        let is_last = index + 1 == parts.len();
+        let folded = folded_range(lines[0].line.kind, lines.len(), is_first, is_last);
 
-        let end = lines[folded.end..]
-            .iter()
-            .map(NumberedLine::view)
-            .collect_view();
+        let start = views(&lines[..folded.start]);
+        let end = views(&lines[folded.end..]);
         view! { {start} {folded_lines(lines[folded].to_vec())} {end} }
     };
 

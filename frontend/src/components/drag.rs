@@ -8,8 +8,8 @@ use leptos::prelude::*;
 /// Longer pointer movements are a drag instead of a click.
 const THRESHOLD: f64 = 4.0;
 
-/// Calls `moved` with the distance from the start until the pointer is released. Browsers send a click after
-/// a drag: `dragged` is then true, so that it can be ignored.
+/// Calls `moved` with the pixels to the right and down from the start, until the pointer is released. Browsers send a
+/// click after a drag: `dragged` is then true, so that it can be ignored.
 pub(crate) fn track_drag(
     event: &web_sys::PointerEvent,
     dragged: StoredValue<bool>,
@@ -20,25 +20,25 @@ pub(crate) fn track_drag(
         return;
     }
 
-    let start = (f64::from(event.client_x()), f64::from(event.client_y()));
-    let moved = window_event_listener(leptos::ev::pointermove, move |event| {
-        let distance = (
-            f64::from(event.client_x()) - start.0,
-            f64::from(event.client_y()) - start.1,
-        );
+    let start_x = f64::from(event.client_x());
+    let start_y = f64::from(event.client_y());
+
+    let move_listener = window_event_listener(leptos::ev::pointermove, move |event| {
+        let right = f64::from(event.client_x()) - start_x;
+        let down = f64::from(event.client_y()) - start_y;
 
         // The page may close during a drag.
         let Some(is_dragging) = dragged.try_get_value() else {
             return;
         };
 
-        if is_dragging || distance.0.hypot(distance.1) > THRESHOLD {
+        if is_dragging || right.hypot(down) > THRESHOLD {
             dragged.set_value(true);
-            moved(distance);
+            moved((right, down));
         }
     });
 
-    let listeners = Rc::new(RefCell::new(vec![moved]));
+    let listeners = Rc::new(RefCell::new(vec![move_listener]));
     let to_remove = Rc::clone(&listeners);
 
     let end = move || {

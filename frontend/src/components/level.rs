@@ -49,24 +49,37 @@ pub(crate) fn figure_level(findings: &[Finding], figure: Figure) -> Level {
         .unwrap_or(Level::Ok)
 }
 
-/// The class, the name and the icon of a level.
-fn level_parts(level: Level) -> (&'static str, &'static str, Option<Icon>) {
+pub(crate) fn level_class(level: Level) -> &'static str {
     match level {
-        Level::Ok => ("ok", "ok", None),
-        Level::Info => ("info", "info", Some(Icon::INFO)),
-        Level::Warn => ("warn", "warning", Some(Icon::WARN)),
-        Level::Critical => ("critical", "critical", Some(Icon::CRITICAL)),
+        Level::Ok => "ok",
+        Level::Info => "info",
+        Level::Warn => "warn",
+        Level::Critical => "critical",
     }
 }
 
-pub(crate) fn level_class(level: Level) -> &'static str {
-    level_parts(level).0
+fn level_name(level: Level) -> &'static str {
+    match level {
+        Level::Warn => "warning",
+        Level::Ok | Level::Info | Level::Critical => level_class(level),
+    }
+}
+
+fn level_icon(level: Level) -> Option<Icon> {
+    match level {
+        Level::Ok => None,
+        Level::Info => Some(Icon::INFO),
+        Level::Warn => Some(Icon::WARN),
+        Level::Critical => Some(Icon::CRITICAL),
+    }
 }
 
 /// Empty for `Level::Ok`.
 pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
-    let (class, name, symbol) = level_parts(level);
-    symbol.map(|symbol| {
+    let class = level_class(level);
+    let name = level_name(level);
+
+    level_icon(level).map(|symbol| {
         view! {
             <span class=format!("mark {class}") title=name>
                 {icon(symbol)}
@@ -77,6 +90,6 @@ pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
 }
 
 pub(crate) fn level_word(level: Level) -> impl IntoView + use<> {
-    let (class, name, symbol) = level_parts(level);
-    view! { <span class=format!("word {class}")>{symbol.map(icon)} {name}</span> }
+    let class = level_class(level);
+    view! { <span class=format!("word {class}")>{level_icon(level).map(icon)} {level_name(level)}</span> }
 }

@@ -59,11 +59,10 @@ fn live_time(
 ) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let text = move || {
-        or_unknown(
-            moment
-                .get()
-                .map(|moment| format(moment, Timestamp(clock.now()))),
-        )
+        let text = moment
+            .get()
+            .map(|moment| format(moment, Timestamp(clock.now())));
+        or_unknown(text)
     };
 
     let class = move || format!("num {}", level_class(level.get()));
@@ -72,11 +71,11 @@ fn live_time(
 }
 
 pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
-    const SOON: i64 = 60_000;
+    const SOON_MS: i64 = 60_000;
 
     let clock = expect_context::<Stream>().clock;
     let level = Memo::new(move |_| {
-        if moment.0 - clock.now() < SOON {
+        if moment.0 - clock.now() < SOON_MS {
             Level::Info
         } else {
             Level::Ok
@@ -92,7 +91,10 @@ pub(crate) fn local_time(moment: Timestamp) -> String {
 
 /// `2026-01-31 03:12:40`
 pub(crate) fn local_seconds(moment: Timestamp) -> String {
-    local_time(moment).chars().take(19).collect()
+    local_time(moment)
+        .chars()
+        .take("2026-01-31 03:12:40".len())
+        .collect()
 }
 
 /// For tooltips. Has only one line if the browser uses UTC.
@@ -116,7 +118,7 @@ pub(crate) fn date_and_time(moment: Timestamp) -> impl IntoView + use<> {
 pub(crate) fn short_time(moment: Timestamp) -> String {
     format_time(moment.0, utc_offset_minutes(moment))
         .chars()
-        .take(8)
+        .take("03:12:40".len())
         .collect()
 }
 
@@ -125,37 +127,41 @@ pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
     view! { <time class="num" title=local_and_utc(moment)>{text}</time> }
 }
 
+/// A sentence of the server. Text between backticks becomes code, and timestamps become local times.
 pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
     let part = |(index, part): (usize, &str)| {
         if index % 2 == 1 {
             let code = part.to_owned();
             return view! { <code>{code}</code> }.into_any();
         }
-
-        let render = |part| match part {
-            TextPart::Text(text) => str::to_owned(text).into_any(),
-            TextPart::Timestamp(timestamp) => moment(Timestamp(timestamp)),
-        };
-
-        split_timestamps(part)
-            .into_iter()
-            .map(render)
-            .collect_view()
-            .into_any()
+        with_local_times(part)
     };
 
     sentence.split('`').enumerate().map(part).collect_view()
 }
 
-fn moment(timestamp: Timestamp) -> AnyView {
+fn with_local_times(text: &str) -> AnyView {
+    let render = |part| match part {
+        TextPart::Text(text) => str::to_owned(text).into_any(),
+        TextPart::Timestamp(timestamp) => time_and_age(Timestamp(timestamp)),
+    };
+
+    let parts = split_timestamps(text).into_iter().map(render);
+    parts.collect_view().into_any()
+}
+
+/// Leaves out the day if it is that of the page.
+fn time_and_age(timestamp: Timestamp) -> AnyView {
     // Don't redraw the sentence every second.
     let now = untrack(|| expect_context::<Stream>().clock.now());
     let elapsed_text = (now > timestamp.0).then(|| view! { " (" {age(timestamp)} " ago)" });
+
     let mut time = local_seconds(timestamp);
     let day = "2026-01-31 ".len();
     if time.get(..day) == local_time(Timestamp(now)).get(..day) {
         time.drain(..day);
     }
+
     view! { <time class="num" title=local_and_utc(timestamp)>{time}</time> {elapsed_text} }
         .into_any()
 }
@@ -195,21 +201,22 @@ pub(crate) fn highlight_class(
     }
 }
 
-const WIDTH: f64 = 72.0;
-const HEIGHT: f64 = 18.0;
+const SPARKLINE_WIDTH: f64 = 72.0;
+const SPARKLINE_HEIGHT: f64 = 18.0;
 
 pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> impl IntoView {
     let values = Memo::new(move |_| values());
     let text =
         move || values.with(|values| text::trend(values.first().copied(), values.last().copied()));
-    let line = move || values.with(|values| polyline_points(values, WIDTH, HEIGHT));
+    let line =
+        move || values.with(|values| polyline_points(values, SPARKLINE_WIDTH, SPARKLINE_HEIGHT));
 
     let area = move || {
         let line = line();
         if line.is_empty() {
             line
         } else {
-            format!("0,{HEIGHT} {line} {WIDTH},{HEIGHT}")
+            format!("0,{SPARKLINE_HEIGHT} {line} {SPARKLINE_WIDTH},{SPARKLINE_HEIGHT}")
         }
     };
 

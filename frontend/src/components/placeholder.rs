@@ -95,10 +95,9 @@ pub(crate) fn blind_spots() -> AnyView {
         let info = cluster.info.read();
         let info = info.as_ref()?;
         let private = info.has_private_znodes.then_some(notice::PRIVATE_ZNODES);
-        let notes: Vec<&str> = private
-            .into_iter()
-            .chain(info.fallback.map(|_| notice::FALLBACK_EFFECT))
-            .collect();
+        let scans = info.fallback.map(|_| notice::FALLBACK_EFFECT);
+
+        let notes: Vec<&str> = private.into_iter().chain(scans).collect();
         (!notes.is_empty()).then(|| notes.join(" "))
     });
 

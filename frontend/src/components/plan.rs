@@ -203,7 +203,7 @@ pub(crate) fn result_panel(
         view! { <dt>"New znode"</dt><dd class="mono"><a class="link" href=href>{target}</a></dd> }
     });
 
-    let label = match level {
+    let mark = match level {
         Level::Ok => view! { <span class="mark done">{icon(Icon::CHECK)}</span> }.into_any(),
         level => level_mark(level).into_any(),
     };
@@ -212,7 +212,7 @@ pub(crate) fn result_panel(
 
     view! {
         <div class=format!("outcome {}", level_class(level)) data-testid="plan-outcome" data-outcome=result.outcome.to_string() role="status">
-            <p class="outcome-title">{label} <span class="strong">{title}</span></p>
+            <p class="outcome-title">{mark} <span class="strong">{title}</span></p>
             {body.map(|body| view! { <p>{prose(&body)}</p> })}
             {gone}
             <dl class="facts">
@@ -231,36 +231,44 @@ pub(crate) fn result_panel(
 
 const INITIAL_ROWS: usize = 20;
 
+#[derive(Clone)]
+struct ZnodeRow {
+    znode: ExpectedZnode,
+    /// How the new plan differs in this znode.
+    change: Option<&'static str>,
+}
+
+/// The differences come first.
+fn znode_rows(old: &[ExpectedZnode], now: &[ExpectedZnode]) -> Vec<ZnodeRow> {
+    let key = |znode: &ExpectedZnode| (znode.path.clone(), znode.czxid, znode.version);
+    let old_keys: HashSet<_> = old.iter().map(key).collect();
+    let new_keys: HashSet<_> = now.iter().map(key).collect();
+
+    let old_rows = old.iter().map(|znode| ZnodeRow {
+        znode: znode.clone(),
+        change: (!new_keys.contains(&key(znode))).then_some("deleted"),
+    });
+
+    let added = now.iter().filter(|znode| !old_keys.contains(&key(znode)));
+    let new_rows = added.map(|znode| ZnodeRow {
+        znode: znode.clone(),
+        change: Some("new"),
+    });
+
+    let mut rows: Vec<ZnodeRow> = old_rows.chain(new_rows).collect();
+    rows.sort_by_key(|row| row.change.is_none());
+    rows
+}
+
 /// `now` is the new plan, if it differs.
 pub(crate) fn znode_table(
     old: &[ExpectedZnode],
     now: Option<&[ExpectedZnode]>,
 ) -> impl IntoView + use<> {
-    let mut rows: Vec<(ExpectedZnode, Option<&'static str>)> = match now {
-        None => old.iter().map(|znode| (znode.clone(), None)).collect(),
-        Some(now) => {
-            let key = |znode: &ExpectedZnode| (znode.path.clone(), znode.czxid, znode.version);
-            let new_keys: HashSet<_> = now.iter().map(key).collect();
-            let old_keys: HashSet<_> = old.iter().map(key).collect();
-
-            let old = old.iter().map(|znode| {
-                (
-                    znode.clone(),
-                    (!new_keys.contains(&key(znode))).then_some("deleted"),
-                )
-            });
-
-            let new = now.iter().filter(|znode| !old_keys.contains(&key(znode)));
-            old.chain(new.map(|znode| (znode.clone(), Some("new"))))
-                .collect()
-        }
-    };
-
-    // Differences first.
-    rows.sort_by_key(|(_, change)| change.is_none());
+    let rows = znode_rows(old, now.unwrap_or(old));
     let count = rows.len();
 
-    let row = |(znode, change): &(ExpectedZnode, Option<&'static str>)| {
+    let row = |ZnodeRow { znode, change }: &ZnodeRow| {
         let created = znode.created;
         view! {
             <tr class:differs=change.is_some() data-testid="plan-znode" data-path=znode.path.to_string()>
@@ -277,7 +285,7 @@ pub(crate) fn znode_table(
         .into_any()
     };
 
-    let (rows, more) = collapsible_rows(rows, row);
+    let CollapsibleRows { rows, show_all } = collapsible_rows(rows, row);
     view! {
         <table class="identities several mono" aria-label=text::many(count as u64, "znode", "znodes")>
             <thead>
@@ -290,7 +298,7 @@ pub(crate) fn znode_table(
             </thead>
             <tbody>{rows}</tbody>
         </table>
-        {more}
+        {show_all}
     }
 }
 
@@ -305,20 +313,25 @@ pub(crate) fn excluded_znodes(excluded: &[ExcludedZnode]) -> impl IntoView + use
         .into_any()
     };
 
-    let (rows, more) = collapsible_rows(excluded.to_vec(), row);
+    let CollapsibleRows { rows, show_all } = collapsible_rows(excluded.to_vec(), row);
     (!excluded.is_empty()).then(|| {
         dialog_section(
             "Not included",
-            view! { <ul class="excluded">{rows}</ul> {more} },
+            view! { <ul class="excluded">{rows}</ul> {show_all} },
         )
     })
 }
 
-/// Returns the first rows, and the button that shows all.
+struct CollapsibleRows {
+    /// Only the first ones, until the button is pressed.
+    rows: AnyView,
+    show_all: AnyView,
+}
+
 fn collapsible_rows<T: Clone + Send + 'static>(
     items: Vec<T>,
     row: impl Fn(&T) -> AnyView + Send + Copy + 'static,
-) -> (AnyView, AnyView) {
+) -> CollapsibleRows {
     let count = items.len();
     let open = RwSignal::new(count <= INITIAL_ROWS);
     let rows = dynamic(move || {
@@ -326,7 +339,7 @@ fn collapsible_rows<T: Clone + Send + 'static>(
         items.iter().take(count).map(row).collect_view()
     });
 
-    let more = dynamic(move || {
+    let show_all = dynamic(move || {
         (!open.get()).then(|| {
             view! {
                 <p class="footnote">
@@ -337,5 +350,9 @@ fn collapsible_rows<T: Clone + Send + 'static>(
             }
         })
     });
-    (rows.into_any(), more.into_any())
+
+    CollapsibleRows {
+        rows: rows.into_any(),
+        show_all: show_all.into_any(),
+    }
 }

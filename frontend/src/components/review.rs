@@ -79,7 +79,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let body = view! {
         <div class="sheet-body" class:changed=dialog.has_changed data-action=kind>
             {review_head(title, &subject, move || dialog.close())}
-            {dynamic(move || problem(dialog, replacement))}
+            {dynamic(move || stage_banner(dialog, replacement))}
             {when(move || matches!(*stage.read(), Stage::Planning), || skeleton(9))}
             {when(move || stage.read().plan().is_some(), plan_and_form)}
             {content.result}
@@ -177,7 +177,8 @@ impl Dialog {
     }
 }
 
-fn problem(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Option<AnyView> {
+/// Says why the plan cannot be executed now, and offers the next step. Reactive.
+fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Option<AnyView> {
     let again = |label| button("plan-look-again", label, move || dialog.review_again());
     let replace = move || dialog.replace(replacement.run(()));
 
@@ -203,9 +204,9 @@ fn problem(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Option<
                 return Some(banner);
             }
 
-            let alternative =
-                alternative(error).map(|(testid, label)| button(testid, label, replace));
-            let buttons = view! { {again("Review again")} {alternative} }.into_any();
+            let can_force = error.code() == Some(RefusalCode::ConsumerAlive);
+            let force = can_force.then(|| button("plan-force", "Plan by force…", replace));
+            let buttons = view! { {again("Review again")} {force} }.into_any();
 
             let title = "This is not possible";
             problem_banner(
@@ -272,14 +273,6 @@ fn expired_request(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
         body,
         next,
     ))
-}
-
-/// The test ID and the label of the button that plans an alternative to a refused action.
-fn alternative(error: &ApiError) -> Option<(&'static str, &'static str)> {
-    match error.code()? {
-        RefusalCode::ConsumerAlive => Some(("plan-force", "Plan by force…")),
-        _ => None,
-    }
 }
 
 pub(crate) fn problem_banner(

@@ -16,14 +16,22 @@ use crate::state::{Stream, browser_time_ms};
 
 /// Narrower lists have two lines per row.
 const NARROW_WIDTH: f64 = 620.0;
-/// The heights of one-line and two-line rows. Same as in the style sheet.
-const ROW_HEIGHTS: [f64; 2] = [32.0, 56.0];
+/// The heights of rows are the same as in the style sheet.
+const ONE_LINE_HEIGHT: f64 = 32.0;
+const TWO_LINE_HEIGHT: f64 = 56.0;
 const SELECTED_ROW: &str = "[data-row][aria-selected=true]";
+
+/// In pixels.
+#[derive(Clone, Copy, PartialEq)]
+struct Size {
+    width: f64,
+    height: f64,
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct ListHandle {
     container: NodeRef<Div>,
-    row: RwSignal<f64>,
+    row_height: RwSignal<f64>,
     pub(crate) range: RwSignal<Range<usize>>,
     /// Whether the pointer or the focus is in the list.
     paused: RwSignal<bool>,
@@ -33,7 +41,7 @@ impl ListHandle {
     pub(crate) fn new() -> Self {
         Self {
             container: NodeRef::new(),
-            row: RwSignal::new(ROW_HEIGHTS[0]),
+            row_height: RwSignal::new(ONE_LINE_HEIGHT),
             range: RwSignal::new(0..0),
             paused: RwSignal::new(false),
         }
@@ -57,20 +65,17 @@ impl ListHandle {
             let now = browser_time_ms();
             let tick = ticks.get();
 
-            keys.with(|keys| {
-                StableOrder::next(
-                    before,
-                    OrderInput {
-                        keys,
-                        source,
-                        paused,
-                        is_page_busy: stream.is_busy(),
-                        visible,
-                        now,
-                        tick,
-                    },
-                )
-            })
+            let keys = keys.read();
+            let input = OrderInput {
+                keys: keys.as_slice(),
+                source,
+                paused,
+                is_page_busy: stream.is_busy(),
+                visible,
+                now,
+                tick,
+            };
+            StableOrder::next(before, input)
         });
 
         Effect::new(move || {
@@ -99,13 +104,11 @@ impl ListHandle {
             return;
         };
 
+        let row_height = self.row_height.get_untracked();
+        let top = f64::from(element.scroll_top());
         let height = f64::from(element.client_height());
-        if let Some(top) = scroll_to(
-            index,
-            self.row.get_untracked(),
-            f64::from(element.scroll_top()),
-            height,
-        ) {
+
+        if let Some(top) = scroll_to(index, row_height, top, height) {
             element.set_scroll_top(top as i32);
         }
     }
@@ -136,10 +139,8 @@ pub(crate) fn virtual_rows<K: Clone + Eq + Hash + Send + Sync + 'static>(
 ) -> impl IntoView {
     let rows = move |range: Memo<Range<usize>>| {
         let row = move |key: K, index: ReadSignal<usize>| {
-            render(
-                key,
-                Signal::derive(move || range.read().start + index.get()),
-            )
+            let index_in_list = Signal::derive(move || range.read().start + index.get());
+            render(key, index_in_list)
         };
         keyed_rows(move || slice(range.get()), row)
     };
@@ -155,14 +156,25 @@ fn scroll_container(
     count: Memo<usize>,
     rows: Box<dyn FnOnce(Memo<Range<usize>>) -> AnyView>,
 ) -> impl IntoView {
-    let size = RwSignal::new((f64::MAX, 800.0));
+    let size = RwSignal::new(Size {
+        width: f64::MAX,
+        height: 800.0,
+    });
     let top = RwSignal::new(0.0);
     let paused = handle.paused;
-    let row =
-        Memo::new(move |_| ROW_HEIGHTS[usize::from(size.get().0 < NARROW_WIDTH && !kind.one_line)]);
-    Effect::new(move || handle.row.set(row.get()));
 
-    let range = Memo::new(move |_| visible(count.get(), row.get(), top.get(), size.get().1));
+    let row_height = Memo::new(move |_| {
+        let has_two_lines = size.get().width < NARROW_WIDTH && !kind.one_line;
+        if has_two_lines {
+            TWO_LINE_HEIGHT
+        } else {
+            ONE_LINE_HEIGHT
+        }
+    });
+    Effect::new(move || handle.row_height.set(row_height.get()));
+
+    let range =
+        Memo::new(move |_| visible(count.get(), row_height.get(), top.get(), size.get().height));
     Effect::new(move || handle.range.set(range.get()));
     observe_size(handle.container, size);
 
@@ -196,12 +208,12 @@ fn scroll_container(
             <div
                 class="rows-space"
                 role="presentation"
-                style:height=move || format!("{}px", count.get() as f64 * row.get())
+                style:height=move || format!("{}px", count.get() as f64 * row_height.get())
             >
                 <div
                     class="rows-window"
                     role="presentation"
-                    style:transform=move || format!("translateY({}px)", range.get().start as f64 * row.get())
+                    style:transform=move || format!("translateY({}px)", range.get().start as f64 * row_height.get())
                 >
                     {rows(range)}
                 </div>
@@ -227,7 +239,7 @@ pub(crate) fn rows_box(
         .into_any()
 }
 
-fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
+fn observe_size(element: NodeRef<Div>, size: RwSignal<Size>) {
     let observer = StoredValue::new_local(None::<(web_sys::ResizeObserver, Closure<dyn FnMut()>)>);
 
     Effect::new(move || {
@@ -235,13 +247,13 @@ fn observe_size(element: NodeRef<Div>, size: RwSignal<(f64, f64)>) {
 
         let measured = element.clone();
         let measure = move || {
-            let now = (
-                f64::from(measured.client_width()),
-                f64::from(measured.client_height()),
-            );
+            let now = Size {
+                width: f64::from(measured.client_width()),
+                height: f64::from(measured.client_height()),
+            };
 
             // Hidden lists keep their last size.
-            if now.0 > 0.0 {
+            if now.width > 0.0 {
                 let _ = size.try_maybe_update(|size| (std::mem::replace(size, now) != now, ()));
             }
         };

@@ -85,6 +85,16 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
     template.replace("{}", path)
 }
 
+pub fn znodes_left_out(count: u32) -> String {
+    match count {
+        1 => "Incomplete: 1 znode was left out.".to_owned(),
+        _ => format!(
+            "Incomplete: {} znodes were left out.",
+            format_number(count.into())
+        ),
+    }
+}
+
 /// The title of a request for approval.
 pub fn request_title(kind: ActionKind) -> &'static str {
     match kind {

@@ -110,8 +110,8 @@ fn result_view(
         .map(OperationPlan::excluded_count)
         .filter(|count| *count > 0);
     let incomplete = excluded.map(|count| {
-        let znodes = text::many(count.into(), "znode was", "znodes were");
-        view! { <p class="warn" data-testid="plan-incomplete">{format!("Incomplete: {znodes} left out.")}</p> }
+        let sentence = text::znodes_left_out(count);
+        view! { <p class="warn" data-testid="plan-incomplete">{sentence}</p> }
     });
 
     let close_button = NodeRef::new();

@@ -38,12 +38,9 @@ pub(super) fn matching_approval(
         if let Some(request) = requests.iter().find(is_usable)
             && fields.reason.read_untracked().is_empty()
         {
-            fields
-                .reason
-                .set(request.reason.clone().unwrap_or_default());
-            fields
-                .ticket
-                .set(request.ticket.clone().unwrap_or_default());
+            let Operation { reason, ticket, .. } = request;
+            fields.reason.set(reason.clone().unwrap_or_default());
+            fields.ticket.set(ticket.clone().unwrap_or_default());
         }
     });
 

@@ -195,17 +195,17 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
 
 /// The state of a job, a bar, and the number of items for each outcome.
 pub(crate) fn job_figures(progress: Memo<Option<BulkProgress>>) -> AnyView {
-    let read = move |field: fn(&BulkProgress) -> u32| progress.read().as_ref().map_or(0, field);
+    let count_of = move |field: fn(&BulkProgress) -> u32| progress.read().as_ref().map_or(0, field);
 
     let figure = move |name: &'static str, testid: &'static str, field| {
-        let value = dynamic(move || format_number(read(field).into()));
+        let value = dynamic(move || format_number(count_of(field).into()));
         view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
     };
 
     let state = Memo::new(move |_| progress.read().as_ref().map(text::bulk_state));
-    let has_excluded = move || read(|job| job.excluded) > 0;
-    let count = move || read(|job| job.count).to_string();
-    let processed = move || f64::from(read(|job| job.count.saturating_sub(job.left)));
+    let has_excluded = move || count_of(|job| job.excluded) > 0;
+    let count = move || count_of(|job| job.count).to_string();
+    let processed = move || f64::from(count_of(|job| job.count.saturating_sub(job.left)));
 
     view! {
         <p class="strong" role="status">{dynamic(move || state.get())}</p>

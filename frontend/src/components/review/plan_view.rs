@@ -5,7 +5,7 @@ use zooscope_protocol::action::{self, EffectCode, ExpectedZnode};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Action, Lock, Member, Plan};
+use zooscope_protocol::{Action, Lock, Member, Plan, Timestamp, Zxid};
 
 use crate::components::{
     CopyButton, Dynamic, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon,
@@ -16,7 +16,7 @@ use crate::format::{Level, member_name, visible_name};
 use crate::state::{ActionReview, Stage, ViewHandle};
 use crate::text;
 
-/// Effects for experts. They are shown with the technical details.
+/// The lock of the target, as the stream has it now.
 #[derive(Clone, Default, PartialEq)]
 struct Members {
     lock: Option<Lock>,
@@ -34,6 +34,16 @@ impl Members {
         });
         members.unwrap_or_default()
     }
+
+    fn holder(&self, czxid: Zxid) -> Option<&Member> {
+        self.holders.iter().find(|holder| holder.czxid == czxid)
+    }
+
+    /// The lock knows only when its first holder acquired it.
+    fn held_since(&self, czxid: Zxid) -> Option<Timestamp> {
+        let is_first = self.holders.first()?.czxid == czxid;
+        self.lock.as_ref()?.held_since.filter(|_| is_first)
+    }
 }
 
 pub(super) fn summary(
@@ -43,32 +53,30 @@ pub(super) fn summary(
     gone: Memo<bool>,
 ) -> impl IntoView + use<> {
     let members = Memo::new(move |_| Members::of(target));
-    let first = review.seen.clone().map(|seen| match review.action {
+    let card = review.seen.clone().map(|seen| match review.action {
         Action::Release(_) | Action::Revoke(_) => holder(seen, members, gone),
         Action::Cure(_) => target_card("Znode", &seen),
         _ if seen.path == review.scope => target_card("Znode", &seen),
         _ => target_card("Item", &seen),
     });
 
-    let mut next = 0;
-    let effects = plan
-        .effects
-        .iter()
-        .filter(|effect| !effect.code().is_detail())
-        .map(|effect| {
-            let is_next = effect.code() == EffectCode::NextHolder
-                && matches!(review.action, Action::Release(_));
-            next += usize::from(is_next);
-            if is_next {
-                next_holder(next - 1, effect.clone(), members)
-            } else {
-                sentence(effect)
-            }
-        });
+    let is_release = matches!(review.action, Action::Release(_));
+    let mut effects = Vec::new();
+    let mut next_waiter = 0;
 
-    let effects: Vec<_> = effects.collect();
+    for effect in &plan.effects {
+        match effect.code() {
+            code if code.is_detail() => {}
+            EffectCode::NextHolder if is_release => {
+                effects.push(next_holder(next_waiter, effect.clone(), members));
+                next_waiter += 1;
+            }
+            _ => effects.push(sentence(effect)),
+        }
+    }
+
     view! {
-        <ol class="plan-summary" data-testid="plan-course">{first} {effects}</ol>
+        <ol class="plan-summary" data-testid="plan-course">{card} {effects}</ol>
         {warning_list(&plan.warnings, &plan.notes)}
         {plan_changes(plan)}
         {excluded_znodes(&plan.excluded)}
@@ -76,41 +84,16 @@ pub(super) fn summary(
 }
 
 fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyView {
-    let czxid = seen.czxid;
-    let member = latest(move || {
-        members
-            .read()
-            .holders
-            .iter()
-            .find(|holder| holder.czxid == czxid)
-            .cloned()
-    });
+    let ExpectedZnode { czxid, created, .. } = seen;
+    let member = latest(move || members.read().holder(czxid).cloned());
 
-    let name = move || {
-        member.read().as_ref().map(member_name).unwrap_or_else(|| {
-            let session = || seen.session.map(|session| session.to_string());
-            seen.identity
-                .clone()
-                .or_else(session)
-                .unwrap_or_else(|| seen.path.name().to_owned())
-        })
+    let name = move || match &*member.read() {
+        Some(member) => member_name(member),
+        None => owner_name(&seen),
     };
 
-    let created = seen.created;
-    // The lock knows when its first holder acquired it. The znode only tells when it started to wait.
-    let held_since = move || {
-        let members = members.read();
-        let is_first = members
-            .holders
-            .first()
-            .is_some_and(|holder| holder.czxid == czxid);
-        let tenure = members
-            .lock
-            .as_ref()
-            .filter(|_| is_first)
-            .and_then(|lock| lock.held_since);
-        Some(tenure.unwrap_or(created))
-    };
+    // The znode only tells when its client started to wait.
+    let held_since = move || members.read().held_since(czxid).or(Some(created));
 
     let client = move || {
         let client = member.read().as_ref()?.client.clone()?;
@@ -142,6 +125,14 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
         </li>
     }
     .into_any()
+}
+
+fn owner_name(znode: &ExpectedZnode) -> String {
+    match (&znode.identity, znode.session) {
+        (Some(identity), _) => identity.clone(),
+        (None, Some(session)) => session.to_string(),
+        (None, None) => znode.path.name().to_owned(),
+    }
 }
 
 /// Shows the plan's sentence until the live view has loaded.
@@ -190,13 +181,10 @@ fn sentence(effect: &Statement<action::Effect>) -> AnyView {
 /// `None` while the live view still shows the old holder.
 pub(super) fn holds_now(target: ViewHandle, released: &ExpectedZnode) -> Option<String> {
     let members = Members::of(target);
-    if members
-        .holders
-        .iter()
-        .any(|holder| holder.czxid == released.czxid)
-    {
+    if members.holder(released.czxid).is_some() {
         return None;
     }
+
     let names: Vec<String> = members.holders.iter().map(member_name).collect();
     Some(text::holds_now(&names))
 }
@@ -222,7 +210,7 @@ pub(super) fn details(
         }
     };
 
-    let rest = move || {
+    let effects_and_steps = move || {
         let plan = plan.read();
         let plan = plan.as_ref()?;
         let effects: Vec<Statement<action::Effect>> = plan
@@ -261,7 +249,7 @@ pub(super) fn details(
             </summary>
             {dynamic(move || target_section(&stage.read(), &review.read_value()))}
             {other_znodes(stage, review)}
-            {dynamic(rest)}
+            {dynamic(effects_and_steps)}
         </details>
     }
 }

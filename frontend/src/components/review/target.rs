@@ -46,17 +46,16 @@ pub(super) fn replan_on_change(
             ..
         } = review.get_value();
 
-        match action {
-            Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_) => None,
-            _ => Some((
-                cluster,
-                View::Queue {
-                    path: scope,
-                    start: 0,
-                    limit: 1,
-                },
-            )),
-        }
+        let is_on_lock = matches!(
+            action,
+            Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_)
+        );
+        let view = View::Queue {
+            path: scope,
+            start: 0,
+            limit: 1,
+        };
+        (!is_on_lock).then_some((cluster, view))
     });
 
     let in_flight = queue.select(move |detail: &QueueDetail| {
@@ -123,18 +122,17 @@ fn is_target_gone(target: ViewHandle, review: &ActionReview) -> bool {
         return false;
     };
 
-    untrack(|| {
-        target.with(|content| match content {
-            Some(Content::Lock(detail)) => !detail
-                .holders
-                .iter()
-                .any(|holder| holder.czxid == seen.czxid),
-            Some(Content::Node(node)) => node
-                .as_ref()
-                .is_none_or(|node| node.stat.czxid != seen.czxid),
-            _ => false,
-        })
-    })
+    let is_gone = |content: Option<&Content>| match content {
+        Some(Content::Lock(detail)) => {
+            let mut holders = detail.holders.iter();
+            holders.all(|holder| holder.czxid != seen.czxid)
+        }
+        Some(Content::Node(Some(node))) => node.stat.czxid != seen.czxid,
+        Some(Content::Node(None)) => true,
+        _ => false,
+    };
+
+    untrack(|| target.with(is_gone))
 }
 
 /// The review for releasing the next holder, if there is exactly one.
