@@ -121,6 +121,7 @@ pub fn merge_lines(original: &str, theirs: &str, yours: &str) -> Vec<MergeRegion
         .into_iter()
         .filter_map(|(line, in_theirs)| Some([line, in_theirs, *in_yours.get(&line)?]));
 
+    // A position has one line number for each of `texts`.
     let mut regions: Vec<MergeRegion> = Vec::new();
     let mut push = |start: [usize; 3], end: [usize; 3]| {
         let text = |version: usize| region_text(&texts[version][start[version]..end[version]]);
@@ -277,19 +278,16 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
 
 /// The positions of lines that both texts contain, in order.
 fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
-    let start = before
-        .iter()
-        .zip(after)
-        .take_while(|(before, after)| before == after)
-        .count();
+    fn is_same((before, after): &(&Line, &Line)) -> bool {
+        before == after
+    }
+
+    let start = before.iter().zip(after).take_while(is_same).count();
     let before = &before[start..];
     let after = &after[start..];
-    let same_at_end = before
-        .iter()
-        .rev()
-        .zip(after.iter().rev())
-        .take_while(|(before, after)| before == after);
-    let end = same_at_end.count();
+
+    let from_end = before.iter().rev().zip(after.iter().rev());
+    let end = from_end.take_while(is_same).count();
     let before = &before[..before.len() - end];
     let after = &after[..after.len() - end];
 

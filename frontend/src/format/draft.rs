@@ -62,20 +62,14 @@ impl Draft {
     pub fn data(&self) -> Option<Vec<u8>> {
         match self.encoding {
             Encoding::Text { has_bom, is_crlf } => {
-                let text = if is_crlf {
-                    self.text.replace('\n', "\r\n")
-                } else {
-                    self.text.clone()
-                };
-
-                Some(
-                    if has_bom {
-                        format!("{BOM}{text}")
-                    } else {
-                        text
-                    }
-                    .into_bytes(),
-                )
+                let mut text = self.text.clone();
+                if is_crlf {
+                    text = text.replace('\n', "\r\n");
+                }
+                if has_bom {
+                    text.insert(0, BOM);
+                }
+                Some(text.into_bytes())
             }
             Encoding::Base64 => STANDARD
                 .decode(self.text.split_whitespace().collect::<String>())

@@ -15,7 +15,9 @@ const MAX_VISIBLE_BYTES: usize = 1_000;
 ///
 /// Returns the part that is truncated first, the last two segments, and the suffix that always stays.
 pub fn split_path(path: &str) -> (&str, &str, &str) {
-    let (head, tail) = path.split_at(path.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at));
+    let second_last_slash = path.rmatch_indices('/').nth(1);
+    let (head, tail) = path.split_at(second_last_slash.map_or(0, |(at, _)| at));
+
     let (tail, end) = if tail.chars().count() > SHORT_PATH_LENGTH {
         split_name(tail)
     } else {
@@ -26,19 +28,18 @@ pub fn split_path(path: &str) -> (&str, &str, &str) {
 
 /// Returns the part that may be truncated and the suffix that stays.
 pub fn split_name(name: &str) -> (&str, &str) {
-    let from = name
-        .char_indices()
-        .rev()
-        .nth(MAX_SUFFIX_LENGTH - 1)
-        .map_or(0, |(at, _)| at);
-    let word = name
-        .char_indices()
-        .rev()
+    let from_end = || name.char_indices().rev();
+    let longest_suffix = from_end().nth(MAX_SUFFIX_LENGTH - 1);
+
+    let separator = from_end()
         .take(MAX_SUFFIX_LENGTH)
-        .find(|(_, character)| !character.is_alphanumeric())
-        .map(|(at, character)| at + character.len_utf8())
-        .filter(|at| *at < name.len());
-    name.split_at(word.unwrap_or(from))
+        .find(|(_, character)| !character.is_alphanumeric());
+    let last_word = separator.map(|(at, character)| at + character.len_utf8());
+
+    match last_word.filter(|at| *at < name.len()) {
+        Some(at) => name.split_at(at),
+        None => name.split_at(longest_suffix.map_or(0, |(at, _)| at)),
+    }
 }
 
 /// A name or path for display. White space at the ends of each name becomes `␣`, because it would be invisible. Only the
@@ -163,7 +164,7 @@ const SYSTEMS: [(&str, &str); 7] = [
 /// `Chrome 156 on Linux`, or the unchanged user agent if the browser is unknown.
 pub fn browser_name(agent: &str) -> String {
     let browser = BROWSERS.iter().find_map(|(token, name)| {
-        let version = agent.split_once(token)?.1;
+        let (_, version) = agent.split_once(token)?;
         let major: String = version.chars().take_while(char::is_ascii_digit).collect();
         Some(format!("{name} {major}"))
     });

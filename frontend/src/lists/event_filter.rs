@@ -75,6 +75,7 @@ impl EventFilter {
         let contains = |word: &String| {
             path.as_str().to_lowercase().contains(word) || note.to_lowercase().contains(word)
         };
+
         (self.kinds.is_empty() || self.kinds.contains(&event.kind))
             && self.paths.iter().all(|pattern| pattern.matches(&path))
             && self.words.iter().all(contains)

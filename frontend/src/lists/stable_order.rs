@@ -181,20 +181,26 @@ fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<
     let visible = visible.start.min(length)..visible.end.min(length);
     let visible_now: HashSet<&K> = shown[visible.clone()].iter().collect();
     let visible_after: HashSet<&K> = target[visible.clone()].iter().collect();
-    let enter = visible
-        .clone()
-        .filter(|index| !visible_now.contains(&target[*index]));
 
-    let leave: HashMap<&K, usize> = target
+    let is_leaving = |key: &K| visible_now.contains(key) && !visible_after.contains(key);
+    let target_of_leaving: HashMap<&K, usize> = target
         .iter()
         .enumerate()
-        .filter(|(_, key)| visible_now.contains(key) && !visible_after.contains(key))
+        .filter(|(_, key)| is_leaving(key))
         .map(|(index, key)| (key, index))
         .collect();
-    let remaining = shown[visible].iter().filter_map(|key| leave.get(key));
+
+    // Both are positions in `target`.
+    let entering = visible
+        .clone()
+        .filter(|index| !visible_now.contains(&target[*index]));
+    let leaving = shown[visible]
+        .iter()
+        .filter_map(|key| target_of_leaving.get(key));
+
     let mut next = target.to_vec();
-    for (enters, stays) in enter.skip(MAX_ENTERING_ROWS).zip(remaining) {
-        next.swap(enters, *stays);
+    for (delayed, stays) in entering.skip(MAX_ENTERING_ROWS).zip(leaving) {
+        next.swap(delayed, *stays);
     }
     next
 }

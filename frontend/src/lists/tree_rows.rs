@@ -91,24 +91,24 @@ impl TreeRows {
             directories: open,
             length: 0,
         };
-        tree.push("", 0, 0, 1, 1);
+
+        let root = Run {
+            first_row: 0,
+            parent: String::new(),
+            depth: 0,
+            from: 0,
+            length: 1,
+            siblings: 1,
+        };
+        tree.push(root);
         tree.append_children("/", 1);
         tree
     }
 
-    fn push(&mut self, parent: &str, depth: usize, from: usize, length: usize, siblings: usize) {
-        if length > 0 {
-            let parent = parent.to_owned();
-            self.runs.push(Run {
-                first_row: self.length,
-                parent,
-                depth,
-                from,
-                length,
-                siblings,
-            });
-
-            self.length += length;
+    fn push(&mut self, run: Run) {
+        if run.length > 0 {
+            self.length += run.length;
+            self.runs.push(run);
         }
     }
 
@@ -141,15 +141,24 @@ impl TreeRows {
         }
 
         open_children.sort();
-        let mut from = 0;
 
+        let run = |first_row: usize, children: Range<usize>| Run {
+            first_row,
+            parent: path.to_owned(),
+            depth,
+            from: children.start,
+            length: children.len(),
+            siblings: total,
+        };
+
+        let mut from = 0;
         for (index, child) in open_children {
-            self.push(path, depth, from, index + 1 - from, total);
+            self.push(run(self.length, from..index + 1));
             self.append_children(&child, depth + 1);
             from = index + 1;
         }
 
-        self.push(path, depth, from, total - from, total);
+        self.push(run(self.length, from..total));
     }
 
     pub fn len(&self) -> usize {

@@ -62,14 +62,9 @@ pub fn problem_periods(incidents: &[Incident], by: ContentionBy, name: &str) -> 
 /// The blocked time of all locks. The square root keeps short waits visible.
 pub fn total_shape(blocked: &[u64]) -> Shape {
     let highest = blocked.iter().copied().max().unwrap_or(0).max(1) as f64;
-    (
-        "total",
-        columns(
-            blocked
-                .iter()
-                .map(|blocked| (*blocked as f64 / highest).sqrt()),
-        ),
-    )
+    let height = |blocked: &u64| (*blocked as f64 / highest).sqrt();
+
+    ("total", columns(blocked.iter().map(height)))
 }
 
 #[cfg(test)]

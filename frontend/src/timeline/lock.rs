@@ -53,12 +53,12 @@ fn hold(contender: &RecordedContender, now: Timestamp) -> Option<Span> {
     Some((contender.acquired?, contender.ended.unwrap_or(now)))
 }
 
-fn length(span: Span) -> u64 {
-    span.0.millis_until(span.1)
+fn length((start, end): Span) -> u64 {
+    start.millis_until(end)
 }
 
-fn overlap(one: Span, other: Span) -> u64 {
-    length((one.0.max(other.0), one.1.min(other.1)))
+fn overlap((start, end): Span, (other_start, other_end): Span) -> u64 {
+    length((start.max(other_start), end.min(other_end)))
 }
 
 /// Contenders that the console found together have the same `joined`. Their sequence numbers tell their order.
@@ -171,8 +171,9 @@ pub fn hold_names(
     const MIN_WIDTH: f64 = 90.0;
     let bar = |contender: &RecordedContender| {
         let (start, end) = hold(contender, now)?;
-        let sides = (range.position(start), range.position(end));
-        (sides.1 - sides.0 >= MIN_WIDTH).then(|| (sides, contender_name(contender)))
+        let left = range.position(start);
+        let right = range.position(end);
+        (right - left >= MIN_WIDTH).then(|| ((left, right), contender_name(contender)))
     };
     timeline.contenders.iter().filter_map(bar).collect()
 }
@@ -244,22 +245,42 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
 
 /// The midpoint of the longest peak of waiters. `None` if no client waited.
 pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timestamp> {
-    let range = (timeline.from, timeline.to.min(now));
-    let waits = timeline
-        .contenders
-        .iter()
-        .map(|contender| wait(contender, now));
-    let waits = waits.filter(|wait| overlap(range, *wait) > 0);
-    let changes = waits.flat_map(|(start, end)| [(start.max(range.0), 1), (end.min(range.1), -1)]);
-    let mut changes: Vec<(Timestamp, i32)> = changes.collect();
+    /// Ordered by time, and the end of a wait before the start of another.
+    #[derive(PartialEq, Eq, PartialOrd, Ord)]
+    struct Change {
+        at: Timestamp,
+        waiters: i32,
+    }
+
+    let from = timeline.from;
+    let to = timeline.to.min(now);
+
+    let mut changes = Vec::new();
+    for contender in &timeline.contenders {
+        let (start, end) = wait(contender, now);
+        if overlap((from, to), (start, end)) > 0 {
+            changes.push(Change {
+                at: start.max(from),
+                waiters: 1,
+            });
+            changes.push(Change {
+                at: end.min(to),
+                waiters: -1,
+            });
+        }
+    }
     changes.sort_unstable();
 
     let mut waiters = 0;
-    let periods = changes.windows(2).map(|pair| {
-        waiters += pair[0].1;
-        (waiters, length((pair[0].0, pair[1].0)), Reverse(pair[0].0))
-    });
+    let periods = changes
+        .iter()
+        .zip(changes.iter().skip(1))
+        .map(|(change, next)| {
+            waiters += change.waiters;
+            (waiters, change.at.millis_until(next.at), Reverse(change.at))
+        });
 
+    // The most waiters win, then the longest period, then the earliest.
     let busy = periods.filter(|(waiters, length, _)| *waiters > 0 && *length > 0);
     let (_, length, Reverse(start)) = busy.max()?;
     Some(Timestamp(start.0 + length as i64 / 2))

@@ -4,15 +4,16 @@ use crate::wait_graph::{Cell, Layout};
 
 pub const NODE_WIDTH: f64 = 184.0;
 pub const NODE_HEIGHT: f64 = 46.0;
-const CELL_SIZE: (f64, f64) = (288.0, 66.0);
+const CELL_WIDTH: f64 = 288.0;
+const CELL_HEIGHT: f64 = 66.0;
 const MARGIN: f64 = 20.0;
 /// Space below the nodes for edges that close a cycle.
 const BACK_EDGE_DEPTH: f64 = 10.0;
 
 pub fn node_position(cell: Cell) -> (f64, f64) {
     (
-        MARGIN + cell.column as f64 * CELL_SIZE.0,
-        MARGIN + cell.row as f64 * CELL_SIZE.1,
+        MARGIN + cell.column as f64 * CELL_WIDTH,
+        MARGIN + cell.row as f64 * CELL_HEIGHT,
     )
 }
 
@@ -37,39 +38,40 @@ pub fn diagram_size(layout: &Layout) -> (f64, f64) {
 
 /// Returns the `d` attribute of the edge from waiter to blocker, and the position of its label.
 pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f64, f64)) {
-    let (bx, by) = node_position(blocker);
-    let (wx, wy) = node_position(waiter);
+    let (blocker_x, blocker_y) = node_position(blocker);
+    let (waiter_x, waiter_y) = node_position(waiter);
 
     if is_back_edge {
         // Run below both nodes, so that the cycle is visible.
-        let from = wx + NODE_WIDTH / 2.0;
-        let to = bx + NODE_WIDTH / 2.0;
-        let bottom = wy + NODE_HEIGHT;
-        let top = by + NODE_HEIGHT;
+        let from = waiter_x + NODE_WIDTH / 2.0;
+        let to = blocker_x + NODE_WIDTH / 2.0;
+        let start_y = waiter_y + NODE_HEIGHT;
+        let end_y = blocker_y + NODE_HEIGHT;
 
         // Between two rows.
-        let bottom_line = bottom.max(top) + BACK_EDGE_DEPTH;
-        let path = format!(
-            "M{from} {bottom}V{}Q{from} {bottom_line} {} {bottom_line}H{}Q{to} {bottom_line} {to} {}V{}",
-            bottom_line - 5.0,
-            from + corner_radius(from, to),
-            to - corner_radius(from, to),
-            bottom_line - 5.0,
-            top + 3.0
+        let lane = start_y.max(end_y) + BACK_EDGE_DEPTH;
+        let above_lane = lane - 5.0;
+        let radius = corner_radius(from, to);
+
+        let down = format!(
+            "M{from} {start_y}V{above_lane}Q{from} {lane} {} {lane}",
+            from + radius
         );
-        return (path, ((from + to) / 2.0, bottom_line + 4.0));
+        let across = format!("H{}", to - radius);
+        let up = format!("Q{to} {lane} {to} {above_lane}V{}", end_y + 3.0);
+        return (down + &across + &up, ((from + to) / 2.0, lane + 4.0));
     }
 
-    let from_y = wy + NODE_HEIGHT / 2.0;
-    let to_y = by + NODE_HEIGHT / 2.0;
-    let to_x = bx + NODE_WIDTH + 3.0;
-    let bend = (CELL_SIZE.0 - NODE_WIDTH) * 0.5;
-    let path = format!(
-        "M{wx} {from_y}C{} {from_y} {} {to_y} {to_x} {to_y}",
-        wx - bend,
-        to_x + bend
-    );
-    (path, (wx - bend, from_y - 7.0))
+    let from_y = waiter_y + NODE_HEIGHT / 2.0;
+    let to_y = blocker_y + NODE_HEIGHT / 2.0;
+    let to_x = blocker_x + NODE_WIDTH + 3.0;
+
+    let bend = (CELL_WIDTH - NODE_WIDTH) * 0.5;
+    let first_bend = waiter_x - bend;
+    let last_bend = to_x + bend;
+    let path =
+        format!("M{waiter_x} {from_y}C{first_bend} {from_y} {last_bend} {to_y} {to_x} {to_y}");
+    (path, (first_bend, from_y - 7.0))
 }
 
 fn corner_radius(from: f64, to: f64) -> f64 {
@@ -95,7 +97,10 @@ impl PanZoom {
 
     /// Shows the whole diagram in `window`, at a scale between `min_scale` and 1.
     pub fn fit(diagram: (f64, f64), window: (f64, f64), min_scale: f64) -> Self {
-        let scale = (window.0 / diagram.0).min(window.1 / diagram.1);
+        let (width, height) = diagram;
+        let (window_width, window_height) = window;
+
+        let scale = (window_width / width).min(window_height / height);
         let scale = if scale.is_finite() {
             scale.clamp(min_scale, 1.0)
         } else {
@@ -108,21 +113,21 @@ impl PanZoom {
         }
     }
 
-    pub fn panned(self, distance: (f64, f64)) -> Self {
+    pub fn panned(self, (right, down): (f64, f64)) -> Self {
         Self {
-            x: self.x + distance.0,
-            y: self.y + distance.1,
+            x: self.x + right,
+            y: self.y + down,
             ..self
         }
     }
 
-    /// Keeps `point` of the window in place.
-    pub fn zoomed(self, factor: f64, point: (f64, f64)) -> Self {
+    /// Keeps the point `(x, y)` of the window in place.
+    pub fn zoomed(self, factor: f64, (x, y): (f64, f64)) -> Self {
         let scale = (self.scale * factor).clamp(Self::MIN_SCALE, Self::MAX_SCALE);
         let ratio = scale / self.scale;
         Self {
-            x: point.0 - (point.0 - self.x) * ratio,
-            y: point.1 - (point.1 - self.y) * ratio,
+            x: x - (x - self.x) * ratio,
+            y: y - (y - self.y) * ratio,
             scale,
         }
     }
@@ -130,6 +135,8 @@ impl PanZoom {
     /// Moves as little as possible to show `cell`.
     pub fn revealing(self, cell: Cell, window: (f64, f64)) -> Self {
         let (x, y) = node_position(cell);
+        let (window_width, window_height) = window;
+
         let shift = |start: f64, size: f64, offset: f64, window: f64| {
             let end = (start + size) * self.scale + offset + MARGIN;
             let start = start * self.scale + offset - MARGIN;
@@ -144,8 +151,8 @@ impl PanZoom {
         };
 
         self.panned((
-            shift(x, NODE_WIDTH, self.x, window.0),
-            shift(y, NODE_HEIGHT, self.y, window.1),
+            shift(x, NODE_WIDTH, self.x, window_width),
+            shift(y, NODE_HEIGHT, self.y, window_height),
         ))
     }
 }

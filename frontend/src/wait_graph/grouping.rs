@@ -65,6 +65,7 @@ pub fn build_diagram(
         }
     }
 
+    // Edges between the same nodes at the same lock become one.
     let mut edges: BTreeMap<(Node, Node, String), Edge> = BTreeMap::new();
 
     for edge in &graph.edges {

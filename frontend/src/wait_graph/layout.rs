@@ -7,7 +7,11 @@ use crate::wait_graph::{Cell, Diagram, Edge, Layout, Node, OutgoingEdges};
 /// Nodes of the previous layout keep their row if possible.
 pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let outgoing = diagram.outgoing_edges();
-    let (preorder, topological, back_edges) = depth_first(diagram, &outgoing);
+    let Traversal {
+        preorder,
+        topological,
+        back_edges,
+    } = depth_first(diagram, &outgoing);
     let column = columns(&topological, &outgoing, &back_edges);
 
     let mut grid = Grid::default();
@@ -31,12 +35,8 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     let mut blocker: HashMap<&Node, &Node> = HashMap::new();
 
     for node in &preorder {
-        for edge in outgoing
-            .get(*node)
-            .into_iter()
-            .flatten()
-            .filter(|edge| !back_edges.contains(**edge))
-        {
+        let edges = outgoing.get(*node).into_iter().flatten();
+        for edge in edges.filter(|edge| !back_edges.contains(**edge)) {
             blocker.entry(&edge.to).or_insert(node);
         }
     }
@@ -67,11 +67,14 @@ pub fn compute_layout(diagram: &Diagram, previous: Option<&Layout>) -> Layout {
     }
 }
 
-/// Returns the nodes in preorder and in topological order, and the back edges.
-fn depth_first<'a>(
-    diagram: &'a Diagram,
-    outgoing: &OutgoingEdges<'a>,
-) -> (Vec<&'a Node>, Vec<&'a Node>, BTreeSet<&'a Edge>) {
+struct Traversal<'a> {
+    preorder: Vec<&'a Node>,
+    /// Blockers come before their waiters.
+    topological: Vec<&'a Node>,
+    back_edges: BTreeSet<&'a Edge>,
+}
+
+fn depth_first<'a>(diagram: &'a Diagram, outgoing: &OutgoingEdges<'a>) -> Traversal<'a> {
     let mut preorder = Vec::new();
     let mut topological = Vec::new();
     let mut back_edges = BTreeSet::new();
@@ -116,7 +119,11 @@ fn depth_first<'a>(
     }
 
     topological.reverse();
-    (preorder, topological, back_edges)
+    Traversal {
+        preorder,
+        topological,
+        back_edges,
+    }
 }
 
 /// Each node is one column to the right of its last blocker.
@@ -130,12 +137,8 @@ fn columns<'a>(
     for node in topological {
         let own_column = *columns.entry(node).or_default();
 
-        for edge in outgoing
-            .get(node)
-            .into_iter()
-            .flatten()
-            .filter(|edge| !back_edges.contains(**edge))
-        {
+        let edges = outgoing.get(node).into_iter().flatten();
+        for edge in edges.filter(|edge| !back_edges.contains(**edge)) {
             let column = columns.entry(&edge.to).or_default();
             *column = (*column).max(own_column + 1);
         }

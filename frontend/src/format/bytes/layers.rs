@@ -15,6 +15,21 @@ const MAX_LAYERS: usize = 4;
 
 const JAVA_STREAM: [u8; 4] = [0xac, 0xed, 0, 5];
 
+/// The content of one layer.
+struct Payload {
+    layer: &'static str,
+    bytes: Vec<u8>,
+    /// Whether removing the layer has left only the first bytes.
+    is_cut: bool,
+}
+
+struct Inflated {
+    bytes: Vec<u8>,
+    is_cut: bool,
+    /// How many bytes follow the compressed data.
+    trailing_bytes: usize,
+}
+
 impl ZnodeData {
     #[must_use]
     pub fn decoded(mut self) -> Self {
@@ -26,11 +41,11 @@ impl ZnodeData {
         }
 
         while self.layers.len() < MAX_LAYERS
-            && let Some((name, bytes, truncated)) = remove_layer(&self.bytes, self.truncated)
+            && let Some(payload) = remove_layer(&self.bytes, self.truncated)
         {
-            self.bytes = bytes;
-            self.truncated |= truncated;
-            self.layers.push(name.to_owned());
+            self.bytes = payload.bytes;
+            self.truncated |= payload.is_cut;
+            self.layers.push(payload.layer.to_owned());
         }
 
         self.layers
@@ -39,22 +54,40 @@ impl ZnodeData {
     }
 }
 
-/// Returns the name of the outermost layer, its payload, and whether the payload is truncated.
-fn remove_layer(data: &[u8], truncated: bool) -> Option<(&'static str, Vec<u8>, bool)> {
+/// `truncated` says whether `data` is only a beginning.
+fn remove_layer(data: &[u8], truncated: bool) -> Option<Payload> {
     if let Some(deflated) = without_gzip_header(data) {
         // The checksum and the length follow the compressed data.
         const TRAILER_BYTES: usize = 8;
-        let (bytes, is_cut, rest) = inflate(deflated, 0, truncated)?;
-        return Some(("gzip", bytes, is_cut || rest > TRAILER_BYTES));
-    }
-    if data.first() == Some(&0x78)
-        && let Some((bytes, is_cut, _)) = inflate(data, TINFL_FLAG_PARSE_ZLIB_HEADER, truncated)
-    {
-        return Some(("zlib", bytes, is_cut));
+
+        let inflated = inflate(deflated, 0, truncated)?;
+        let is_cut = inflated.is_cut || inflated.trailing_bytes > TRAILER_BYTES;
+        return Some(Payload {
+            layer: "gzip",
+            bytes: inflated.bytes,
+            is_cut,
+        });
     }
 
-    let string = java_string(data).map(|string| ("Java String", string.to_vec(), false));
-    string.or_else(|| hbase_message(data).map(|message| ("HBase", message.to_vec(), false)))
+    if data.first() == Some(&0x78)
+        && let Some(inflated) = inflate(data, TINFL_FLAG_PARSE_ZLIB_HEADER, truncated)
+    {
+        return Some(Payload {
+            layer: "zlib",
+            bytes: inflated.bytes,
+            is_cut: inflated.is_cut,
+        });
+    }
+
+    let (layer, bytes) = match java_string(data) {
+        Some(string) => ("Java String", string),
+        None => ("HBase", hbase_message(data)?),
+    };
+    Some(Payload {
+        layer,
+        bytes: bytes.to_vec(),
+        is_cut: false,
+    })
 }
 
 fn without_gzip_header(data: &[u8]) -> Option<&[u8]> {
@@ -86,8 +119,7 @@ fn without_gzip_header(data: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// Returns the decompressed data, whether it is only the beginning, and how many bytes follow the compressed data.
-fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, usize)> {
+fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<Inflated> {
     let flags = flags | TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
     let mut decompressor = Box::<DecompressorOxide>::default();
     let mut output = vec![0; 64 * 1024];
@@ -117,7 +149,11 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<(Vec<u8>, bool, u
     };
 
     output.truncate(written);
-    Some((output, !is_complete, data.len().saturating_sub(read)))
+    Some(Inflated {
+        bytes: output,
+        is_cut: !is_complete,
+        trailing_bytes: data.len().saturating_sub(read),
+    })
 }
 
 fn java_string(data: &[u8]) -> Option<&[u8]> {
