@@ -92,11 +92,12 @@ pub const MERGED: &str = "Both changes are merged.";
 
 /// `author` is unknown if the znode was not changed with this console.
 pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
-    let saved = match author {
-        Some(author) => format!("{author} saved version {new}"),
-        None => format!("Version {new} was saved"),
-    };
-    format!("{saved} while you were editing version {edited}.")
+    match author {
+        Some(author) => {
+            format!("{author} saved version {new} while you were editing version {edited}.")
+        }
+        None => format!("Version {new} was saved while you were editing version {edited}."),
+    }
 }
 
 // Search.
@@ -111,11 +112,13 @@ pub const CONSOLE_RESTARTED: &str =
     "The console has restarted in the meantime. The audit log will show the result.";
 
 pub fn skew(millis: i64) -> String {
-    let direction = if millis > 0 { "behind" } else { "ahead of" };
-    format!(
-        "This browser's clock is {} {direction} the console's. Ages use the console's clock.",
-        format_duration(millis.unsigned_abs())
-    )
+    let skew = format_duration(millis.unsigned_abs());
+    let difference = match millis {
+        1.. => format!("This browser's clock is {skew} behind the console's."),
+        _ => format!("This browser's clock is {skew} ahead of the console's."),
+    };
+
+    format!("{difference} Ages use the console's clock.")
 }
 
 pub fn lock_kind(kind: LockKind) -> &'static str {
@@ -238,19 +241,23 @@ pub fn search_progress(found: &SearchPage) -> String {
         0 => "No matches".to_owned(),
         count => many(count as u64, "match", "matches"),
     };
-    let part =
-        (found.searched < found.total).then(|| format!("{} of ", format_number(found.searched)));
+    let searched = format_number(found.searched);
+    let total = many(found.total, "znode", "znodes");
 
-    format!(
-        "{matches} in {}{}",
-        part.unwrap_or_default(),
-        many(found.total, "znode", "znodes")
-    )
+    if found.searched < found.total {
+        format!("{matches} in {searched} of {total}")
+    } else {
+        format!("{matches} in {total}")
+    }
 }
 
 pub fn partly_searched(count: u64) -> String {
-    let znodes = many(count, "znode has", "znodes have");
-    format!("{znodes} more than 4 KiB of data. Only the beginning was searched.")
+    let large = many(
+        count,
+        "znode has more than 4 KiB of data.",
+        "znodes have more than 4 KiB of data.",
+    );
+    format!("{large} Only the beginning was searched.")
 }
 
 /// `truncated` counts the znodes that were not searched completely.
@@ -271,6 +278,7 @@ pub fn unknown_terms(terms: &[String]) -> String {
     )
 }
 
+/// The count, followed by the singular or the plural.
 pub fn many(count: u64, one: &str, several: &str) -> String {
     if count == 1 {
         format!("1 {one}")
@@ -279,8 +287,8 @@ pub fn many(count: u64, one: &str, several: &str) -> String {
     }
 }
 
-pub fn needs_confirm(expected: &str, empty: bool) -> String {
-    if empty {
+pub fn needs_confirm(expected: &str, typed: &str) -> String {
+    if typed.trim().is_empty() {
         format!("Type {expected} to confirm.")
     } else {
         format!("The text is not {expected} yet.")
@@ -315,6 +323,7 @@ pub fn plan_size(steps: usize, checks: usize) -> String {
     )
 }
 
+/// The verb, and the rest of the line.
 pub fn step(step: &Step) -> (&'static str, String) {
     match step {
         Step::Pin { path, czxid } => (
@@ -353,15 +362,13 @@ pub fn step(step: &Step) -> (&'static str, String) {
             mode,
             ..
         } => {
-            let number = if *mode == CreateMode::Sequential {
-                "…"
-            } else {
-                ""
+            let path = match mode {
+                CreateMode::Sequential => format!("{prefix}…"),
+                _ => prefix.to_string(),
             };
-
             (
                 "Create",
-                format!("{prefix}{number} with the new data and the ACL of {acl_of}"),
+                format!("{path} with the new data and the ACL of {acl_of}"),
             )
         }
         Step::SetData {

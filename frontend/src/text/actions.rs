@@ -159,11 +159,12 @@ pub fn remedy_title(kind: RemedyKind) -> &'static str {
 }
 
 pub fn holders_without_remedies(count: usize) -> String {
-    let count = count as u64;
-    format!(
-        "{} not listed here. Open their sessions to see the available actions.",
-        many(count, "more holder is", "more holders are")
-    )
+    let missing = many(
+        count as u64,
+        "more holder is not listed here.",
+        "more holders are not listed here.",
+    );
+    format!("{missing} Open their sessions to see the available actions.")
 }
 
 /// Turns a reason into a full sentence.

@@ -76,13 +76,16 @@ pub fn blocked_time(millis: u64) -> String {
 }
 
 pub fn worst_hold(hold: &WorstHold) -> String {
-    let length = format_duration(hold.span.0.millis_until(hold.span.1));
+    let (start, end) = hold.span;
+    let length = format_duration(start.millis_until(end));
+    let holder = &hold.client;
     let clients = many(hold.waiters as u64, "client", "clients");
-    let verb = if hold.is_over { "held" } else { "has held" };
-    format!(
-        "{} {verb} this lock for {length} while {clients} waited",
-        hold.client
-    )
+
+    if hold.is_over {
+        format!("{holder} held this lock for {length} while {clients} waited")
+    } else {
+        format!("{holder} has held this lock for {length} while {clients} waited")
+    }
 }
 
 pub fn contender_end(end: ContenderEnd) -> String {

@@ -13,9 +13,10 @@ pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> St
         (LockKind::Group, _) => return format!("{}.", holders(lock.kind, lock.held_by, None)),
         (LockKind::Barrier, _) => holders(lock.kind, lock.held_by, lock.capacity),
         (LockKind::Election, None) => "This election has no leader".to_owned(),
-        (_, None) => {
-            "This lock has no holder".to_owned() + &usual_hold(lock, ". A hold usually takes ")
-        }
+        (_, None) => match usual_hold(lock) {
+            Some(usual) => format!("This lock has no holder. A hold usually takes {usual}"),
+            None => "This lock has no holder".to_owned(),
+        },
         (_, Some(holder)) => tenure(lock, holder, now),
     };
 
@@ -27,43 +28,46 @@ pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> St
 
 fn tenure(lock: &Lock, holder: &Member, now: Timestamp) -> String {
     let client = client_and_host(holder);
-    let (present, perfect) = match lock.kind {
-        LockKind::Election => ("is the leader", "has been the leader"),
-        _ => ("holds this lock", "has held this lock"),
+    let duration = hold_duration(lock, holder, now);
+
+    let sentence = match (lock.kind, duration) {
+        (LockKind::Election, None) => format!("{client} is the leader"),
+        (LockKind::Election, Some(time)) => format!("{client} has been the leader for {time}"),
+        (_, None) => format!("{client} holds this lock"),
+        (_, Some(time)) => format!("{client} has held this lock for {time}"),
     };
 
-    let others = match lock.held_by.saturating_sub(1) {
-        0 => String::new(),
-        count => format!(
-            ", with {}",
-            many(count.into(), "other holder", "other holders")
-        ),
-    };
+    match lock.held_by.saturating_sub(1) {
+        0 => sentence,
+        count => {
+            let others = many(count.into(), "other holder", "other holders");
+            format!("{sentence}, with {others}")
+        }
+    }
+}
 
+/// How long the holder has had the lock, with the usual time if that is known.
+fn hold_duration(lock: &Lock, holder: &Member, now: Timestamp) -> Option<String> {
     // Without a stat, the time since the console first saw the znode is no bound at all.
-    let since = lock
-        .held_since
-        .filter(|_| lock.held_seen || holder.has_stat());
-    let Some(since) = since else {
-        return format!("{client} {present}{others}");
-    };
+    if !lock.held_seen && !holder.has_stat() {
+        return None;
+    }
 
     // The finding on the same page has the same upper bound.
-    let millis = since.millis_until(now);
+    let millis = lock.held_since?.millis_until(now);
     let duration = match lock.held_seen {
         true => format_duration_seconds(millis),
         false => format!("up to {}", format_upper_bound(millis)),
     };
-    let usual = usual_hold(lock, ", usually ");
-    format!("{client} {perfect} for {duration}{usual}{others}")
+
+    Some(match usual_hold(lock) {
+        Some(usual) => format!("{duration}, usually {usual}"),
+        None => duration,
+    })
 }
 
-/// Empty if it is unknown.
-fn usual_hold(lock: &Lock, prefix: &str) -> String {
-    let usual = lock
-        .usual_hold_ms
-        .map(|millis| format_duration(millis.into()));
-    usual.map_or_else(String::new, |usual| format!("{prefix}{usual}"))
+fn usual_hold(lock: &Lock) -> Option<String> {
+    Some(format_duration(lock.usual_hold_ms?.into()))
 }
 
 /// Why it is taken for a lock or an election. `None` if an operator cannot know better.

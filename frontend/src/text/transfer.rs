@@ -24,13 +24,15 @@ pub fn tree_source(source: &TreeSource) -> String {
 
 pub fn upload_summary(upload: &Upload) -> String {
     let znodes = many(upload.znodes, "znode", "znodes");
-    let acls = if upload.has_acls { "with" } else { "without" };
     let source = tree_source(&TreeSource::Subtree {
         cluster: upload.cluster.clone(),
         path: upload.path.clone(),
     });
 
-    format!("{znodes} of {source}, {acls} ACLs")
+    match upload.has_acls {
+        true => format!("{znodes} of {source}, with ACLs"),
+        false => format!("{znodes} of {source}, without ACLs"),
+    }
 }
 
 /// `null`, `empty` or `1.5 kB`.

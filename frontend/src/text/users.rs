@@ -88,14 +88,12 @@ pub fn environment_hint(environment: &Environment) -> String {
 
 pub fn decision(request: &Operation) -> Option<String> {
     let by = request.decided_by.as_deref()?;
-    let verb = if request.state == OperationState::Rejected {
-        "rejected"
-    } else {
-        "approved"
-    };
+    let is_rejected = request.state == OperationState::Rejected;
 
     Some(match &request.decided_why {
-        Some(reason) => format!("{by} {verb} it: {reason}"),
-        None => format!("{by} {verb} it."),
+        Some(reason) if is_rejected => format!("{by} rejected it: {reason}"),
+        Some(reason) => format!("{by} approved it: {reason}"),
+        None if is_rejected => format!("{by} rejected it."),
+        None => format!("{by} approved it."),
     })
 }

@@ -198,6 +198,7 @@ pub fn recipe_kind(kind: RecipeKind) -> &'static str {
     }
 }
 
+/// Each kind with its value in a form, and its label.
 pub const DECLARED_KINDS: [(Option<DeclaredKind>, &str, &str); 9] = [
     (None, "detected", "as detected"),
     (Some(DeclaredKind::Mutex), "mutex", "mutex"),
@@ -222,6 +223,7 @@ pub const DECLARED_KINDS: [(Option<DeclaredKind>, &str, &str); 9] = [
     ),
 ];
 
+/// Each decoder with its value in a form, and its label.
 pub static IDENTITIES: [(IdentityDecoder, &str, &str); 4] = [
     (IdentityDecoder::Utf8, "utf8", "znode data (text)"),
     (
@@ -267,11 +269,11 @@ pub fn name_taken(name: &str, is_saved: bool) -> String {
 pub fn protected_matches(count: u32) -> String {
     let matches = many(
         u64::from(count),
-        "match belongs to another system and is",
-        "matches belong to other systems and are",
+        "match belongs to another system and is protected.",
+        "matches belong to other systems and are protected.",
     );
     format!(
-        "{matches} protected. Saving this recipe enables actions there, except on the znodes of a known system."
+        "{matches} Saving this recipe enables actions there, except on the znodes of a known system."
     )
 }
 

@@ -32,8 +32,7 @@ impl ConfirmFields {
 
         let confirmation = plan.confirmation()?;
         let typed = self.confirmation.read();
-        (!confirmation.accepts(&typed))
-            .then(|| text::needs_confirm(&confirmation.expected, typed.trim().is_empty()))
+        (!confirmation.accepts(&typed)).then(|| text::needs_confirm(&confirmation.expected, &typed))
     }
 
     pub(super) fn request(self, idempotency_key: String) -> ExecuteRequest {
