@@ -26,7 +26,6 @@ type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 const API: &str = "/api/v1";
 const RECIPES: &str = "/api/v1/recipes";
-const LOGIN: &str = "/api/v1/login";
 const SIGN_INS: &str = "/api/v1/sign-ins";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
 
@@ -128,7 +127,7 @@ pub(crate) async fn upload(cluster: &str, content: JsValue) -> Result<Upload> {
         media_type: "application/octet-stream",
     };
 
-    from_json(&request("POST", &url, Some(body), JSON_ANSWERS).await?.1)
+    from_json(&request("POST", &url, Some(body), JSON_ANSWERS).await?.text)
 }
 
 /// The two sides of a comparison.
@@ -143,20 +142,15 @@ pub(crate) struct ComparedTrees {
 /// A report for the post-mortem.
 pub(crate) async fn problem_markdown(cluster: &str, problem: &ProblemRequest) -> Result<String> {
     let url = format!("{API}{}", problem.url(cluster));
-    let (_, text) = request("GET", &url, None, "text/markdown, application/problem+json").await?;
-    Ok(text)
+    let response = request("GET", &url, None, "text/markdown, application/problem+json").await?;
+    Ok(response.text)
 }
 
 /// 0 minutes end the mute.
 pub(crate) async fn mute_incident(cluster: &str, id: u64, minutes: u32) -> Result<()> {
     let body = to_json(&MuteRequest { minutes })?;
-    send(
-        "POST",
-        &format!("{}/incidents/{id}/mute", cluster_url(cluster)),
-        Some(&body),
-    )
-    .await
-    .map(drop)
+    let url = format!("{}/incidents/{id}/mute", cluster_url(cluster));
+    send("POST", &url, Some(&body)).await.map(drop)
 }
 
 /// Ends the note about the released holders of a lock.
@@ -190,7 +184,7 @@ pub(crate) async fn execute(
 ) -> Result<Execution> {
     let url = format!("{}/execute", plan_url(cluster, &plan.digest));
 
-    let (status, text) = send("POST", &url, Some(&to_json(body)?)).await?;
+    let Response { status, text } = send("POST", &url, Some(&to_json(body)?)).await?;
 
     match plan.work {
         _ if status == 202 => Ok(Execution::AwaitsApproval),
@@ -248,7 +242,7 @@ fn plan_url(cluster: &str, id: &str) -> String {
 
 /// The session is a cookie that scripts cannot read.
 pub(crate) async fn sign_in(body: &LoginRequest) -> Result<UserBody> {
-    post(LOGIN, body).await
+    post("/api/v1/login", body).await
 }
 
 pub(crate) async fn sign_out() -> Result<()> {
@@ -260,13 +254,8 @@ pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
 }
 
 pub(crate) async fn end_sign_in(id: &str) -> Result<()> {
-    send(
-        "POST",
-        &format!("{SIGN_INS}/{}/end", encode(id, false)),
-        None,
-    )
-    .await
-    .map(drop)
+    let url = format!("{SIGN_INS}/{}/end", encode(id, false));
+    send("POST", &url, None).await.map(drop)
 }
 
 pub(crate) async fn end_other_sign_ins() -> Result<()> {
@@ -291,9 +280,11 @@ pub(crate) async fn save_recipe(
     declaration: &Declaration,
     replaced_name: Option<&str>,
 ) -> Result<()> {
-    let (method, url) = replaced_name.map_or(("POST", RECIPES.to_owned()), |name| {
-        ("PUT", recipe_url(name))
-    });
+    let (method, url) = match replaced_name {
+        Some(name) => ("PUT", recipe_url(name)),
+        None => ("POST", RECIPES.to_owned()),
+    };
+
     send(method, &url, Some(&to_json(declaration)?))
         .await
         .map(drop)
@@ -321,11 +312,11 @@ pub(crate) fn cluster_url(cluster: &str) -> String {
 }
 
 async fn get<T: DeserializeOwned>(url: &str) -> Result<T> {
-    from_json(&send("GET", url, None).await?.1)
+    from_json(&send("GET", url, None).await?.text)
 }
 
 async fn post<B: Serialize, T: DeserializeOwned>(url: &str, body: &B) -> Result<T> {
-    from_json(&send("POST", url, Some(&to_json(body)?)).await?.1)
+    from_json(&send("POST", url, Some(&to_json(body)?)).await?.text)
 }
 
 fn to_json<B: Serialize>(body: &B) -> Result<String> {
@@ -336,7 +327,7 @@ fn from_json<T: DeserializeOwned>(text: &str) -> Result<T> {
     serde_json::from_str(text).map_err(|error| ApiError::Unreachable(error.to_string()))
 }
 
-async fn send(method: &str, url: &str, body: Option<&str>) -> Result<(u16, String)> {
+async fn send(method: &str, url: &str, body: Option<&str>) -> Result<Response> {
     let body = body.map(|json| Body {
         content: json.into(),
         media_type: "application/json",
@@ -351,31 +342,34 @@ struct Body {
     media_type: &'static str,
 }
 
-/// Returns the status and body of a successful response. Redirects to the sign-in page if the session has ended.
-async fn request(
-    method: &str,
-    url: &str,
-    body: Option<Body>,
-    accept: &str,
-) -> Result<(u16, String)> {
+struct Response {
+    status: u16,
+    text: String,
+}
+
+/// Fails unless the status is 2xx. Redirects to the sign-in page if the session has ended.
+async fn request(method: &str, url: &str, body: Option<Body>, accept: &str) -> Result<Response> {
     let response = fetch(method, url, body, accept).await;
-    let (status, text) =
-        response.map_err(|error| ApiError::Unreachable(js_error_message(&error)))?;
-    if (200..300).contains(&status) {
-        return Ok((status, text));
+    let response = response.map_err(|error| ApiError::Unreachable(js_error_message(&error)))?;
+    if (200..300).contains(&response.status) {
+        return Ok(response);
     }
 
-    match serde_json::from_str::<ErrorResponse>(&text) {
-        Ok(response) => {
-            if response.code == RefusalCode::NotSignedIn {
-                redirect_to_sign_in();
-            }
-            Err(ApiError::Refused(Box::new(response)))
-        }
-        Err(_) => Err(match serde_json::from_str::<ErrorBody>(&text) {
-            Ok(response) => ApiError::UnknownRefusal(response.detail),
-            Err(_) => ApiError::Unreachable(format!("HTTP {status}")),
-        }),
+    let error = parse_error(&response);
+    if error.code() == Some(RefusalCode::NotSignedIn) {
+        redirect_to_sign_in();
+    }
+    Err(error)
+}
+
+fn parse_error(response: &Response) -> ApiError {
+    if let Ok(refusal) = serde_json::from_str::<ErrorResponse>(&response.text) {
+        return ApiError::Refused(Box::new(refusal));
+    }
+
+    match serde_json::from_str::<ErrorBody>(&response.text) {
+        Ok(body) => ApiError::UnknownRefusal(body.detail),
+        Err(_) => ApiError::Unreachable(format!("HTTP {}", response.status)),
     }
 }
 
@@ -384,7 +378,7 @@ async fn fetch(
     url: &str,
     body: Option<Body>,
     accept: &str,
-) -> Result<(u16, String), JsValue> {
+) -> Result<Response, JsValue> {
     let options = web_sys::RequestInit::new();
     let headers = web_sys::Headers::new()?;
     headers.set("accept", accept)?;
@@ -399,11 +393,16 @@ async fn fetch(
     }
 
     options.set_headers(&headers);
+
     let request = web_sys::Request::new_with_str_and_init(&site_url(url), &options)?;
     let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;
     let response: web_sys::Response = response.dyn_into()?;
     let text = JsFuture::from(response.text()?).await?;
-    Ok((response.status(), text.as_string().unwrap_or_default()))
+
+    Ok(Response {
+        status: response.status(),
+        text: text.as_string().unwrap_or_default(),
+    })
 }
 
 fn js_error_message(error: &JsValue) -> String {
