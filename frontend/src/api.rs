@@ -20,7 +20,7 @@ use zooscope_protocol::request::{
 };
 use zooscope_protocol::{Declaration, RefusalCode, ZnodePath};
 
-use crate::router::{encode, redirect_to_sign_in, site_url};
+use crate::router::{encode_segment, redirect_to_sign_in, site_url};
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
@@ -237,7 +237,7 @@ pub(crate) async fn stop_job(job: &Operation) -> Result<()> {
 }
 
 fn plan_url(cluster: &str, id: &str) -> String {
-    format!("{}/plans/{}", cluster_url(cluster), encode(id, false))
+    format!("{}/plans/{}", cluster_url(cluster), encode_segment(id))
 }
 
 /// The session is a cookie that scripts cannot read.
@@ -254,7 +254,7 @@ pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
 }
 
 pub(crate) async fn end_sign_in(id: &str) -> Result<()> {
-    let url = format!("{SIGN_INS}/{}/end", encode(id, false));
+    let url = format!("{SIGN_INS}/{}/end", encode_segment(id));
     send("POST", &url, None).await.map(drop)
 }
 
@@ -295,7 +295,7 @@ pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
 }
 
 fn recipe_url(name: &str) -> String {
-    format!("{RECIPES}/{}", encode(name, false))
+    format!("{RECIPES}/{}", encode_segment(name))
 }
 
 /// `crypto.randomUUID` is missing on plain HTTP.
@@ -308,7 +308,7 @@ pub(crate) fn new_idempotency_key() -> String {
 }
 
 pub(crate) fn cluster_url(cluster: &str) -> String {
-    format!("/api/v1/clusters/{}", encode(cluster, false))
+    format!("/api/v1/clusters/{}", encode_segment(cluster))
 }
 
 async fn get<T: DeserializeOwned>(url: &str) -> Result<T> {

@@ -236,7 +236,7 @@ impl Route {
     }
 
     pub fn href(&self) -> String {
-        let cluster = encode(&self.cluster, false);
+        let cluster = encode_segment(&self.cluster);
         let mut text = site_url(&format!("/c/{cluster}/{}", self.page.segment()));
 
         let selection = self.page.parameter().into_iter();
@@ -247,9 +247,9 @@ impl Route {
 
         for (index, (key, value)) in selection.chain(filters).enumerate() {
             text.push(if index == 0 { '?' } else { '&' });
-            text.push_str(&encode(key, false));
+            text.push_str(&encode_segment(key));
             text.push('=');
-            text.push_str(&encode(value, true));
+            text.push_str(&encode_value(value));
         }
 
         text
@@ -350,17 +350,14 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'~');
 const ESCAPED_IN_QUERY: &AsciiSet = &ESCAPED.remove(b'/').remove(b':').remove(b'*');
 
-/// Slashes stay readable in query strings, where they are allowed.
-pub fn encode(text: &str, keep_slashes: bool) -> String {
-    utf8_percent_encode(
-        text,
-        if keep_slashes {
-            ESCAPED_IN_QUERY
-        } else {
-            ESCAPED
-        },
-    )
-    .to_string()
+/// For a segment of a path, or the name of a query parameter.
+pub fn encode_segment(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// For the value of a query parameter. Slashes are allowed there, and stay readable.
+pub fn encode_value(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED_IN_QUERY).to_string()
 }
 
 fn decode(text: &str) -> String {
@@ -372,7 +369,7 @@ fn decode(text: &str) -> String {
 /// The sign-in page returns to the page `back`.
 pub fn sign_in_url(back: Option<&str>) -> String {
     match back.filter(|back| back.len() <= MAX_BACK_LENGTH) {
-        Some(back) => format!("{}?back={}", site_url(SIGN_IN_PATH), encode(back, true)),
+        Some(back) => format!("{}?back={}", site_url(SIGN_IN_PATH), encode_value(back)),
         None => site_url(SIGN_IN_PATH),
     }
 }
@@ -566,7 +563,7 @@ mod tests {
             "/api/v1/logout",
             "c/eu/locks:8080",
         ] {
-            let url = return_url(&format!("?back={}", encode(foreign, false)));
+            let url = return_url(&format!("?back={}", encode_segment(foreign)));
             assert!(url == "/" || url.starts_with("/c/"), "{foreign}: {url}");
         }
 

@@ -12,7 +12,7 @@ use crate::browser::set_focus;
 use crate::components::{
     Icon, Submission, dynamic, error_message, reset_password_field, sized_icon, skeleton,
 };
-use crate::router::{encode, parse_sign_in_error, return_url};
+use crate::router::{encode_value, parse_sign_in_error, return_url};
 use crate::state::{Load, theme, use_fetch};
 use crate::{api, text};
 
@@ -191,7 +191,7 @@ fn password_form() -> impl IntoView {
 
 fn provider_link(start: &str) -> AnyView {
     let back = return_url(&window().location().search().unwrap_or_default());
-    let href = format!("{start}?back={}", encode(&back, true));
+    let href = format!("{start}?back={}", encode_value(&back));
 
     view! {
         <div class="sign-in-form">
