@@ -234,16 +234,13 @@ where
 {
     let router = expect_context::<Router>();
     let choose = move |chosen: T| {
-        let name = options
-            .iter()
-            .find(|(option, ..)| *option == chosen)
-            .map_or("", |(_, name, _)| *name);
-        router.set_query(key, name);
+        let option = options.iter().find(|option| option.value == chosen);
+        router.set_query(key, option.map_or("", |option| option.in_url));
     };
 
     let labels = options
         .iter()
-        .map(|(option, _, label)| (*option, *label))
+        .map(|option| (option.value, option.label))
         .collect();
     segmented_control(label, labels, move || router.option(key, options), choose).into_any()
 }

@@ -25,7 +25,18 @@ use crate::text;
 
 const INITIAL_MEMBERS: usize = 8;
 /// Whether the page shows the timeline.
-static VIEWS: [UrlOption<bool>; 2] = [(false, "", "Now"), (true, "timeline", "Timeline")];
+static VIEWS: [UrlOption<bool>; 2] = [
+    UrlOption {
+        value: false,
+        in_url: "",
+        label: "Now",
+    },
+    UrlOption {
+        value: true,
+        in_url: "timeline",
+        label: "Timeline",
+    },
+];
 
 pub(crate) fn lock_page(path: String) -> AnyView {
     let router = expect_context::<Router>();

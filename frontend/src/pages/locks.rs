@@ -13,14 +13,30 @@ use crate::format::{Level, format_number, member_name, or_unknown, recipe_title}
 use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
 use crate::pages::lock::lock_page;
 use crate::pages::{longest_wait, time_held};
-use crate::router::Page;
+use crate::router::{Page, UrlOption};
 use crate::text;
 
-const SORTS: [(LockSort, &str, &str); 4] = [
-    (LockSort::Blocked, "", "Worst first"),
-    (LockSort::Held, "held", "Held longest"),
-    (LockSort::Waiting, "waiting", "Waiting longest"),
-    (LockSort::Path, "path", "Path"),
+const SORTS: [UrlOption<LockSort>; 4] = [
+    UrlOption {
+        value: LockSort::Blocked,
+        in_url: "",
+        label: "Worst first",
+    },
+    UrlOption {
+        value: LockSort::Held,
+        in_url: "held",
+        label: "Held longest",
+    },
+    UrlOption {
+        value: LockSort::Waiting,
+        in_url: "waiting",
+        label: "Waiting longest",
+    },
+    UrlOption {
+        value: LockSort::Path,
+        in_url: "path",
+        label: "Path",
+    },
 ];
 
 const COLUMNS: &[Column<Row<Lock>>] = &[

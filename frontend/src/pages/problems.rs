@@ -18,7 +18,18 @@ use crate::text;
 const FIRST_ROWS: u32 = 50;
 const MAX_ROWS: u32 = 500;
 /// Whether the list has only open problems.
-static STATES: [UrlOption<bool>; 2] = [(false, "", "All"), (true, "open", "Open")];
+static STATES: [UrlOption<bool>; 2] = [
+    UrlOption {
+        value: false,
+        in_url: "",
+        label: "All",
+    },
+    UrlOption {
+        value: true,
+        in_url: "open",
+        label: "Open",
+    },
+];
 
 #[component]
 pub(crate) fn Problems() -> impl IntoView {

@@ -12,13 +12,25 @@ use crate::format::{Level, format_number, format_rate, recipe_title};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
 use crate::pages::queue::{format_optional_count, queue_page};
 use crate::pages::{depth_trend, oldest_item_age, out_rate};
-use crate::router::Page;
+use crate::router::{Page, UrlOption};
 use crate::text;
 
-const SORTS: [(QueueSort, &str, &str); 3] = [
-    (QueueSort::Oldest, "", "Oldest item"),
-    (QueueSort::Depth, "depth", "Most items"),
-    (QueueSort::Path, "path", "Path"),
+const SORTS: [UrlOption<QueueSort>; 3] = [
+    UrlOption {
+        value: QueueSort::Oldest,
+        in_url: "",
+        label: "Oldest item",
+    },
+    UrlOption {
+        value: QueueSort::Depth,
+        in_url: "depth",
+        label: "Most items",
+    },
+    UrlOption {
+        value: QueueSort::Path,
+        in_url: "path",
+        label: "Path",
+    },
 ];
 
 const RATE_HINT: &str = "The average of the last minute";

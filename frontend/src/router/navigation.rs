@@ -7,8 +7,13 @@ use crate::browser::closest_target;
 use crate::router::{Page, Route, SIGN_IN_PATH, sign_in_url, site_url};
 use crate::text;
 
-/// A value with its name in the URL and its label. The default has an empty name.
-pub(crate) type UrlOption<T> = (T, &'static str, &'static str);
+/// One choice for a query parameter.
+pub(crate) struct UrlOption<T> {
+    pub(crate) value: T,
+    /// Empty for the default.
+    pub(crate) in_url: &'static str,
+    pub(crate) label: &'static str,
+}
 
 #[derive(Clone, Copy)]
 enum HistoryEntry {
@@ -85,14 +90,11 @@ impl Router {
         move || self.href(page.clone())
     }
 
-    /// The option whose URL name is the value of a query parameter. Reactive.
+    /// The option that a query parameter names, or else the first. Reactive.
     pub(crate) fn option<T: Copy>(self, key: &str, options: &[UrlOption<T>]) -> T {
         let name = self.query(key);
-        options
-            .iter()
-            .find(|(_, known, _)| *known == name)
-            .unwrap_or(&options[0])
-            .0
+        let chosen = options.iter().find(|option| option.in_url == name);
+        chosen.unwrap_or(&options[0]).value
     }
 
     /// Adds an entry to the browser's history.

@@ -23,14 +23,38 @@ const MAX_ROWS: u32 = 50;
 const MAX_INCIDENTS: u32 = 200;
 
 pub(crate) static CHART_SPANS: [UrlOption<i64>; 3] = [
-    (HOUR_MS, "hour", "Hour"),
-    (DAY_MS, "", "Day"),
-    (7 * DAY_MS, "week", "Week"),
+    UrlOption {
+        value: HOUR_MS,
+        in_url: "hour",
+        label: "Hour",
+    },
+    UrlOption {
+        value: DAY_MS,
+        in_url: "",
+        label: "Day",
+    },
+    UrlOption {
+        value: 7 * DAY_MS,
+        in_url: "week",
+        label: "Week",
+    },
 ];
 pub(crate) static CONTENTION_ROWS: [UrlOption<ContentionBy>; 3] = [
-    (ContentionBy::Lock, "", "Lock"),
-    (ContentionBy::Client, "client", "Client"),
-    (ContentionBy::Session, "session", "Session"),
+    UrlOption {
+        value: ContentionBy::Lock,
+        in_url: "",
+        label: "Lock",
+    },
+    UrlOption {
+        value: ContentionBy::Client,
+        in_url: "client",
+        label: "Client",
+    },
+    UrlOption {
+        value: ContentionBy::Session,
+        in_url: "session",
+        label: "Session",
+    },
 ];
 
 #[derive(Clone, Debug, PartialEq)]

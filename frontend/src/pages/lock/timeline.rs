@@ -50,7 +50,18 @@ enum Form {
     Table,
 }
 
-static FORMS: [UrlOption<Form>; 2] = [(Form::Chart, "", "Chart"), (Form::Table, "table", "Table")];
+static FORMS: [UrlOption<Form>; 2] = [
+    UrlOption {
+        value: Form::Chart,
+        in_url: "",
+        label: "Chart",
+    },
+    UrlOption {
+        value: Form::Table,
+        in_url: "table",
+        label: "Table",
+    },
+];
 
 const COLUMNS: &[Column<Row<RecordedContender>>] = &[
     Column::new("c-who fill", "Client", |contender| {
