@@ -5,7 +5,8 @@ use zooscope_protocol::Permission;
 use zooscope_protocol::api::FreezeBody;
 
 use crate::components::{
-    Icon, Submission, dialog_head, dynamic, guarded_button, icon, is_reason_missing, modal, prose,
+    DialogKind, Icon, Submission, dialog_head, dynamic, guarded_button, icon, is_reason_missing,
+    modal, prose,
 };
 use crate::state::{CurrentUser, Permissions};
 use crate::{api, text};
@@ -119,5 +120,10 @@ pub(crate) fn freeze_dialog(
         </form>
     };
 
-    modal("ask", title, "freeze-dialog", close, content)
+    let kind = DialogKind {
+        class: "ask",
+        label: title,
+        testid: "freeze-dialog",
+    };
+    modal(kind, close, content)
 }

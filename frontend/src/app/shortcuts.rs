@@ -6,7 +6,7 @@ use web_sys::Element;
 use zooscope_protocol::history::Direction;
 
 use crate::browser::{find_element, has_modifier, open_dialog};
-use crate::components::{dialog_head, focus_next_row, focused_row, modal};
+use crate::components::{DialogKind, dialog_head, focus_next_row, focused_row, modal};
 use crate::router::{PAGES, Router};
 use crate::state::{Rewind, Theme};
 
@@ -154,5 +154,10 @@ pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
         </div>
     };
 
-    modal("help", "Keyboard shortcuts", "keys-sheet", close, content)
+    let kind = DialogKind {
+        class: "help",
+        label: "Keyboard shortcuts",
+        testid: "keys-sheet",
+    };
+    modal(kind, close, content)
 }

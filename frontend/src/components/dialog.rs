@@ -10,17 +10,24 @@ use crate::components::{
     EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark,
     path_text,
 };
-use crate::state::Toasts;
+use crate::state::{ToastAction, Toasts};
+
+/// The attributes of a `dialog` element.
+#[derive(Clone, Copy)]
+pub(crate) struct DialogKind<'a> {
+    pub(crate) class: &'static str,
+    /// For screen readers.
+    pub(crate) label: &'static str,
+    pub(crate) testid: &'a str,
+}
 
 pub(crate) fn modal(
-    class: &'static str,
-    label: &'static str,
-    testid: &str,
+    kind: DialogKind<'_>,
     close: impl Fn() + Copy + 'static,
     content: impl IntoView + 'static,
 ) -> AnyView {
     let inset = String::new();
-    dialog_element(class, label, testid, inset, close, content.into_any())
+    dialog_element(kind, inset, close, content.into_any())
 }
 
 /// Opens at the focused element, which is the button or the row that it belongs to.
@@ -31,7 +38,12 @@ pub(crate) fn popup_menu(
     choices: AnyView,
 ) -> AnyView {
     let inset = menu_inset().unwrap_or_default();
-    dialog_element("menu", label, testid, inset, close, choices)
+    let kind = DialogKind {
+        class: "menu",
+        label,
+        testid,
+    };
+    dialog_element(kind, inset, close, choices)
 }
 
 /// The value of the CSS property. The menu opens towards the larger part of the window.
@@ -57,14 +69,18 @@ fn menu_inset() -> Option<String> {
 
 /// With an empty `inset`, the style sheet places the dialog.
 fn dialog_element(
-    class: &'static str,
-    label: &'static str,
-    testid: &str,
+    kind: DialogKind<'_>,
     inset: String,
     close: impl Fn() + Copy + 'static,
     content: AnyView,
 ) -> AnyView {
+    let DialogKind {
+        class,
+        label,
+        testid,
+    } = kind;
     let dialog = open_on_mount();
+
     let handle_click = move |event: web_sys::MouseEvent| {
         let dialog = dialog.get_untracked();
         if dialog.is_some_and(|dialog| is_on_backdrop(&dialog, &event)) {
@@ -134,10 +150,13 @@ pub(crate) fn card_dialog(
     content: impl IntoView + 'static,
 ) -> AnyView {
     let head = dialog_head(view! { <h2>{title}</h2> }, close);
-    modal(
-        "ask",
-        title,
+    let kind = DialogKind {
+        class: "ask",
+        label: title,
         testid,
+    };
+    modal(
+        kind,
         close,
         view! { <div class="card sheet-form plain">{head} {content}</div> },
     )
@@ -180,7 +199,12 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
         </form>
     };
 
-    modal("ask", title, &format!("{name}-dialog"), close, content)
+    let kind = DialogKind {
+        class: "ask",
+        label: title,
+        testid: &format!("{name}-dialog"),
+    };
+    modal(kind, close, content)
 }
 
 /// A part of a plan or its result.
@@ -232,12 +256,12 @@ pub(crate) fn ToastList() -> impl IntoView {
             .find(|toast| toast.id == id)
             .cloned()?;
 
-        let action = toast.action.map(|(message, action)| {
+        let action = toast.action.map(|ToastAction { label, run }| {
             let press = move |_| {
                 toasts.dismiss(id);
-                action();
+                run();
             };
-            view! { <button type="button" class="link" data-testid="toast-lead" on:click=press>{message}</button> }
+            view! { <button type="button" class="link" data-testid="toast-lead" on:click=press>{label}</button> }
         });
 
         Some(view! {

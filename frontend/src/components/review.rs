@@ -17,8 +17,8 @@ use crate::api::ApiError;
 use crate::components::review::approval::{approval_status, matching_approval};
 use crate::components::review::form::{ConfirmFields, confirm_form};
 use crate::components::{
-    button, dynamic, level_class, level_mark, modal, prose, review_head, skeleton, step_up_form,
-    when,
+    DialogKind, button, dynamic, level_class, level_mark, modal, prose, review_head, skeleton,
+    step_up_form, when,
 };
 use crate::format::Level;
 use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
@@ -57,7 +57,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let dialog = Dialog::open(review.clone());
     let stage = dialog.stage;
 
-    let kind = review.kind().to_string();
+    let action_kind = review.kind().to_string();
     let job = job::content(dialog);
     let content = match review {
         Review::Action(review) => action::content(dialog, review, job),
@@ -77,7 +77,7 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
 
     let replacement = content.replacement;
     let body = view! {
-        <div class="sheet-body" class:changed=dialog.has_changed data-action=kind>
+        <div class="sheet-body" class:changed=dialog.has_changed data-action=action_kind>
             {review_head(title, &subject, move || dialog.close())}
             {dynamic(move || stage_banner(dialog, replacement))}
             {when(move || matches!(*stage.read(), Stage::Planning), || skeleton(9))}
@@ -86,13 +86,12 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         </div>
     };
 
-    modal(
-        "sheet",
-        title,
-        "plan-dialog",
-        move || dialog.dismiss(),
-        body,
-    )
+    let kind = DialogKind {
+        class: "sheet",
+        label: title,
+        testid: "plan-dialog",
+    };
+    modal(kind, move || dialog.dismiss(), body)
 }
 
 impl Dialog {
@@ -184,7 +183,12 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
 
     let changed = |body: &str, button| {
         let title = "This has changed since you opened it.";
-        problem_banner(Level::Warn, "plan-changed", title, body, button)
+        problem_banner(
+            Level::Warn,
+            "plan-changed",
+            BannerText { title, body },
+            button,
+        )
     };
 
     Some(match &*dialog.stage.read() {
@@ -212,8 +216,10 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             problem_banner(
                 Level::Warn,
                 "plan-refused",
-                title,
-                &error.message(),
+                BannerText {
+                    title,
+                    body: &error.message(),
+                },
                 buttons,
             )
         }
@@ -222,8 +228,10 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             problem_banner(
                 Level::Warn,
                 "plan-held",
-                title,
-                &error.message(),
+                BannerText {
+                    title,
+                    body: &error.message(),
+                },
                 again("Continue"),
             )
         }
@@ -235,8 +243,10 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             problem_banner(
                 Level::Critical,
                 "plan-silent",
-                "Result unknown",
-                &body,
+                BannerText {
+                    title: "Result unknown",
+                    body: &body,
+                },
                 retry,
             )
         }
@@ -269,19 +279,25 @@ fn expired_request(dialog: Dialog, error: &ApiError) -> Option<AnyView> {
     Some(problem_banner(
         Level::Warn,
         "plan-refused",
-        title,
-        body,
+        BannerText { title, body },
         next,
     ))
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct BannerText<'a> {
+    pub(crate) title: &'a str,
+    pub(crate) body: &'a str,
 }
 
 pub(crate) fn problem_banner(
     level: Level,
     testid: &'static str,
-    title: &str,
-    body: &str,
+    text: BannerText<'_>,
     buttons: AnyView,
 ) -> AnyView {
+    let BannerText { title, body } = text;
+
     view! {
         <div class=format!("banner {}", level_class(level)) role="alert" data-testid=testid>
             {level_mark(level)}

@@ -13,7 +13,7 @@ use crate::components::{dynamic, footnote, level_mark, prose, section, skeleton}
 use crate::format::Level;
 use crate::pages::recipe_form::{RecipeForm, recipe_form};
 use crate::router::Router;
-use crate::state::{ClusterState, Fetch, Load, Toasts, use_fetch};
+use crate::state::{ClusterState, Fetch, Load, ToastAction, Toasts, use_fetch};
 use crate::{api, text};
 
 #[component]
@@ -180,7 +180,11 @@ fn remove_recipe(
 
         let undo = Arc::new(move || undo_remove(declaration.clone(), toasts, recipes));
         let message = format!("Removed declared.{name}.");
-        toasts.show(Level::Ok, message, Some(("Undo", undo)));
+        let action = ToastAction {
+            label: "Undo",
+            run: undo,
+        };
+        toasts.show(Level::Ok, message, Some(action));
 
         if form.is_editing(&name) {
             form.clear();

@@ -19,7 +19,7 @@ use crate::api::{ApiError, Execution, StoredPlan};
 use crate::browser::after_dialog_closes;
 use crate::format::Level;
 use crate::router::Router;
-use crate::state::{Stream, Toasts};
+use crate::state::{Stream, ToastAction, Toasts};
 use crate::{api, text};
 
 const MAX_REMEMBERED_JOBS: usize = 10;
@@ -504,8 +504,11 @@ impl Reviews {
 
     /// Shows a toast with a button that opens the review, and returns its ID.
     pub(crate) fn toast_with_review(self, level: Level, message: String, review: Review) -> u32 {
-        let open = Arc::new(move || self.open.set(Some(review.clone())));
-        self.toasts.show(level, message, Some(("Show", open)))
+        let action = ToastAction {
+            label: "Show",
+            run: Arc::new(move || self.open.set(Some(review.clone()))),
+        };
+        self.toasts.show(level, message, Some(action))
     }
 
     pub(crate) fn is_in_progress(self, path: ZnodePath) -> bool {

@@ -17,8 +17,12 @@ pub(crate) struct Toasts {
     next: StoredValue<u32>,
 }
 
-/// Not a `Callback`, because a toast outlives the component or effect that shows it.
-pub(crate) type ToastAction = (&'static str, Arc<dyn Fn() + Send + Sync>);
+#[derive(Clone)]
+pub(crate) struct ToastAction {
+    pub(crate) label: &'static str,
+    /// Not a `Callback`, because a toast outlives the component or effect that shows it.
+    pub(crate) run: Arc<dyn Fn() + Send + Sync>,
+}
 
 #[derive(Clone)]
 pub(crate) struct Toast {

@@ -5,7 +5,9 @@ use zooscope_protocol::request::ExportRequest;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AuthMode, ChildRange, View, ZnodePath};
 
-use crate::components::{CopyButton, dialog_head, dynamic, modal, path_text, shell_quote};
+use crate::components::{
+    CopyButton, DialogKind, dialog_head, dynamic, modal, path_text, shell_quote,
+};
 use crate::format::format_size;
 use crate::router::Router;
 use crate::state::{CurrentUser, Stream, use_view};
@@ -61,7 +63,12 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
         </div>
     };
 
-    modal("ask", "Export", "export-dialog", close, content)
+    let kind = DialogKind {
+        class: "ask",
+        label: "Export",
+        testid: "export-dialog",
+    };
+    modal(kind, close, content)
 }
 
 fn export_size(list: &ChildList) -> String {

@@ -5,7 +5,9 @@ use std::ops::Range;
 use leptos::prelude::*;
 use zooscope_protocol::Node;
 
-use crate::components::{age, diff_line, dynamic, folded_range, footnote, problem_banner};
+use crate::components::{
+    BannerText, age, diff_line, dynamic, folded_range, footnote, problem_banner,
+};
 use crate::format::{DiffKind, Level, MergeRegion, RegionText};
 use crate::pages::node::editor::Editor;
 use crate::text;
@@ -73,8 +75,10 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
         Some(problem_banner(
             Level::Warn,
             "editor-conflict",
-            &title,
-            body,
+            BannerText {
+                title: &title,
+                body,
+            },
             ().into_any(),
         ))
     })
