@@ -65,7 +65,7 @@ impl Finder {
         let query = RwSignal::new(String::new());
 
         let znodes = ZnodeSearch::follow(
-            move || (router.cluster(), query.read().trim().to_owned()),
+            move || query.read().trim().to_owned(),
             MAX_RESULTS_PER_KIND as usize,
         );
 

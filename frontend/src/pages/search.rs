@@ -65,7 +65,7 @@ enum State {
 #[component]
 pub(crate) fn Search() -> impl IntoView {
     let router = expect_context::<Router>();
-    let search = ZnodeSearch::follow(move || (router.cluster(), router.query("q")), PAGE_SIZE);
+    let search = ZnodeSearch::follow(move || router.query("q"), PAGE_SIZE);
     let found = search.found;
     let handle = ListHandle::new();
     let count = Memo::new(move |_| found.with(|found| found.items.len()));

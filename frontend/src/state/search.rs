@@ -9,6 +9,7 @@ use zooscope_protocol::{RefusalCode, Timestamp, ZnodePath};
 
 use crate::api::{self, ApiError};
 use crate::browser::sleep;
+use crate::router::Router;
 use crate::state::{Load, Stream, use_fetch};
 
 const TYPING_DELAY: Duration = Duration::from_millis(200);
@@ -16,8 +17,7 @@ const BUSY_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Copy)]
 pub(crate) struct ZnodeSearch {
-    /// The cluster and the text.
-    query: Memo<(String, String)>,
+    query: Memo<Query>,
     at: Memo<Option<Timestamp>>,
     /// The search pauses after this many matches.
     limit: usize,
@@ -33,8 +33,14 @@ pub(crate) struct ZnodeSearch {
 }
 
 #[derive(Clone, PartialEq)]
+struct Query {
+    cluster: String,
+    text: String,
+}
+
+#[derive(Clone, PartialEq)]
 struct PageRequest {
-    query: (String, String),
+    query: Query,
     at: Option<Timestamp>,
     all_data: bool,
     after: Option<ZnodePath>,
@@ -44,7 +50,7 @@ struct PageRequest {
 
 impl PageRequest {
     async fn load(self) -> Result<SearchPage, ApiError> {
-        let (cluster, text) = &self.query;
+        let Query { cluster, text } = &self.query;
         let request = SearchRequest {
             q: text.clone(),
             all_data: self.all_data,
@@ -96,12 +102,14 @@ impl Budget {
 }
 
 impl ZnodeSearch {
-    pub(crate) fn follow(
-        query: impl Fn() -> (String, String) + Send + Sync + 'static,
-        limit: usize,
-    ) -> Self {
+    /// Searches the cluster of the page, and pauses after `limit` matches.
+    pub(crate) fn follow(text: impl Fn() -> String + Send + Sync + 'static, limit: usize) -> Self {
+        let router = expect_context::<Router>();
         let search = Self {
-            query: Memo::new(move |_| query()),
+            query: Memo::new(move |_| Query {
+                cluster: router.cluster(),
+                text: text(),
+            }),
             at: expect_context::<Stream>().clock.tree_moment,
             limit,
             found: RwSignal::default(),
@@ -112,7 +120,7 @@ impl ZnodeSearch {
         };
 
         Effect::new(move || {
-            let is_empty = search.query.with(|(_, text)| text.trim().is_empty());
+            let is_empty = search.query.read().text.trim().is_empty();
             search.at.track();
             search.all_data.set(false);
             search.reset();
