@@ -76,8 +76,7 @@ pub fn blocked_time(millis: u64) -> String {
 }
 
 pub fn worst_hold(hold: &WorstHold) -> String {
-    let (start, end) = hold.span;
-    let length = format_duration(start.millis_until(end));
+    let length = format_duration(hold.length_ms());
     let holder = &hold.client;
     let clients = many(hold.waiters as u64, "client", "clients");
 

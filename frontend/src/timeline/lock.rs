@@ -32,6 +32,12 @@ pub struct WorstHold {
     pub end: Option<ContenderEnd>,
 }
 
+impl WorstHold {
+    pub fn length_ms(&self) -> u64 {
+        length(self.span)
+    }
+}
+
 /// The lock at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockMoment {

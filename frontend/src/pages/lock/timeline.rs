@@ -522,9 +522,9 @@ fn holder_lane(state: TimelineState, worst: Memo<Option<WorstHold>>) -> AnyView 
     let shapes = move || {
         let range = state.range.get();
         let threshold = state.with(|timeline, _| timeline.long_wait_ms).flatten();
-        let late = worst.get().filter(|worst| {
-            threshold.is_some_and(|threshold| worst.span.0.millis_until(worst.span.1) >= threshold)
-        });
+        let late = worst
+            .get()
+            .filter(|worst| threshold.is_some_and(|threshold| worst.length_ms() >= threshold));
         let held = state.with(|timeline, at| ("held", bars(range, &holds(timeline, at))));
         held.into_iter()
             .chain(late.map(|late| ("worst", bars(range, &[late.span]))))
