@@ -22,6 +22,15 @@ pub(crate) fn age(moment: Timestamp) -> impl IntoView {
     elapsed(move || Some(moment))
 }
 
+/// Replaces the last `{age}` of a sentence by the live age. Names before it may contain any text.
+pub(crate) fn with_age(sentence: &str, moment: Timestamp) -> AnyView {
+    let (before, after) = sentence.rsplit_once("{age}").unwrap_or((sentence, ""));
+    let before = before.to_owned();
+    let after = (!after.is_empty()).then(|| after.to_owned());
+
+    view! { {before} {age(moment)} {after} }.into_any()
+}
+
 /// Precedes the age of a znode whose stat ZooKeeper withholds.
 pub(crate) fn lower_bound_sign(is_shown: impl Fn() -> bool + Send + Sync + 'static) -> AnyView {
     when(

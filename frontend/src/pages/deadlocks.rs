@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::{Deadlock, DeadlockMember};
 use zooscope_protocol::{SessionId, ZnodePath};
 
-use crate::components::{age, dynamic, level_mark, name_text, path_suffix, release_at};
+use crate::components::{dynamic, level_mark, name_text, path_suffix, release_at, with_age};
 use crate::format::{Level, identity_name, short_session};
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::router::{Page, Router};
@@ -66,7 +66,7 @@ fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> 
             {level_mark(Level::Critical)}
             <div class="grow">
                 <p class="deadlock-head">
-                    <span class="strong">{text::deadlock_members(&names)} " " {age(deadlock.since)}</span>
+                    <span class="strong">{with_age(&text::deadlock_members(&names), deadlock.since)}</span>
                     {unconfirmed}
                 </p>
                 <p class="sentence">{clauses}</p>

@@ -76,13 +76,14 @@ pub fn waiting_and_blocked(waiter_count: u32, blocked_total: u32) -> String {
     }
 }
 
+/// Has the placeholder `{age}`.
 pub fn deadlock_members(names: &[String]) -> String {
     match names {
-        [one, two] => format!("{one} and {two} have been waiting for each other for"),
-        _ => format!(
-            "{} clients have been waiting for each other for",
-            names.len()
-        ),
+        [one, two] => format!("{one} and {two} have been waiting for each other for {{age}}"),
+        _ => {
+            let count = names.len();
+            format!("{count} clients have been waiting for each other for {{age}}")
+        }
     }
 }
 
