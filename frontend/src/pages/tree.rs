@@ -22,18 +22,41 @@ use crate::components::{
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::pages::node::{export_dialog, node_panel};
 use crate::pages::transfer::{TransferDraft, transfer_dialog};
-use crate::router::{Page, Router};
+use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, capabilities};
 use crate::text;
 
-/// With their names in the URL and their labels.
-const ORDERS: [(ChildSort, &str, &str); 6] = [
-    (ChildSort::Name, "", "Name"),
-    (ChildSort::Number, "number", "Number"),
-    (ChildSort::Created, "created", "Newest"),
-    (ChildSort::Changed, "changed", "Last changed"),
-    (ChildSort::Size, "size", "Largest"),
-    (ChildSort::Descendants, "descendants", "Most znodes"),
+const ORDERS: [UrlOption<ChildSort>; 6] = [
+    UrlOption {
+        value: ChildSort::Name,
+        in_url: "",
+        label: "Name",
+    },
+    UrlOption {
+        value: ChildSort::Number,
+        in_url: "number",
+        label: "Number",
+    },
+    UrlOption {
+        value: ChildSort::Created,
+        in_url: "created",
+        label: "Newest",
+    },
+    UrlOption {
+        value: ChildSort::Changed,
+        in_url: "changed",
+        label: "Last changed",
+    },
+    UrlOption {
+        value: ChildSort::Size,
+        in_url: "size",
+        label: "Largest",
+    },
+    UrlOption {
+        value: ChildSort::Descendants,
+        in_url: "descendants",
+        label: "Most znodes",
+    },
 ];
 
 #[derive(Clone, Debug, PartialEq)]
@@ -181,8 +204,12 @@ fn head(dialogs: TreeDialogs, filtered: Memo<Option<String>>) -> AnyView {
     };
 
     let order = sort_order();
-    let option = move |(sort, name, label): (ChildSort, &'static str, &'static str)| {
-        view! { <option value=name prop:selected=move || order.get() == sort>{label}</option> }
+    let option = move |UrlOption {
+                           value,
+                           in_url,
+                           label,
+                       }: UrlOption<ChildSort>| {
+        view! { <option value=in_url prop:selected=move || order.get() == value>{label}</option> }
     };
 
     view! {
