@@ -105,9 +105,11 @@ impl GraphView {
 
     fn fit(self, min_scale: f64) {
         let diagram = self.layout.with_untracked(diagram_size);
+        let (_, diagram_height) = diagram;
         let (width, height) = self.size();
+
         if width > 0.0 {
-            let window = (width, height.max(MAX_HEIGHT.min(diagram.1)));
+            let window = (width, height.max(MAX_HEIGHT.min(diagram_height)));
             self.pan_zoom.set(PanZoom::fit(diagram, window, min_scale));
         }
     }
@@ -127,8 +129,9 @@ impl GraphView {
             return;
         };
 
-        let size = self.size();
-        if let Some(cell) = cell.filter(|_| size.0 > 0.0) {
+        let (width, height) = self.size();
+        let size = (width, height);
+        if let Some(cell) = cell.filter(|_| width > 0.0) {
             self.pan_zoom.maybe_update(|pan_zoom| {
                 let before = *pan_zoom;
                 // Also show the first waiter, if there is room.
@@ -214,8 +217,9 @@ pub(crate) fn wait_graph_view(
     let edges = move || diagram.read().edges.clone();
 
     let height = move || {
-        let diagram = layout.with(diagram_size).1 * graph.pan_zoom.get().scale;
-        format!("{}px", diagram.clamp(MIN_HEIGHT, MAX_HEIGHT))
+        let (_, unscaled) = layout.with(diagram_size);
+        let height = unscaled * graph.pan_zoom.get().scale;
+        format!("{}px", height.clamp(MIN_HEIGHT, MAX_HEIGHT))
     };
 
     let transform = move || {
@@ -448,6 +452,14 @@ fn node_badge(node: &WaitNode) -> Option<AnyView> {
     })
 }
 
+#[derive(Clone, Default, PartialEq)]
+struct EdgeLine {
+    /// In the syntax of SVG.
+    path: String,
+    label_x: f64,
+    label_y: f64,
+}
+
 fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     let held = edge.held;
     let any = edge.any;
@@ -461,15 +473,15 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
         let blocker = layout.cells.get(&edge.from)?;
         let waiter = layout.cells.get(&edge.to)?;
 
-        Some(edge_path(
-            *blocker,
-            *waiter,
-            layout.back_edges.contains(&edge),
-        ))
+        let is_back_edge = layout.back_edges.contains(&edge);
+        let (path, (label_x, label_y)) = edge_path(*blocker, *waiter, is_back_edge);
+        Some(EdgeLine {
+            path,
+            label_x,
+            label_y,
+        })
     });
-
-    let line_path = move || line.get().unwrap_or_default().0;
-    let label_position = move || line.get().unwrap_or_default().1;
+    let line = move || line.get().unwrap_or_default();
 
     let is_dimmed = Memo::new(move |_| {
         let highlighted = graph.highlighted.read();
@@ -507,8 +519,8 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
         view! {
             <text
                 class="line-label"
-                x=move || label_position().0.to_string()
-                y=move || label_position().1.to_string()
+                x=move || line().label_x.to_string()
+                y=move || line().label_y.to_string()
                 text-anchor="middle"
             >
                 <title>{lock}</title>
@@ -523,7 +535,7 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
                 class="wait-line"
                 class:line=!held
                 class:any=any
-                d=line_path
+                d=move || line().path
                 marker-end=move || if in_deadlock.get() { "url(#arrow-critical)" } else { "url(#arrow)" }
             ></path>
             {when(has_label, label)}
