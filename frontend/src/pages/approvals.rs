@@ -6,7 +6,6 @@ mod znodes;
 use leptos::prelude::*;
 use zooscope_protocol::action::OperationPlan;
 use zooscope_protocol::operation::{Operation, OperationState};
-use zooscope_protocol::request::OperationRequest;
 use zooscope_protocol::{Action, ActionKind};
 
 use crate::api::StoredPlan;
@@ -141,16 +140,12 @@ fn group_section(operations: Operations, group: Group) -> AnyView {
 impl Card {
     fn new(operations: Operations, id: String) -> Option<Self> {
         let original = operations.get(&id)?;
-        let cluster = original.cluster.clone();
-        let request = OperationRequest {
-            id: id.clone(),
-            ..OperationRequest::default()
-        };
+        let key = (original.cluster.clone(), id.clone());
         let current = Memo::new(move |_| operations.get(&id));
 
         let stored = use_fetch(
-            move || Some((cluster.clone(), request.clone())),
-            |(cluster, request)| async move { api::read_part::<StoredPlan>(&cluster, &request).await },
+            move || Some(key.clone()),
+            |(cluster, id)| async move { api::stored_plan(&cluster, &id).await },
         );
 
         Some(Self {
