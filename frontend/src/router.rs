@@ -218,8 +218,6 @@ impl Route {
             "queue" => Page::Queue(take("path")?),
             "session" => Page::Session(take("id")?),
             "problem" => Page::Problem(take("key")?),
-            // Old bookmarks and alerts link to these.
-            "findings" | "incidents" => Page::Problems,
             "tree" => Page::Tree(take("path")),
             "audit" => Page::Audit(take("id")),
             _ => {
@@ -428,14 +426,6 @@ mod tests {
             let href = route.href();
             let (path, query) = href.split_once('?').unwrap_or((&href, ""));
             assert_eq!(Route::parse(path, query), Some(route));
-        }
-    }
-
-    #[test]
-    fn findings_and_incidents_lead_to_problems() {
-        for path in ["/c/eu/findings", "/c/eu/incidents"] {
-            let route = Route::parse(path, "code=herd").unwrap();
-            assert_eq!(route.href(), "/c/eu/problems?code=herd");
         }
     }
 

@@ -38,8 +38,8 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     kazoo.start_acquiring("ann/app/mail").await;
     kazoo.start_acquiring("bob/app/index").await;
 
-    // An old link leads here. The long waits of both locks belong to the deadlock.
-    open_screen(&browser, &fixture.console, "incidents").await;
+    // The long waits of both locks belong to the deadlock.
+    open_screen(&browser, &fixture.console, "problems").await;
     let deadlock = format!("{ROW}[data-code=deadlock]");
     browser
         .wait_for_texts(
