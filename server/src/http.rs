@@ -179,6 +179,7 @@ fn session_routes() -> Routes {
         .read::<request::SessionSourcesRequest>("List the sources of session details")
         .read::<request::WaitsRequest>("Get the wait graph")
         .read::<request::FindingsRequest>("List findings")
+        .read_console::<request::ExplanationRequest>("Explain a finding")
 }
 
 fn znode_routes() -> Routes {

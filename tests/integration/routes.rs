@@ -70,6 +70,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/plans/{id}",
     "/api/v1/clusters/{cluster}/plans/{id}/changes",
     "/api/v1/clusters/{cluster}/plans/{id}/change",
+    "/api/v1/findings/{code}",
     "/api/v1/recipes",
     "/api/v1/audit",
     "/api/v1/audit/export",
@@ -176,6 +177,7 @@ pub(crate) fn example_url(path: &str) -> String {
     let path = path.replace("{cluster}", "test");
     let path = path
         .replace("{id}", "no-such-id")
+        .replace("{code}", "deadlock")
         .replace("{name}", "no-such-name");
     let query = match path.rsplit('/').next() {
         Some("at") if path.contains("sessions") => "?session=0x1",

@@ -288,6 +288,9 @@ async fn poison_report_has_the_data_unless_it_is_masked() {
     let explanation = FindingCode::PoisonLoop.explanation();
     assert!(masked.contains(&explanation.cure), "{masked}");
     assert_eq!(detail.explanation, explanation);
+
+    let by_code = vic.get("/findings/poison_loop").await;
+    assert_eq!(detail.explanation, by_code.json());
 }
 
 /// Takes the item and gives it back. The console sees both.

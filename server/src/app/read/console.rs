@@ -1,9 +1,10 @@
-//! The clusters and the recipes of the console.
+//! The clusters and the recipes of the console, and the explanations of findings.
 
 use zooscope_model::built_in_recipes;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::api::{ClusterBody, RecipesBody};
-use zooscope_protocol::request::{ClustersRequest, RecipesRequest};
+use zooscope_protocol::finding::Explanation;
+use zooscope_protocol::request::{ClustersRequest, ExplanationRequest, RecipesRequest};
 use zooscope_protocol::view::StatusQuery;
 
 use super::{Caller, ConsoleRead};
@@ -40,4 +41,13 @@ impl ConsoleRead for RecipesRequest {
         }
         kept.retain(|name| declared.iter().any(|declaration| declaration.name == *name));
     }
+}
+
+impl ConsoleRead for ExplanationRequest {
+    async fn answer(self, _: &Caller<'_>) -> Result<Explanation, Refusal> {
+        Ok(self.code.explanation())
+    }
+
+    /// It names no znode.
+    fn redact(_: &mut Explanation, _: &Caller<'_>) {}
 }

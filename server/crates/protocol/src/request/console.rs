@@ -1,9 +1,10 @@
-//! The console as a whole: its clusters, its recipes and its users.
+//! The console as a whole: its clusters, its recipes, its findings and its users.
 
 use serde::{Deserialize, Serialize};
 
 use super::Request;
 use crate::api::{ClusterBody, LoginMethod, RecipesBody, SignInSession, UserBody};
+use crate::finding::{Explanation, FindingCode};
 
 /// All clusters, in the order of the configuration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -23,6 +24,19 @@ pub struct RecipesRequest {}
 impl Request for RecipesRequest {
     const PATH: &str = "/recipes";
     type Answer = RecipesBody;
+}
+
+/// The meaning and the cure of a finding. Metrics and alerts name its code.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ExplanationRequest {
+    pub code: FindingCode,
+}
+
+impl Request for ExplanationRequest {
+    const PATH: &str = "/findings/{code}";
+    type Answer = Explanation;
 }
 
 /// The caller, and whether actions are stopped.
