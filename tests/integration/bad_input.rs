@@ -186,6 +186,15 @@ const INVALID_URLS: &[(&str, u16, RefusalCode)] = &[
 ];
 
 #[tokio::test]
+async fn reads_without_parameters_ignore_the_query() {
+    let Fixture { console, .. } = FIXTURE.get().await;
+
+    for url in ["/clusters?source=grafana", "/clusters/test/ensemble?path=x"] {
+        assert_eq!(console.get(url).await.status, 200, "{url}");
+    }
+}
+
+#[tokio::test]
 async fn invalid_urls_are_refused_with_codes() {
     let Fixture { console, .. } = FIXTURE.get().await;
     let long = format!("/clusters/test/node?path=/{}", "a".repeat(60_000));

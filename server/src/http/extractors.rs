@@ -124,10 +124,10 @@ impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
         let parameters = form_urlencoded::parse(query.as_bytes());
         let request = serde_path_to_error::deserialize(Deserializer::new(parameters));
 
-        // Some requests accept an empty path as "no filter".
+        // A `ZnodePath` has checked everything but the length that can be opened.
         for (name, value) in parameters {
-            let is_no_filter = value.is_empty() && request.is_ok();
-            if PATH_PARAMETERS.contains(&&*name) && !is_no_filter {
+            let is_suspect = request.is_err() || value.len() > ZnodePath::MAX_OPEN_BYTES;
+            if is_suspect && PATH_PARAMETERS.contains(&&*name) {
                 ZnodePath::parse_openable(&value).map_err(invalid_path)?;
             }
         }
