@@ -84,7 +84,10 @@ pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
 /// A folder without a format is new, and gets the current one.
 fn check_folder(data_dir: &Path) -> Result<(), Error> {
     let path = data_dir.join("format");
-    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let text = match std::fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        read => read.map_err(|source| FileError::new("read", &path, source))?,
+    };
 
     match text.trim().parse() {
         Ok(found) => check_format(data_dir, found).map_err(Error::Format),
