@@ -28,8 +28,8 @@ pub struct VerifiedLog {
 pub enum VerifyError {
     #[error("there is no audit log at `{0}`")]
     NotFound(PathBuf),
-    #[error(transparent)]
-    Format(#[from] FormatError),
+    #[error("the log is not verified; if no other version has used it, it was altered. {0}")]
+    Format(FormatError),
     #[error("the chain breaks at entry {seq}: {reason}")]
     Corrupt { seq: u64, reason: String },
 }
@@ -81,7 +81,7 @@ pub fn verify(
 
     // A file that cannot be opened, or has no tables, is reported as damaged below.
     if let Ok(found @ 1..) = open_read_only(&path).and_then(|file| database_format(&file)) {
-        check_format(&path, found)?;
+        check_format(&path, found).map_err(VerifyError::Format)?;
     }
 
     let mut last = LastEntry {
