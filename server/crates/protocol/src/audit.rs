@@ -32,25 +32,19 @@ pub struct AuditEntry {
     /// The display name of the user.
     pub who: String,
     /// The unique name of the user.
-    #[serde(default)]
     pub subject: String,
     /// The role of the user.
-    #[serde(default)]
     pub role: Option<Role>,
     /// The address of the client.
-    #[serde(default)]
     pub address: Option<IpAddr>,
     pub kind: AuditKind,
     /// The affected znode, if any.
-    #[serde(default)]
     pub path: Option<String>,
     /// The reason that the user gave.
     pub reason: Option<String>,
     /// The ticket that the user gave.
-    #[serde(default)]
     pub ticket: Option<String>,
     /// The znode as the operator saw it.
-    #[serde(default)]
     pub identity: Option<AuditIdentity>,
     /// The plan, only in an intent, in the format of [`crate::Plan`] at that time.
     pub plan: Option<Value>,
@@ -59,7 +53,6 @@ pub struct AuditEntry {
     /// The bulk job that the transaction belongs to.
     pub job: Option<String>,
     /// The `audit_id` of the action that this one undoes.
-    #[serde(default)]
     pub undoes: Option<String>,
     /// Only in the phase `outcome`.
     pub outcome: Option<AuditOutcome>,
@@ -68,7 +61,6 @@ pub struct AuditEntry {
     /// The znode that was created.
     pub created: Option<String>,
     /// SHA-256 of the entry and the hash of the previous entry, in hexadecimal.
-    #[serde(default)]
     pub hash: String,
 }
 

@@ -126,10 +126,8 @@ pub struct LockTimeline {
     /// Durations in the range.
     pub durations: LockDurations,
     /// The configured threshold for a long wait.
-    #[serde(default)]
     pub long_wait_ms: Option<u64>,
     /// The elections and outages of ZooKeeper in the range, the oldest first.
-    #[serde(default)]
     pub marks: Vec<EnsembleMark>,
 }
 
@@ -226,7 +224,6 @@ pub struct ContentionMap {
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
     /// The elections and outages of ZooKeeper in the range, the oldest first.
-    #[serde(default)]
     pub marks: Vec<EnsembleMark>,
 }
 
@@ -260,7 +257,6 @@ pub struct Incident {
     /// Related actions of operators, the oldest first.
     pub actions: Vec<Event>,
     /// Whether actions may be missing, because the audit log has too many of them or cannot be read.
-    #[serde(default)]
     pub actions_incomplete: bool,
     /// Its alerts are muted until this time.
     pub muted_until: Option<Timestamp>,

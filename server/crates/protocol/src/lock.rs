@@ -39,10 +39,8 @@ pub struct Lock {
     /// The number of contenders that wait for it, directly or through other locks. At least `blocked`.
     pub blocked_total: u32,
     /// Whether it is in the cycle of a confirmed deadlock.
-    #[serde(default)]
     pub deadlocked: bool,
     /// The level of the problem that it has, or behind which its holder waits.
-    #[serde(default)]
     pub harm_level: HarmLevel,
     /// When the first holder acquired the lock, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
     pub held_since: Option<Timestamp>,
@@ -107,7 +105,6 @@ pub struct Member {
     /// The znode for which it waits, by the rule of its library.
     pub waits_for: Option<ZnodePath>,
     /// Whether the servers report that its session watches `waits_for`. Only set in the answer about one lock. False proves nothing.
-    #[serde(default)]
     pub is_watch_reported: bool,
     pub state: MemberState,
     /// The age of its znode in milliseconds. Only in HTTP answers: postcard, which the stream uses, cannot leave out fields.

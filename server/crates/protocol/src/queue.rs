@@ -68,7 +68,6 @@ pub struct Item {
     /// The session of the consumer that has taken it.
     pub taken_by: Option<SessionId>,
     /// The name of the consumer that has taken it, if the recipe stores one.
-    #[serde(default)]
     pub owner: Option<String>,
     /// The first bytes of its data, without the recipe's framing.
     pub preview: Bytes,
