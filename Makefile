@@ -23,14 +23,14 @@ demo:
 # The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 THREADS := $(shell expr $(CORES) \* 3 / 2)
-TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked --no-fail-fast
+TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked --no-fail-fast --workspace
 
 # Unit tests, and integration tests with ZooKeeper and kazoo. Needs no root. These wait for half of their time.
 test test-actions test-problems: THREADS := $(shell expr $(CORES) \* 2)
 test:
 	.ci/install test
 	cargo build --locked --bin zooscope
-	$(TEST) --workspace
+	$(TEST)
 
 test-browser test-ecosystem: test-%:
 	.ci/install $*
