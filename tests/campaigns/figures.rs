@@ -139,3 +139,16 @@ async fn recorded_and_missed_acquisitions_add_up() {
     .await;
     assert!(missed >= HOLDS / 2, "{missed}");
 }
+
+#[tokio::test]
+async fn new_lock_has_a_timeline_at_once() {
+    let fixture = Fixture::start().await;
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    wait_for_recording(console).await;
+
+    for lock in ["/new/a", "/new/b", "/new/c"] {
+        hold(console, &client, lock).await;
+        assert_eq!(timeline(console, lock).await.path.as_str(), lock);
+    }
+}

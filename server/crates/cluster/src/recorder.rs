@@ -326,7 +326,7 @@ impl Recorder {
     }
 
     /// Waits a few seconds for the writer, which commits once a second. Returns whether it has reached this time.
-    async fn wait_until_written(&self, at: Timestamp) -> bool {
+    pub async fn wait_until_written(&self, at: Timestamp) -> bool {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         const MAX_POLLS: usize = 60;
 

@@ -71,7 +71,15 @@ impl Read for LockTimelineRequest {
         }
 
         let recorder = source.unredacted.recorder();
-        let records = recorder.lock_records(lock.clone(), from, to).await?;
+        let mut records = recorder.lock_records(lock.clone(), from, to).await?;
+
+        // The recording is up to a second behind the mirror, so a new lock is not in it yet.
+        if records.is_empty() && source.visible.revision().get(&IsLockQuery(&lock)) {
+            let now = source.visible.now();
+            recorder.wait_until_written(to.min(now)).await;
+            records = recorder.lock_records(lock.clone(), from, to).await?;
+        }
+
         let long_wait_s = source.unredacted.mirror().current().thresholds.waiting.warn;
 
         in_background(move || {

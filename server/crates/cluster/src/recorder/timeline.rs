@@ -42,6 +42,11 @@ impl LockRecords {
         self.contenders.len() + self.superseded.len()
     }
 
+    /// Whether the range has no znode of the lock.
+    pub fn is_empty(&self) -> bool {
+        self.moment.znodes.is_empty()
+    }
+
     /// Whether a contender has not ended yet, so that later files must be read.
     pub(super) fn has_open(&self) -> bool {
         self.contenders
