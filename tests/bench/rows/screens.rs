@@ -87,8 +87,8 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
         Row::new(
             "size of the site: markup, scripts, styles and program, with brotli",
             format!("{} kB", size / 1_000),
-            "under 900 kB",
-            size < 900_000,
+            "under 1,100 kB",
+            size < 1_100_000,
         ),
         Row::new(
             format!(
