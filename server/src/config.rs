@@ -61,6 +61,9 @@ pub struct Flags {
     // The variable can also be 1, 0, yes, no or empty, as usual in containers.
     #[arg(long, env = "ZOOSCOPE_READ_ONLY", value_parser = FalseyValueParser::new())]
     pub read_only: bool,
+    /// Set by `zooscope demo`.
+    #[arg(skip)]
+    pub demo: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

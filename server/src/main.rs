@@ -34,8 +34,9 @@ use zooscope::recipes::Recipes;
 use zooscope::telemetry;
 use zooscope_cluster::Files;
 use zooscope_demo::ClientLog;
+use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
-use zooscope_demo::zookeeper::{self, PrivateZooKeeper};
+use zooscope_demo::zookeeper;
 use zooscope_protocol::AuthMode;
 
 use crate::cli::{Failure, print};
@@ -65,7 +66,7 @@ enum Command {
     /// List or sum up the transactions in a data directory of ZooKeeper, or find a deletion.
     #[command(after_help = cli::log::LOG_EXAMPLES)]
     Log(cli::log::LogFlags),
-    /// Start a private ZooKeeper, clients that use it, and the console.
+    /// Start a private ensemble, clients that use it, and the console.
     Demo(DemoFlags),
     /// Run only the clients of the demo. They write below /app and /jobs, so use a ZooKeeper for tests.
     DemoClients {
@@ -479,10 +480,10 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
         home: flags.zookeeper_home,
         ..zookeeper::Options::default()
     };
-    let mut zookeeper = PrivateZooKeeper::start(options)
+    let ensemble = PrivateEnsemble::start(options)
         .await
         .context("cannot start the demo's ZooKeeper")?;
-    let options = workload::Options::new(zookeeper.connect(), client_log);
+    let options = workload::Options::new(ensemble.connect(), client_log);
     let workload = Workload::start(workload::Options {
         python: flags.python,
         ..options
@@ -493,9 +494,10 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     }
 
     let flags = config::Flags {
-        zookeeper: vec![format!("demo={}", zookeeper.connect())],
+        zookeeper: vec![format!("demo={}", ensemble.connect())],
         listen: flags.listen,
         data_dir: Some(data_dir),
+        demo: true,
         ..config::Flags::default()
     };
 
@@ -507,6 +509,5 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
 
     let result = async { Ok(serve(Config::load(&flags)?, None, ready).await?) }.await;
     workload.stop().await;
-    zookeeper.stop().await;
     result
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::{Console, eventually};
+use harness::{Console, eventually, zookeeper};
 use zooscope_demo::ClientEvent;
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
@@ -34,15 +34,18 @@ const QUEUES: [&str; 5] = [
 
 type Holders = BTreeMap<String, BTreeSet<String>>;
 
-fn logged_holders(console: &Console) -> Holders {
+fn logged_events(console: &Console) -> Vec<ClientEvent> {
     let log = std::fs::read_to_string(console.data_dir().join("clients.jsonl")).unwrap_or_default();
-    let mut holders = Holders::new();
 
     // The last line may be incomplete.
-    for event in log
-        .lines()
-        .filter_map(|line| serde_json::from_str::<ClientEvent>(line).ok())
-    {
+    log.lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect()
+}
+
+fn logged_holders(console: &Console) -> Holders {
+    let mut holders = Holders::new();
+    for event in logged_events(console) {
         let Some(lock) = event.lock else { continue };
         let held = holders.entry(lock).or_default();
         match event.event.as_str() {
@@ -134,6 +137,64 @@ async fn demo_locks_match_client_log() {
             } else {
                 Err((format!("{unmatched:?}"), before, shown))
             }
+        },
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn released_billing_lock_stays_healthy() {
+    const BILLING: &str = "/app/locks/billing";
+    let console = Console::start_demo().await;
+    let url = format!("/clusters/demo/locks/at?path={BILLING}");
+    let billing = async || {
+        console
+            .get(&url)
+            .await
+            .result::<LockBody>()
+            .map(|body| body.lock)
+    };
+
+    let holder = eventually(
+        "19 clients wait",
+        Duration::from_secs(60),
+        async || match billing().await {
+            Ok(lock) if lock.waiter_count == 19 => Ok(lock.holders[0].path.clone()),
+            other => Err(other),
+        },
+    )
+    .await;
+
+    let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
+    let connect = &clusters[0].info.connect;
+    assert_eq!(connect.split(',').count(), 3, "{connect}");
+    let client = zookeeper::client(connect).await;
+    client.delete(holder.as_str(), None).await.unwrap();
+
+    eventually(
+        "all 20 clients, the former holder too, finish a turn",
+        Duration::from_secs(90),
+        async || {
+            let finished: BTreeSet<String> = logged_events(&console)
+                .into_iter()
+                .filter(|event| event.lock.as_deref() == Some(BILLING) && event.event == "released")
+                .map(|event| event.client)
+                .collect();
+            if finished.len() == 20 {
+                Ok(())
+            } else {
+                Err(finished)
+            }
+        },
+    )
+    .await;
+
+    eventually(
+        "the queue has drained",
+        Duration::from_secs(60),
+        async || match billing().await {
+            Ok(lock) if lock.waiter_count < 3 => Ok(()),
+            other => Err(other),
         },
     )
     .await;

@@ -66,6 +66,7 @@ pub(crate) struct ServerInfo {
     pub(crate) version: String,
     pub(crate) clusters: Vec<String>,
     pub(crate) read_only: bool,
+    pub(crate) demo: bool,
 }
 
 struct Heartbeat {
@@ -416,13 +417,15 @@ impl Stream {
                 at,
                 clusters,
                 read_only,
+ demo,
             }) => {
                 self.clock.synchronize(at);
                 let server = Some(ServerInfo {
                     version,
                     clusters,
                     read_only,
-                });
+ demo,
+ });
                 self.server
                     .maybe_update(|current| std::mem::replace(current, server.clone()) != server);
             }

@@ -546,6 +546,7 @@ fn hello(app: &App) -> ServerFrame {
             .map(|cluster| cluster.config.name.clone())
             .collect(),
         read_only: app.config.read_only,
+        demo: app.config.flags.demo,
     }
 }
 

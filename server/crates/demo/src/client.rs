@@ -77,6 +77,14 @@ impl Client {
             .await
     }
 
+    pub(crate) async fn wait_until_deleted(&self, path: &str) -> Result<(), Error> {
+        while let (Some(_), watcher) = self.zookeeper.check_and_watch_stat(path).await? {
+            watcher.changed().await;
+        }
+
+        Ok(())
+    }
+
     pub(crate) fn log_lock(&self, event: &str, lock: &str, node: Option<&str>) {
         self.record(event, Some(lock), None, node);
     }

@@ -1,7 +1,7 @@
 """The kazoo clients of Zooscope's demo, each with a session of its own.
 
-Arguments: ZooKeeper's connect string, and the seconds between two deadlocks. It exits when its standard input is closed, and writes
-one JSON object per event to the standard output.
+Arguments: ZooKeeper's connect string, the seconds between two deadlocks, and the seconds for which a cured fault stays away. It exits
+when its standard input is closed, and writes one JSON object per event to the standard output.
 """
 
 import json
@@ -20,8 +20,10 @@ from kazoo.recipe.queue import LockingQueue, Queue
 logging.disable(logging.CRITICAL)
 CONNECT = sys.argv[1]
 DEADLOCK_PERIOD = float(sys.argv[2])
-START = time.monotonic()
+CURE_DURATION = float(sys.argv[3])
 CLIENTS = []
+# Deadlocks begin at this time and after each period. A cure moves it into the future.
+first_deadlock = time.monotonic()
 
 
 class Client:
@@ -126,14 +128,20 @@ def candidate(path, term):
 def producer(make, path, interval, priority=lambda number: 100):
     def behavior(client):
         queue = make(client.zk, path)
-        number = 0
+        number = last_depth = slow_until = 0
         while True:
+            # Consumers take at most two items in one interval, so the user has deleted the others.
+            depth = len(queue)
+            if depth < last_depth - 2:
+                slow_until = time.monotonic() + CURE_DURATION
+            last_depth = depth
+
             number += 1
-            if len(queue) < 200:
+            if depth < 200:
                 data = json.dumps({"number": number, "from": client.name}).encode()
                 queue.put(data, priority=priority(number))
                 client.report("enqueued", queue=path)
-            time.sleep(interval)
+            time.sleep(interval * 1.5 if time.monotonic() < slow_until else interval)
 
     return behavior
 
@@ -174,6 +182,7 @@ def stuck_consumer(path):
         while queue.holds_lock():
             time.sleep(5)
         client.report("lost", queue=path)
+        time.sleep(CURE_DURATION)
 
     return behavior
 
@@ -182,6 +191,7 @@ def transfer(first, second, timeout):
     """Holds one lock and waits for the other, which its counterpart holds, until one of them gives up."""
 
     def behavior(client):
+        global first_deadlock
         mine, other = Lock(client.zk, first, client.name), Lock(client.zk, second, client.name)
         client.report("waits", lock=first)
         with mine:
@@ -196,9 +206,14 @@ def transfer(first, second, timeout):
                 client.report("released", lock=second)
             except LockTimeout:
                 client.report("gave_up", lock=second)
-        client.report("released", lock=first)
+            lost = client.zk.exists(client.lock_node(mine)) is None
+        client.report("lost" if lost else "released", lock=first)
+        if lost:
+            first_deadlock = time.monotonic() + CURE_DURATION
+
         # Both clients must start at the same time, or they would not deadlock again.
-        time.sleep(DEADLOCK_PERIOD - (time.monotonic() - START) % DEADLOCK_PERIOD)
+        time.sleep(DEADLOCK_PERIOD - (time.monotonic() - first_deadlock) % DEADLOCK_PERIOD)
+        time.sleep(max(0, first_deadlock - time.monotonic()))
 
     return behavior
 

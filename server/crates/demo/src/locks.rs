@@ -1,10 +1,14 @@
 //! Locks and an election with the lock of `zookeeper-client`, in each of its naming schemes.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zookeeper_client::{Acls, CreateMode, Error, LockOptions, LockPrefix};
 
 use crate::client::{Client, Clients};
+use crate::fault::Fault;
+
+/// Its holder hangs until it is released by force.
+const STUCK_LOCK: &str = "/app/locks/billing";
 
 /// How the clients name their znodes.
 #[derive(Debug, Clone, Copy)]
@@ -37,10 +41,10 @@ pub(crate) fn start(clients: &Clients) {
         (
             "billing-worker",
             20,
-            "/app/locks/billing",
+            STUCK_LOCK,
             CURATOR,
-            minutes(20),
-            millis(500),
+            millis(300),
+            millis(15_000),
         ),
         (
             "indexer",
@@ -93,6 +97,7 @@ pub(crate) fn start(clients: &Clients) {
     ];
 
     for (name, count, path, names, hold, pause) in groups {
+        let hang = (path == STUCK_LOCK).then(Fault::default);
         for number in 1..=count {
             let turns = Turns {
                 path,
@@ -100,23 +105,24 @@ pub(crate) fn start(clients: &Clients) {
                 hold,
                 pause,
             };
+            let hang = hang.clone();
             clients.spawn(format!("{name}-{number:02}"), move |client| {
-                take_turns(client, turns)
+                take_turns(client, turns, hang.clone())
             });
         }
     }
 }
 
-async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
+async fn take_turns(client: Client, turns: Turns, hang: Option<Fault>) -> Result<(), Error> {
     // Created here, so that the directory remains while the lock is idle.
     client.create_directory(turns.path).await?;
     loop {
-        take_turn(&client, turns).await?;
+        take_turn(&client, turns, hang.as_ref()).await?;
         tokio::time::sleep(turns.pause).await;
     }
 }
 
-async fn take_turn(client: &Client, turns: Turns) -> Result<(), Error> {
+async fn take_turn(client: &Client, turns: Turns, hang: Option<&Fault>) -> Result<(), Error> {
     let Turns {
         path, names, hold, ..
     } = turns;
@@ -142,7 +148,10 @@ async fn take_turn(client: &Client, turns: Turns) -> Result<(), Error> {
         .await?;
     let node = lock.lock_path().to_owned();
     client.log_lock("acquired", path, Some(&node));
-    tokio::time::sleep(hold).await;
+    match hang.and_then(|hang| hang.begin(Instant::now())) {
+        Some(_hang) => wait_for_forced_release(client, &node).await?,
+        None => tokio::time::sleep(hold).await,
+    }
 
     // The library does not watch its own znode, which may have been released by force.
     if client.zookeeper.check_stat(&node).await?.is_none() {
@@ -152,5 +161,14 @@ async fn take_turn(client: &Client, turns: Turns) -> Result<(), Error> {
 
     drop(lock);
     client.log_lock("released", path, Some(&node));
+    Ok(())
+}
+
+/// Polls, because a holder that watches its own znode would look as if it could be asked to release.
+async fn wait_for_forced_release(client: &Client, node: &str) -> Result<(), Error> {
+    while client.zookeeper.check_stat(node).await?.is_some() {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+
     Ok(())
 }

@@ -1,11 +1,12 @@
 //! Three queues in the format of Curator's `DistributedQueue`: a fast one with an item that always fails, a slow one whose items are
 //! locked while they are processed, and one whose backlog grows and drains.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use zookeeper_client::{Acls, CreateMode, Error};
 
 use crate::client::{Client, Clients};
+use crate::fault::CURE_DURATION;
 
 const WEBHOOKS: &str = "/jobs/webhooks";
 const IMPORTS: &str = "/jobs/imports";
@@ -20,13 +21,9 @@ const MAX_DEPTH: i32 = 500;
 pub(crate) fn start(clients: &Clients) {
     let millis = Duration::from_millis;
     clients.spawn("webhook-gateway", move |client| async move {
-        put(
-            &client,
-            WEBHOOKS,
-            &format!(r#"{{"deliver":"{FAILING_ITEM}","to":"an address that no longer exists"}}"#),
-        )
-        .await?;
-        produce(&client, WEBHOOKS, "delivery", millis(800)).await
+        let deliveries = produce(&client, WEBHOOKS, "delivery", millis(800));
+        put_failing_item(&client).await?;
+        tokio::try_join!(deliveries, restore_failing_item(&client)).map(drop)
     });
 
     for number in 1..=2 {
@@ -54,6 +51,49 @@ pub(crate) fn start(clients: &Clients) {
             while consume_one(&client, AUDIT_QUEUE, None, millis(150)).await? {}
         }
     });
+}
+
+async fn put_failing_item(client: &Client) -> Result<(), Error> {
+    if has_failing_item(client).await? {
+        return Ok(());
+    }
+
+    let item = format!(r#"{{"deliver":"{FAILING_ITEM}","to":"an address that no longer exists"}}"#);
+    put(client, WEBHOOKS, &item).await
+}
+
+/// Adds a new failing item when the last one has been gone for [`CURE_DURATION`].
+async fn restore_failing_item(client: &Client) -> Result<(), Error> {
+    let mut last_seen = Instant::now();
+    loop {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        if has_failing_item(client).await? {
+            last_seen = Instant::now();
+        } else if last_seen.elapsed() >= CURE_DURATION {
+            put_failing_item(client).await?;
+            last_seen = Instant::now();
+        }
+    }
+}
+
+/// May miss an item that is just being requeued.
+async fn has_failing_item(client: &Client) -> Result<bool, Error> {
+    client.create_directory(WEBHOOKS).await?;
+    for name in client.zookeeper.list_children(WEBHOOKS).await? {
+        match client.zookeeper.get_data(&format!("{WEBHOOKS}/{name}")).await {
+            Ok((data, _)) if is_failing(&data) => return Ok(true),
+            Ok(_) | Err(Error::NoNode) => {}
+            Err(error) => return Err(error),
+        }
+    }
+
+    Ok(false)
+}
+
+fn is_failing(data: &[u8]) -> bool {
+    decode_item(data)
+        .and_then(|item| std::str::from_utf8(item).ok())
+        .is_none_or(|item| item.contains(FAILING_ITEM))
 }
 
 async fn produce(
@@ -174,9 +214,7 @@ async fn process(
 ) -> Result<(), Error> {
     let zookeeper = &client.zookeeper;
     let (data, _) = zookeeper.get_data(item).await?;
-    let fails = decode_item(&data)
-        .and_then(|item| std::str::from_utf8(item).ok())
-        .is_none_or(|item| item.contains(FAILING_ITEM));
+    let fails = is_failing(&data);
     if !locked && !fails {
         zookeeper.delete(item, None).await?;
     }

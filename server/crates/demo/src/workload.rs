@@ -2,7 +2,7 @@
 //!
 //! | path | what | by |
 //! |---|---|---|
-//! | `/app/locks/billing` | a mutex that is held for 20 minutes, 19 waiters | zookeeper-client, Curator's names |
+//! | `/app/locks/billing` | a mutex whose holder hangs, 19 waiters | zookeeper-client, Curator's names |
 //! | `/app/locks/index` | a mutex with a new holder every second | zookeeper-client, Curator's names |
 //! | `/app/locks/report` | a mutex with two waiters | zookeeper-client, `lock-` |
 //! | `/app/locks/ledger` | a mutex with three waiters | zookeeper-client, `<host>-lock-` |
@@ -13,8 +13,12 @@
 //! | `/jobs/imports` | a slow queue whose items are locked while they are processed | Curator's format |
 //! | `/jobs/audit` | a queue whose backlog grows and drains | Curator's format |
 //! | `/app/locks/inventory`, `/app/rw/catalog`, `/app/semaphores/uploads`, `/app/election/leader` | lock, read/write lock, semaphore with 2 leases, election | kazoo |
-//! | `/jobs/mail`, `/jobs/thumbs` | a queue, and a locking queue with an item that is never finished | kazoo |
+//! | `/jobs/mail`, `/jobs/thumbs` | a queue that grows, and a locking queue with an item that is never finished | kazoo |
 //! | `/app/locks/account-a`, `/app/locks/account-b` | two sessions that deadlock for two minutes, every three minutes | kazoo |
+//! | `/app/config` | the JSON settings of staging and production, with five differences | zookeeper-client |
+//! | `/app/members` | the ephemeral members of two services | zookeeper-client |
+//!
+//! A fault that the user has cured returns after five minutes. The cure of the growing queue is to delete its items.
 //!
 //! Every client has a session of its own, and writes its name as data if the library allows it.
 
@@ -28,7 +32,8 @@ use tokio_util::task::TaskTracker;
 use crate::child::Child;
 use crate::client::Clients;
 use crate::client_log::ClientLog;
-use crate::{locks, queues};
+use crate::fault::CURE_DURATION;
+use crate::{application, locks, queues};
 
 const KAZOO_SCRIPT: &str = include_str!("kazoo_clients.py");
 const KAZOO_STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -80,6 +85,7 @@ impl Workload {
             stop: stop.clone(),
             tasks: tasks.clone(),
         };
+        application::start(&clients);
         locks::start(&clients);
         queues::start(&clients);
         tasks.close();
@@ -171,6 +177,7 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
             KAZOO_SCRIPT,
             &options.connect,
             &options.deadlock_period.as_secs().to_string(),
+            &CURE_DURATION.as_secs().to_string(),
         ])
         .stdin(Stdio::piped())
         .stdout(log);

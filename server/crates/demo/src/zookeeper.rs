@@ -98,15 +98,15 @@ pub struct PrivateZooKeeper {
 }
 
 #[derive(Debug)]
-struct Port {
-    number: u16,
+pub(crate) struct Port {
+    pub(crate) number: u16,
     /// Keeps a free port from other processes while the server starts or is stopped. Linux assigns no port that is bound, but lets
     /// a server listen beside a socket that does not. Other systems don't, so there the port stays unreserved.
     _reservation: Option<TcpSocket>,
 }
 
 impl Port {
-    fn given_or_free(given: Option<u16>, address: IpAddr) -> Result<Self, Error> {
+    pub(crate) fn given_or_free(given: Option<u16>, address: IpAddr) -> Result<Self, Error> {
         let Some(number) = given else {
             return Self::reserve(address).map_err(|source| Error::Io {
                 context: "looking for a free port",

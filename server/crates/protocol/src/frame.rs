@@ -53,6 +53,8 @@ pub enum ServerFrame {
         clusters: Vec<String>,
         /// Whether the server is in read-only mode.
         read_only: bool,
+        /// Whether the server is `zooscope demo`.
+        demo: bool,
     },
     /// The whole content of a view.
     Snapshot {
