@@ -7,12 +7,12 @@ use zooscope_protocol::{ActionKind, Permission};
 
 use crate::api::ComparedTrees;
 use crate::components::{
-    Icon, absence_state, button, comparison_view, dynamic, empty_state, error_state,
+    Icon, PathField, absence_state, button, comparison_view, dynamic, empty_state, error_state,
     guarded_button, section, skeleton,
 };
 use crate::format::visible_name;
 use crate::pages::transfer::{
-    SelectOption, TransferDraft, cluster_options, file_field, parse_path, path_field, select_field,
+    SelectOption, TransferDraft, cluster_options, file_field, parse_path, select_field,
     transfer_dialog,
 };
 use crate::router::{Page, Route, Router};
@@ -199,9 +199,11 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
         select_field("Source", "compare-from", from, options)
     };
 
-    let source_field = move || match is_file.get() {
+    let source_field = move || {
+        match is_file.get() {
         true => file_field(use_file),
-        false => path_field("Source path", "compare-source", source),
+        false => view! { <PathField label="Source path" testid="compare-source" value=source cluster=from/> }.into_any(),
+    }
     };
 
     let acl_options = vec![
@@ -214,7 +216,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
         <form class="sheet-form plain compare-form" on:submit=submit>
             {dynamic(cluster_field)}
             {dynamic(source_field)}
-            {path_field("Target path in this cluster", "compare-target", target)}
+            <PathField label="Target path in this cluster" testid="compare-target" value=target/>
             {select_field("Compare ACLs", "compare-acl", acl, acl_options)}
             <div class="sheet-actions">
                 <button type="submit" class="button solid" data-testid="compare-submit" prop:disabled=move || missing().is_some()>

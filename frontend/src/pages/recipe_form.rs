@@ -8,7 +8,9 @@ use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, Tria
 use zooscope_protocol::{Declaration, Permission};
 
 use crate::browser::{set_focus, sleep};
-use crate::components::{CopyButton, dynamic, footnote, level_mark, path_text, protection_note};
+use crate::components::{
+    CopyButton, PathField, dynamic, footnote, level_mark, path_text, protection_note,
+};
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, Fetch, Load, Toasts, use_fetch};
@@ -348,7 +350,14 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         <form class="trial-form" on:submit=|event| event.prevent_default()>
             {text_field(&NAME, form.name, None, form.name_input)}
             {select_field("Type", &text::DECLARED_KINDS, form.kind, "recipe-kind")}
-            {input(DIRECTORIES, form.path)}
+            <PathField
+                label=DIRECTORIES.label
+                testid=DIRECTORIES.testid
+                value=form.path
+                hint=DIRECTORIES.hint
+                help=DIRECTORIES.help
+                class="form-field"
+            />
             {text_field(&MEMBERS, form.members, Some(members_help), NodeRef::new())}
             {dynamic(kind_field)}
             {dynamic(move || is_lock.get().then(identity))}

@@ -7,7 +7,7 @@ use zooscope_protocol::compare::{FolderUpload, TreeSource, Upload};
 use zooscope_protocol::{Action, ActionKind, Bytes, ZnodePath};
 
 use crate::api::ApiError;
-use crate::components::{Submission, dynamic, input_dialog, when};
+use crate::components::{PathField, Submission, dynamic, input_dialog, when};
 use crate::lists::join_path;
 use crate::router::{Page, Route, Router};
 use crate::state::{Reviews, Stream};
@@ -138,7 +138,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
     let content = view! {
         {needs_file.then(|| file_field(use_file))}
         {(kind != ActionKind::Import).then(|| select_field("Target cluster", "transfer-cluster", cluster, cluster_options()))}
-        {path_field("Target path", "transfer-to", to)}
+        <PathField label="Target path" testid="transfer-to" value=to cluster/>
         <p class="soft">"The top znode gets this path. Ephemeral znodes stay behind."</p>
         {options.view(kind)}
     };
@@ -210,20 +210,6 @@ pub(super) fn select_field(
             <select data-testid=testid on:change=move |event| field.set(event_target_value(&event))>
                 {options.into_iter().map(option).collect_view()}
             </select>
-        </label>
-    }
-    .into_any()
-}
-
-pub(super) fn path_field(
-    label: &'static str,
-    testid: &'static str,
-    value: RwSignal<String>,
-) -> AnyView {
-    view! {
-        <label>
-            <span>{label}</span>
-            <input class="mono" autocomplete="off" autocapitalize="off" spellcheck="false" data-testid=testid bind:value=value/>
         </label>
     }
     .into_any()

@@ -6,7 +6,9 @@ use zooscope_protocol::action::{Create, CreateMode};
 use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use super::TreeDialogs;
-use crate::components::{dynamic, focus_field_on_mount, input_dialog, segmented_control};
+use crate::components::{
+    PathField, dynamic, focus_field_on_mount, input_dialog, segmented_control,
+};
 use crate::format::parse_duration;
 use crate::lists::join_path;
 use crate::state::Reviews;
@@ -19,6 +21,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     let mode = RwSignal::new(CreateMode::Persistent);
     let lifetime = RwSignal::new("1h".to_owned());
     let shown_path = parent.clone();
+    let base = parent.clone();
 
     let request = Memo::new(move |_| {
         Ok(Create {
@@ -53,19 +56,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     };
 
     let content = view! {
-        <label>
-            <span>"Name or path"</span>
-            <input
-                class="mono"
-                autocomplete="off"
-                autocapitalize="off"
-                spellcheck="false"
-                placeholder="name, a/b or /a/b"
-                data-testid="create-name"
-                node_ref=field
-                bind:value=name
-            />
-        </label>
+        <PathField label="Name or path" testid="create-name" value=name base hint="name, a/b or /a/b" input=field/>
         {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
         <p class="soft">{dynamic(move || explanation(mode.get()))}</p>
         {dynamic(lifetime_field)}
