@@ -1,5 +1,6 @@
 //! The layout around every page, and the routing.
 
+mod commands;
 mod first_look;
 mod freeze;
 mod global_search;

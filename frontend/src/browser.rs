@@ -146,3 +146,7 @@ pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
         }
     }
 }
+
+pub(crate) fn storage() -> Option<web_sys::Storage> {
+    window().local_storage().ok().flatten()
+}

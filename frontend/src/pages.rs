@@ -6,6 +6,7 @@ mod audit_entry;
 pub(crate) mod compare;
 mod contention;
 mod deadlocks;
+mod demo_hints;
 pub(crate) mod ensemble;
 pub(crate) mod events;
 mod files;
@@ -28,7 +29,7 @@ pub(crate) mod search;
 mod session;
 pub(crate) mod sessions;
 pub(crate) mod sign_in;
-mod transfer;
+pub(crate) mod transfer;
 pub(crate) mod tree;
 pub(crate) mod waits;
 

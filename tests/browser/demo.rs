@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{Console, eventually};
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::view::Deadlock;
 
-use crate::helpers::wait_until_live;
+use crate::helpers::{PLAN_DIALOG, open_finder, wait_for_focus, wait_until_live};
 
 /// Text that is cut off, with or without an ellipsis. Two kinds of text have no limit and open with a click: the data of a znode,
 /// which needs room for 24 characters, and generated names such as those with a UUID, which keep their end.
@@ -87,6 +88,106 @@ async fn demo_has_no_clipped_text() {
 
     assert!(clipped.is_empty(), "{clipped:#?}");
     browser.close().await;
+}
+
+#[tokio::test]
+async fn hints_commands_and_completion_guide_the_user() {
+    const HINTS: &str = "[data-testid=demo-hints]";
+    const SUGGESTIONS: &str = "#compare-source-paths";
+    const SOURCE: &str = "return document.querySelector('[data-testid=compare-source]').value";
+
+    let console = Console::start_demo().await;
+    let browser = Browser::start().await;
+    wait_for_workload(&console).await;
+    browser.open(&console.url("/c/demo/overview")).await;
+    wait_until_live(&browser).await;
+
+    browser
+        .click_selector(&format!("{HINTS} a[href*=compare]"))
+        .await;
+    browser
+        .wait_for_texts("main", &["rate-limit", "recommendations"])
+        .await;
+
+    // Enter accepts a selected suggestion, and otherwise submits the typed path.
+    browser.fill("compare-source", "/app/config/").await;
+    browser
+        .wait_for_exact_text(SUGGESTIONS, "production\nstaging")
+        .await;
+    assert_eq!(browser.accessibility_problems().await, Vec::<String>::new());
+    for key in [Key::Down, Key::Down, Key::Enter] {
+        browser.press_key(key).await;
+    }
+    browser
+        .wait_for_script(SOURCE, "/app/config/staging".into())
+        .await;
+    browser.wait_until_gone(SUGGESTIONS).await;
+    browser.type_keys("/bil").await;
+    browser.wait_for_exact_text(SUGGESTIONS, "billing").await;
+    browser.press_key(Key::Enter).await;
+    browser
+        .wait_for_script(
+            "return new URLSearchParams(location.search).get('source')",
+            "/app/config/staging/bil".into(),
+        )
+        .await;
+
+    run_command(&browser, "ensemble", "Ensemble\nPage").await;
+    browser.wait_for_count(".servers tbody tr", 3).await;
+    run_command(&browser, "theme dark", "Use the dark theme").await;
+    browser.find("html[data-theme=dark]").await;
+
+    run_command(&browser, "create /app", "Create a znode in /app…").await;
+    wait_for_focus(&browser, "[data-testid=create-name]").await;
+    browser.type_keys("mem").await;
+    browser
+        .wait_for_exact_text("#create-name-paths", "members")
+        .await;
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone("#create-name-paths").await;
+    assert_eq!(browser.count("dialog[open]").await, 1);
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone("dialog[open]").await;
+
+    run_command(&browser, "release billing", "Release /app/locks/billing…").await;
+    browser.wait_for_text(PLAN_DIALOG, "billing-worker-").await;
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone(PLAN_DIALOG).await;
+
+    open_finder(&browser).await;
+    browser.fill("finder", "pool_size").await;
+    browser
+        .wait_for_exact_text("#found mark", "pool_size")
+        .await;
+    browser.press_key(Key::Escape).await;
+
+    run_command(&browser, "overview", "Overview\nPage").await;
+    browser.click("dismiss-hints").await;
+    browser.reload().await;
+    wait_until_live(&browser).await;
+    assert_eq!(browser.count(HINTS).await, 0);
+
+    // Actions are disabled in the past.
+    run_command(&browser, "rewind 1s", "Rewind 1s").await;
+    browser
+        .wait_for_script(
+            "return new URLSearchParams(location.search).has('at')",
+            true.into(),
+        )
+        .await;
+    open_finder(&browser).await;
+    browser.fill("finder", "create /app").await;
+    browser.wait_for_exact_text("#found", "No results").await;
+    browser.close().await;
+}
+
+async fn run_command(browser: &Browser, query: &str, first_row: &str) {
+    open_finder(browser).await;
+    browser.fill("finder", query).await;
+    browser
+        .wait_for_text("#found li:first-child", first_row)
+        .await;
+    browser.press_key(Key::Enter).await;
 }
 
 /// Returns a session in the deadlock.

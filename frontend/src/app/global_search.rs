@@ -1,44 +1,80 @@
-//! The search field of the top bar. It finds locks, queues and sessions through the stream, and znodes over HTTP.
+//! The search field of the top bar. It offers commands, and finds locks, queues and sessions through the stream, and
+//! znodes over HTTP.
 
 use leptos::html::Input;
 use leptos::prelude::*;
+use zooscope_protocol::search::{Excerpt, SearchMatch};
 use zooscope_protocol::view::{LockList, QueueList, SessionList};
 use zooscope_protocol::{Session, View, ZnodePath};
 
+use crate::app::commands::{Command, Commands, Offer};
 use crate::browser::set_focus;
 use crate::components::{Icon, dynamic, icon, path_text, when};
+use crate::pages::search::excerpt;
+use crate::pages::tree::dialog_view;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, ZnodeSearch, use_view};
 use crate::text;
 
 const MAX_RESULTS_PER_KIND: u32 = 6;
+const MAX_CHARS_BEFORE_MATCH: usize = 8;
+const ALL_RESULTS: &str = "All results";
 
 #[derive(Clone, PartialEq)]
 struct SearchResult {
-    page: Page,
+    command: Command,
     label: String,
+    is_path: bool,
+    /// The match in the data of a znode.
+    data: Option<Excerpt>,
 }
 
 impl SearchResult {
+    fn new(Offer { label, command }: Offer) -> Self {
+        Self {
+            command,
+            label,
+            is_path: false,
+            data: None,
+        }
+    }
+
+    fn of_page(page: Page, label: String) -> Self {
+        let command = Command::Open(page);
+        Self::new(Offer { label, command })
+    }
+
     fn of_path(page: fn(String) -> Page, path: &ZnodePath) -> Self {
         Self {
-            page: page(path.to_string()),
-            label: path.to_string(),
+            is_path: true,
+            ..Self::of_page(page(path.to_string()), path.to_string())
+        }
+    }
+
+    fn of_znode(found: &SearchMatch) -> Self {
+        Self {
+            data: found.data.clone().map(shorten_start),
+            ..Self::of_path(|path| Page::Tree(Some(path)), &found.path)
         }
     }
 
     fn of_session(session: &Session) -> Self {
         let id = session.session.to_string();
         let parts = [
-            Some(id.as_str()),
             session.identity.as_deref(),
             session.client_info.client.as_deref(),
+            Some(id.as_str()),
         ];
         let label = parts.into_iter().flatten().collect::<Vec<_>>().join(" · ");
 
-        Self {
-            page: Page::Session(id),
-            label,
+        Self::of_page(Page::Session(id), label)
+    }
+
+    fn kind(&self) -> &'static str {
+        match &self.command {
+            Command::Open(page) if page.name() == self.label => "Page",
+            Command::Open(page) => page.name(),
+            _ => "Command",
         }
     }
 
@@ -48,8 +84,23 @@ impl SearchResult {
     }
 }
 
+/// Keeps the match visible in a narrow row.
+fn shorten_start(mut excerpt: Excerpt) -> Excerpt {
+    if let Some((cut, last_dropped)) = excerpt
+        .before
+        .char_indices()
+        .nth_back(MAX_CHARS_BEFORE_MATCH)
+    {
+        excerpt
+            .before
+            .replace_range(..cut + last_dropped.len_utf8(), "…");
+    }
+    excerpt
+}
+
 #[derive(Clone, Copy)]
 struct Finder {
+    commands: Commands,
     router: Router,
     input: NodeRef<Input>,
     query: RwSignal<String>,
@@ -69,13 +120,16 @@ impl Finder {
             MAX_RESULTS_PER_KIND as usize,
         );
 
+        let commands = Commands::follow(query);
+
         Self {
+            commands,
             router,
             input: NodeRef::new(),
             query,
             has_focus: RwSignal::new(false),
             znodes,
-            results: follow_results(query, znodes),
+            results: follow_results(query, commands, znodes),
             selected: RwSignal::new(0),
         }
     }
@@ -95,14 +149,16 @@ impl Finder {
             return;
         };
 
-        let query = match result.page {
-            Page::Search => self.query.get_untracked(),
-            _ => String::new(),
-        };
-
+        let query = self.query.get_untracked();
         self.close();
-        self.router
-            .navigate(route.link(result.page).with("q", query.trim()));
+
+        match result.command {
+            Command::Open(Page::Search) if result.label == ALL_RESULTS => {
+                self.router
+                    .navigate(route.link(Page::Search).with("q", query.trim()));
+            }
+            command => self.commands.run(command),
+        }
     }
 
     fn handle_key(self, event: &web_sys::KeyboardEvent) {
@@ -140,6 +196,12 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
     let is_open = Memo::new(move |_| has_focus.get() && !query.read().trim().is_empty());
     focus_on_ctrl_k(input);
 
+    let dialogs = finder.commands.dialog;
+    let dialog = move || {
+        let opened = dialogs.get()?;
+        Some(untrack(|| dialog_view(dialogs, opened)))
+    };
+
     view! {
         <div class="finder">
             <label class="field">
@@ -151,7 +213,7 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
                     aria-expanded=move || is_open.get().to_string()
                     aria-controls="found"
                     aria-activedescendant=move || is_open.get().then(|| row_id(selected.get()))
-                    placeholder="Search locks, queues, sessions and znodes…"
+                    placeholder="Search, open a page or run a command…"
                     autocomplete="off"
                     spellcheck="false"
                     data-testid="finder"
@@ -167,10 +229,15 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
             </label>
             {when(move || is_open.get(), move || result_list(finder))}
         </div>
+        {dynamic(dialog)}
     }
 }
 
-fn follow_results(query: RwSignal<String>, znodes: ZnodeSearch) -> Memo<Vec<SearchResult>> {
+fn follow_results(
+    query: RwSignal<String>,
+    commands: Commands,
+    znodes: ZnodeSearch,
+) -> Memo<Vec<SearchResult>> {
     let search = move |view: fn(String) -> View| {
         use_view(move || {
             let query = query.read().trim().to_owned();
@@ -212,6 +279,9 @@ fn follow_results(query: RwSignal<String>, znodes: ZnodeSearch) -> Memo<Vec<Sear
         });
         results.retain(|result| !text.starts_with('/') || result.contains(&text));
 
+        let offers = commands.offers(&query.read());
+        results.splice(..0, offers.into_iter().map(SearchResult::new));
+
         // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
         sessions.read(|list: &SessionList| {
             let found = list.rows.iter().map(SearchResult::of_session);
@@ -219,15 +289,9 @@ fn follow_results(query: RwSignal<String>, znodes: ZnodeSearch) -> Memo<Vec<Sear
         });
 
         let found = znodes.found.read();
-        let in_tree = |path| Page::Tree(Some(path));
-        let paths = found.items.iter().map(|item| &item.path);
-        results.extend(paths.map(|path| SearchResult::of_path(in_tree, path)));
-
+        results.extend(found.items.iter().map(SearchResult::of_znode));
         if !found.items.is_empty() {
-            results.push(SearchResult {
-                page: Page::Search,
-                label: "All results".to_owned(),
-            });
+            results.push(SearchResult::of_page(Page::Search, ALL_RESULTS.to_owned()));
         }
 
         results
@@ -270,6 +334,15 @@ fn result_row(finder: Finder, index: usize, result: &SearchResult) -> impl IntoV
         finder.open_result(index);
     };
 
+    let label = match result.is_path {
+        true => path_text(&result.label).into_any(),
+        false => view! { <span class="found-text">{result.label.clone()}</span> }.into_any(),
+    };
+    let data = result
+        .data
+        .as_ref()
+        .map(|data| view! { <span class="found-match">{excerpt(data)}</span> });
+
     view! {
         <li
             role="option"
@@ -277,7 +350,7 @@ fn result_row(finder: Finder, index: usize, result: &SearchResult) -> impl IntoV
             aria-selected=move || (finder.selected.get() == index).to_string()
             on:mousedown=press
         >
-            {path_text(&result.label)} <span class="quiet">{result.page.name()}</span>
+            {label} {data} <span class="quiet">{result.kind()}</span>
         </li>
     }
 }

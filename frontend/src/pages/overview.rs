@@ -13,6 +13,7 @@ use crate::components::{
 use crate::format::{Level, format_number, format_rate};
 use crate::pages::contention::{AXIS_LABELS, Heading, contention_section};
 use crate::pages::deadlocks::{GraphLink, deadlock_list};
+use crate::pages::demo_hints::demo_hints;
 use crate::pages::ensemble::health_line;
 use crate::pages::files::files_summary;
 use crate::pages::first_steps::first_steps;
@@ -73,6 +74,7 @@ pub(crate) fn Overview() -> impl IntoView {
                 <div class="problem-strip" data-testid="strip">{problem_chips(open_problems)} {dynamic(problems)}</div>
             </header>
             <div class="body">
+                {demo_hints()}
                 {problem_banner(worst)}
                 {dynamic(body)}
                 {events::recent_events("Latest events", ZnodePath::root(), 10)}

@@ -215,7 +215,7 @@ fn match_path(found: &SearchMatch) -> AnyView {
     .into_any()
 }
 
-fn excerpt(excerpt: &Excerpt) -> impl IntoView + use<> {
+pub(crate) fn excerpt(excerpt: &Excerpt) -> impl IntoView + use<> {
     let Excerpt {
         before,
         matched,

@@ -168,7 +168,7 @@ pub(crate) fn Tree() -> impl IntoView {
     }
 }
 
-fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
+pub(crate) fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
     let close = move || dialogs.set(None);
 
     match dialog {

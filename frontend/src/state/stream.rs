@@ -417,15 +417,15 @@ impl Stream {
                 at,
                 clusters,
                 read_only,
- demo,
+                demo,
             }) => {
                 self.clock.synchronize(at);
                 let server = Some(ServerInfo {
                     version,
                     clusters,
                     read_only,
- demo,
- });
+                    demo,
+                });
                 self.server
                     .maybe_update(|current| std::mem::replace(current, server.clone()) != server);
             }

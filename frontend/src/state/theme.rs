@@ -2,6 +2,8 @@
 
 use leptos::prelude::*;
 
+use crate::browser::storage;
+
 const STORAGE_KEY: &str = "zooscope.theme";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +59,4 @@ pub(crate) fn theme() -> RwSignal<Theme> {
     let theme = RwSignal::new(Theme::load());
     Effect::new(move || theme.get().apply());
     theme
-}
-
-fn storage() -> Option<web_sys::Storage> {
-    window().local_storage().ok().flatten()
 }

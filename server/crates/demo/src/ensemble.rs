@@ -63,6 +63,9 @@ impl PrivateEnsemble {
 
     /// The connect string with all servers.
     pub fn connect(&self) -> String {
-        self.servers.each_ref().map(PrivateZooKeeper::connect).join(",")
+        self.servers
+            .each_ref()
+            .map(PrivateZooKeeper::connect)
+            .join(",")
     }
 }

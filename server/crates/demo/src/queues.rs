@@ -80,7 +80,11 @@ async fn restore_failing_item(client: &Client) -> Result<(), Error> {
 async fn has_failing_item(client: &Client) -> Result<bool, Error> {
     client.create_directory(WEBHOOKS).await?;
     for name in client.zookeeper.list_children(WEBHOOKS).await? {
-        match client.zookeeper.get_data(&format!("{WEBHOOKS}/{name}")).await {
+        match client
+            .zookeeper
+            .get_data(&format!("{WEBHOOKS}/{name}"))
+            .await
+        {
             Ok((data, _)) if is_failing(&data) => return Ok(true),
             Ok(_) | Err(Error::NoNode) => {}
             Err(error) => return Err(error),

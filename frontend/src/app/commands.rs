@@ -1,0 +1,288 @@
+//! The pages and commands that the search of the top bar offers. An action only opens its review dialog.
+
+use leptos::prelude::*;
+use zooscope_protocol::action::DeadLetter;
+use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::view::LockList;
+use zooscope_protocol::{
+    Action, ActionKind, Lock, Member, Permission, Target, Timestamp, View, ZnodePath,
+};
+
+use crate::components::recipe_disabled_reason;
+use crate::format::parse_duration;
+use crate::pages::transfer::TransferDraft;
+use crate::pages::tree::TreeDialog;
+use crate::router::{PAGES, Page, Router};
+use crate::state::{
+    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, ViewHandle, capabilities,
+    expected_member, shows_files, use_view,
+};
+
+const MAX_LOCKS: u32 = 6;
+const MAX_PROBLEMS: usize = 6;
+/// Shorter words would list commands in almost every search.
+const MIN_WORD_LENGTH: usize = 2;
+
+#[derive(Clone, PartialEq)]
+pub(super) enum Command {
+    Open(Page),
+    /// By this many milliseconds.
+    Rewind(i64),
+    GoLive,
+    SetTheme(Theme),
+    OpenDialog(TreeDialog),
+    Release {
+        lock: ZnodePath,
+        holder: Box<Member>,
+    },
+    DeadLetter {
+        queue: ZnodePath,
+        item: Target,
+    },
+}
+
+#[derive(Clone, PartialEq)]
+pub(super) struct Offer {
+    pub(super) label: String,
+    pub(super) command: Command,
+}
+
+impl Offer {
+    fn new(label: impl Into<String>, command: Command) -> Self {
+        Self {
+            label: label.into(),
+            command,
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Commands {
+    router: Router,
+    stream: Stream,
+    cluster: ClusterState,
+    problems: OpenProblems,
+    reviews: Reviews,
+    rewind: Rewind,
+    theme: RwSignal<Theme>,
+    /// The locks that match the argument of `release`.
+    locks: ViewHandle,
+    pub(super) dialog: RwSignal<Option<TreeDialog>>,
+}
+
+impl Commands {
+    pub(super) fn follow(query: RwSignal<String>) -> Self {
+        let locks = use_view(move || {
+            Some(View::Locks {
+                query: argument(&query.read(), "release")?.to_owned(),
+                sort: Default::default(),
+                limit: MAX_LOCKS,
+            })
+        });
+
+        Self {
+            router: expect_context(),
+            stream: expect_context(),
+            cluster: expect_context(),
+            problems: expect_context(),
+            reviews: expect_context(),
+            rewind: expect_context(),
+            theme: expect_context(),
+            locks,
+            dialog: RwSignal::new(None),
+        }
+    }
+
+    /// The pages and commands that match and that the user may run. Reactive.
+    pub(super) fn offers(self, query: &str) -> Vec<Offer> {
+        let pages = PAGES
+            .iter()
+            .filter(|known| known.page.is_available(capabilities()));
+        let mut offers: Vec<Offer> = pages
+            .map(|known| Offer::new(known.name, Command::Open(known.page.clone())))
+            .collect();
+
+        for theme in [Theme::Dark, Theme::Light, Theme::System] {
+            offers.push(Offer::new(
+                format!("Use the {} theme", theme.name()),
+                Command::SetTheme(theme),
+            ));
+        }
+        if self.router.is_rewound() && !shows_files() {
+            offers.push(Offer::new("Go live", Command::GoLive));
+        }
+        offers.retain(|offer| matches(&offer.label, query));
+
+        offers.extend(rewind_offer(query));
+        offers.extend(self.tree_offers(query));
+        offers.extend(self.release_offers(query));
+        offers.extend(self.problem_offers(query));
+        offers
+    }
+
+    pub(super) fn run(self, command: Command) {
+        match command {
+            Command::Open(page) => self.router.open_page(page),
+            Command::Rewind(millis) => {
+                let present = untrack(|| self.stream.clock.present());
+                self.rewind
+                    .open(Timestamp(present.0.saturating_sub(millis).max(0)));
+            }
+            Command::GoLive => _ = self.rewind.leave(),
+            Command::SetTheme(theme) => self.theme.set(theme),
+            Command::OpenDialog(dialog) => self.dialog.set(Some(dialog)),
+            Command::Release { lock, holder } => {
+                let seen = expected_member(&holder);
+                self.reviews
+                    .start(lock, Action::Release(seen.target()), Some(seen));
+            }
+            Command::DeadLetter { queue, item } => {
+                let action = Action::DeadLetter(DeadLetter {
+                    target: item,
+                    to: None,
+                });
+                self.reviews.start(queue, action, None);
+            }
+        }
+    }
+
+    fn is_allowed(self, path: &ZnodePath, permission: Permission) -> bool {
+        self.cluster
+            .action_disabled_reason(path.as_str(), permission)
+            .is_none()
+    }
+
+    fn tree_offers(self, query: &str) -> Vec<Offer> {
+        let path = |verb| self.tree_path(argument(query, verb)?);
+        let directory = |verb| path(verb).filter(|path| self.is_allowed(path, Permission::Create));
+
+        let create = directory("create").or_else(|| directory("new"));
+        let create = create.map(|path| {
+            (
+                format!("Create a znode in {path}…"),
+                TreeDialog::Create(path.to_string()),
+            )
+        });
+        let import = directory("import").map(|path| {
+            let draft = TransferDraft {
+                kind: ActionKind::Import,
+                from: None,
+                to: path.to_string(),
+            };
+            (format!("Import into {path}…"), TreeDialog::Transfer(draft))
+        });
+        let export =
+            path("export").map(|path| (format!("Export {path}…"), TreeDialog::Export(path)));
+
+        let dialogs = [create, import, export].into_iter().flatten();
+        dialogs
+            .map(|(label, dialog)| Offer::new(label, Command::OpenDialog(dialog)))
+            .collect()
+    }
+
+    /// Without an argument, the znode that is open, or the root.
+    fn tree_path(self, argument: &str) -> Option<ZnodePath> {
+        match self.router.route()?.page {
+            _ if !argument.is_empty() => ZnodePath::parse(argument).ok(),
+            Page::Tree(Some(path)) | Page::Lock(path) | Page::Queue(path) => {
+                ZnodePath::parse(&path).ok()
+            }
+            _ => Some(ZnodePath::root()),
+        }
+    }
+
+    fn release_offers(self, query: &str) -> Vec<Offer> {
+        if argument(query, "release").is_none() {
+            return Vec::new();
+        }
+
+        let offer = |lock: &Lock| {
+            let holder = lock.holders.first().filter(|_| lock.held_by == 1)?;
+            let is_refused =
+                recipe_disabled_reason(lock.protection.as_deref(), lock.confidence).is_some();
+            if is_refused || !self.is_allowed(&lock.path, Permission::Release) {
+                return None;
+            }
+
+            let command = Command::Release {
+                lock: lock.path.clone(),
+                holder: Box::new(holder.clone()),
+            };
+            Some(Offer::new(format!("Release {}…", lock.path), command))
+        };
+
+        // The rows of an earlier query would offer the wrong lock.
+        let offers = self
+            .locks
+            .read_current(|list: &LockList| list.rows.iter().filter_map(offer).collect());
+        offers.unwrap_or_default()
+    }
+
+    fn problem_offers(self, query: &str) -> Vec<Offer> {
+        let offers = self.problems.current(|list| {
+            let offers = list.items.iter().flat_map(|problem| {
+                [
+                    problem_offer(problem, query),
+                    self.dead_letter_offer(problem, query),
+                ]
+            });
+            offers.flatten().take(MAX_PROBLEMS).collect()
+        });
+        offers.unwrap_or_default()
+    }
+
+    fn dead_letter_offer(self, problem: &ProblemRow, query: &str) -> Option<Offer> {
+        let cure = problem
+            .cure
+            .as_ref()
+            .filter(|cure| cure.kind == CureKind::DeadLetter)?;
+        let label = format!("Move the poison item of {} to dead letters…", cure.path);
+        if !matches(&label, query) || !self.is_allowed(&cure.path, Permission::DeadLetter) {
+            return None;
+        }
+
+        let command = Command::DeadLetter {
+            queue: cure.path.clone(),
+            item: cure.target.clone()?,
+        };
+        Some(Offer::new(label, command))
+    }
+}
+
+fn problem_offer(problem: &ProblemRow, query: &str) -> Option<Offer> {
+    let label = format!("{}: {}", problem.title, problem.sentence);
+    matches(&problem.title, query)
+        .then(|| Offer::new(label, Command::Open(Page::Problem(problem.key.to_string()))))
+}
+
+fn rewind_offer(query: &str) -> Option<Offer> {
+    match argument(query, "rewind")? {
+        "" => Some(Offer::new("Rewind", Command::Rewind(0))),
+        duration => {
+            let millis = i64::try_from(parse_duration(duration)?).ok()?;
+            Some(Offer::new(
+                format!("Rewind {duration}"),
+                Command::Rewind(millis),
+            ))
+        }
+    }
+}
+
+/// The rest of the query, if its first word is `verb` or its beginning.
+fn argument<'a>(query: &'a str, verb: &str) -> Option<&'a str> {
+    let query = query.trim();
+    let (word, rest) = query.split_once(' ').unwrap_or((query, ""));
+    (word.len() >= MIN_WORD_LENGTH && verb.starts_with(&word.to_lowercase())).then(|| rest.trim())
+}
+
+/// Whether each word of the query begins a word of the label. A path matches nothing: it searches for its znode.
+fn matches(label: &str, query: &str) -> bool {
+    let label = label.to_lowercase();
+    let query = query.trim().to_lowercase();
+    let begins_word = |typed: &str| label.split(' ').any(|word| word.starts_with(typed));
+
+    query.len() >= MIN_WORD_LENGTH
+        && !query.starts_with('/')
+        && query.split_whitespace().all(begins_word)
+}
