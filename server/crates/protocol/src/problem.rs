@@ -156,6 +156,10 @@ pub struct ProblemRow {
     pub title: String,
     /// For people: the current facts while it is open, otherwise the past tense.
     pub sentence: String,
+    /// For people: the same in at most 25 words, without advice.
+    pub summary: String,
+    /// For people: the name of the client, item or server that causes it. `None` if the evidence names none.
+    pub culprit: Option<String>,
     /// The cause, with the severity of the whole problem. Unless the problem is open, its own sentence is outdated.
     pub finding: Finding,
     /// The findings that follow from the cause. Empty unless it is open.
@@ -176,6 +180,8 @@ pub struct ProblemRow {
     pub count: u32,
     /// The start of its oldest incident. `None` if it has none yet.
     pub first_since: Option<Timestamp>,
+    /// The earliest evidence of the newest occurrence, such as the start of a hold. It is not after `since`.
+    pub began: Option<Timestamp>,
     /// The start of the newest occurrence. `None` until that is an incident.
     pub since: Option<Timestamp>,
     /// The end of the newest occurrence. `None` unless it is resolved.
@@ -211,6 +217,34 @@ pub struct ProblemDetail {
     pub explanation: Explanation,
     /// The newest first, at most 100.
     pub incidents: Vec<Incident>,
+    /// What happened in the newest occurrence, the oldest first.
+    pub steps: Vec<ProblemStep>,
+}
+
+/// A moment in the course of a problem.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ProblemStep {
+    pub at: Timestamp,
+    pub kind: StepKind,
+    /// For people, such as `Force-released by ann`.
+    pub label: String,
+    /// The user's reason for an action, or else its details.
+    pub note: Option<String>,
+}
+
+/// The part that a step plays in a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum StepKind {
+    Began,
+    Detected,
+    /// An entry of the audit log.
+    Action,
+    /// A culprit's znode was deleted, but not with this console.
+    HolderLeft,
+    Resolved,
 }
 
 impl ProblemKey {

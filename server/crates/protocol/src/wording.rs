@@ -17,6 +17,7 @@ mod gap;
 mod guard;
 mod mirror;
 mod problem;
+mod problem_summary;
 mod refusal;
 mod servers;
 mod session;

@@ -30,10 +30,22 @@ impl Read for ProblemRequest {
         let history = problems.find(&ProblemKey(self.key));
         let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
 
+        let newest = history.records.first().cloned();
+        let incidents = with_actions(&source.context, history.records).await;
+
+        // A problem that has just returned has no incident yet.
+        let current = newest.zip(incidents.first());
+        let mut steps = match current.filter(|_| history.row.since.is_some()) {
+            Some((record, incident)) => history.row.steps(&record.culprits, &incident.actions),
+            None => history.row.steps(&[], &[]),
+        };
+        steps.retain(|step| self.at.is_none_or(|at| step.at <= at));
+
         Ok(ProblemDetail {
             explanation: history.row.finding.code().explanation(),
             problem: history.row,
-            incidents: with_actions(&source.context, history.records).await,
+            incidents,
+            steps,
         })
     }
 }

@@ -249,12 +249,22 @@ fn row(
         .cloned()
         .collect();
     let sentence = sentence(&cause.finding, state, &culprits);
+    let summary = summary(&cause.finding, state, &culprits);
+    let culprit = culprit_name(&cause, state, &culprits);
+
+    let since = current.map(|record| record.since);
+    let holds = culprits.iter().chain(&cause.culprits);
+    let holds = holds.filter(|_| cause.finding.has_holders());
+    let starts = holds.map(|culprit| culprit.since).chain(since);
+    let began = starts.chain(cause.finding.began()).min();
 
     ProblemRow {
         key: cause.key(),
         state,
         title: cause.finding.title(),
         sentence,
+        summary,
+        culprit,
         finding: cause.finding,
         symptoms: cause.symptoms,
         harm: cause.harm,
@@ -265,7 +275,8 @@ fn row(
         possible_elections: cause.possible_elections,
         count: u32::try_from(count).unwrap_or(u32::MAX),
         first_since: records.iter().map(|record| record.since).min(),
-        since: current.map(|record| record.since),
+        began,
+        since,
         until: current.and_then(|record| record.until),
         incident: newest.map(|record| record.id),
         muted_until: newest.and_then(|record| record.remaining_mute(moment.time)),
@@ -275,13 +286,8 @@ fn row(
 
 /// The current facts, or what happened. `culprits` are those whose hold has ended, the worst first.
 fn sentence(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> String {
-    let is_released = |culprit: &&Culprit| matches!(culprit.end, Some(HoldEnd::Released { .. }));
     let role = finding.profile().role;
-    let named = culprits
-        .iter()
-        .find(is_released)
-        .filter(|_| role == FindingRole::Deadlock);
-    let culprit = named.or(culprits.first()).map(Culprit::sentence);
+    let culprit = main_culprit(role, culprits).map(Culprit::sentence);
     let is_wait = matches!(role, FindingRole::Hold | FindingRole::Wait);
 
     match (state, culprit) {
@@ -291,6 +297,50 @@ fn sentence(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> Str
         (_, Some(culprit)) if is_wait => culprit,
         (_, Some(culprit)) => format!("{} {culprit}", finding.past_sentence()),
     }
+}
+
+/// The waits that go on after a hold are its aftermath, so they keep its culprit.
+fn summary(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> String {
+    let role = finding.profile().role;
+    let culprit = main_culprit(role, culprits).map(Culprit::sentence);
+
+    match (state, role, culprit) {
+        (_, FindingRole::Wait, Some(culprit)) if is_aftermath(finding, state) => culprit,
+        (ProblemState::Open, ..) => finding.summary(),
+        (_, FindingRole::Hold, Some(culprit)) => culprit,
+        (_, FindingRole::Deadlock, Some(culprit)) => {
+            format!("{} {culprit}", finding.past_summary())
+        }
+        _ => finding.past_summary(),
+    }
+}
+
+fn is_aftermath(finding: &Finding, state: ProblemState) -> bool {
+    state != ProblemState::Open || finding.culprit().is_none()
+}
+
+fn culprit_name(cause: &Cause, state: ProblemState, ended: &[Culprit]) -> Option<String> {
+    let finding = &cause.finding;
+    let is_wait = matches!(
+        finding.profile().role,
+        FindingRole::Hold | FindingRole::Wait
+    );
+    let name = |culprit: &Culprit| culprit.client.label();
+
+    let earlier = ended
+        .first()
+        .filter(|_| is_wait && is_aftermath(finding, state));
+    let named = earlier.map(name).or_else(|| finding.culprit());
+    named.or_else(|| cause.culprits.first().filter(|_| is_wait).map(name))
+}
+
+/// The released holder of a deadlock, or else the longest hold.
+fn main_culprit(role: FindingRole, culprits: &[Culprit]) -> Option<&Culprit> {
+    let is_released = |culprit: &&Culprit| matches!(culprit.end, Some(HoldEnd::Released { .. }));
+    let released = culprits.iter().find(is_released);
+    released
+        .filter(|_| role == FindingRole::Deadlock)
+        .or(culprits.first())
 }
 
 #[cfg(test)]
@@ -359,6 +409,8 @@ mod tests {
             (Some(Timestamp(10)), Some(Timestamp(40)))
         );
         assert!(rows[1].sentence.starts_with("new has been waiting"));
+        assert_eq!(rows[1].began, Some(Timestamp(0)));
+        assert_eq!(rows[1].culprit, None, "a waiter is no culprit");
         assert_eq!(rows[3].sentence, "old waited a long time for this lock.");
     }
 

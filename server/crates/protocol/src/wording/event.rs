@@ -113,7 +113,7 @@ fn status_name(status: ClusterStatus) -> &'static str {
     }
 }
 
-fn action(kind: AuditKind, user: &str, outcome: Option<AuditOutcome>) -> String {
+pub(super) fn action(kind: AuditKind, user: &str, outcome: Option<AuditOutcome>) -> String {
     let Some((done, noun)) = action_names(kind) else {
         return match outcome {
             Some(AuditOutcome::Done) => format!("By {user}"),
