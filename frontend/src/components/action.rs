@@ -89,7 +89,7 @@ const CURE_BY_RELEASE: ActionButton = ActionButton {
     shortcut: None,
     ..RELEASE_LOCK
 };
-const DEAD_LETTER: ActionButton = ActionButton {
+pub(crate) const DEAD_LETTER: ActionButton = ActionButton {
     label: "Move to dead letters…",
     working: "Moving…",
     testid: "dead-letter-button",

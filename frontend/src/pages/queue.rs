@@ -6,6 +6,7 @@ mod context;
 mod menu;
 
 use leptos::prelude::*;
+use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{
@@ -14,11 +15,11 @@ use zooscope_protocol::{
 
 use crate::browser::has_modifier;
 use crate::components::{
-    DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE, absence_state, age,
-    countdown, date_and_time, detection_note, dynamic, elapsed, empty_state, error_state, figure,
-    finding_list, icon, item_button, latest, level_mark, level_of, loading_state, local_and_utc,
-    lower_bound_sign, name_text, no_matches, path_links, path_suffix, protection_note,
-    recipe_disabled_reason, recipe_facts, system_chip, text_of, when,
+    DEAD_LETTER, DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE,
+    absence_state, age, countdown, date_and_time, detection_note, dynamic, elapsed, empty_state,
+    error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
+    loading_state, local_and_utc, lower_bound_sign, name_text, no_matches, path_links, path_suffix,
+    protection_note, recipe_disabled_reason, recipe_facts, system_chip, text_of, when,
 };
 use crate::format::{
     UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
@@ -482,20 +483,28 @@ fn delay_chip(at: Timestamp) -> impl IntoView {
 
 fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
     let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+    let actionable = context.actionable_item(item);
+    let is_poison = Memo::new(move |_| match &*item.read() {
+        Some(item) => context.is_returning(Some(&item.name)),
+        None => actionable.read().is_some(),
+    });
 
     dynamic(move || {
         let queue = context.path.get_value();
         if is_dead_letter_queue.get() {
             item_button(REPLAY, queue, context.disabled_reason, item, Action::Replay)
-        } else {
-            let requeue = |target: Target| Action::Requeue(target.into());
+        } else if is_poison.get() {
+            let dead_letter = |target| Action::DeadLetter(DeadLetter { target, to: None });
             item_button(
-                REQUEUE,
+                DEAD_LETTER,
                 queue,
                 context.disabled_reason,
-                context.actionable_item(item),
-                requeue,
+                actionable,
+                dead_letter,
             )
+        } else {
+            let requeue = |target: Target| Action::Requeue(target.into());
+            item_button(REQUEUE, queue, context.disabled_reason, actionable, requeue)
         }
     })
 }

@@ -45,25 +45,29 @@ impl QueueContext {
         self.view.read(find).flatten()
     }
 
+    /// Whether this item, or else any item, is a poison item. Reactive.
+    pub(crate) fn is_returning(self, name: Option<&str>) -> bool {
+        self.queue.with(|queue| {
+            let findings = queue.iter().flat_map(|queue| &queue.findings);
+            let mut members = findings
+                .filter(|finding| finding.code() == FindingCode::PoisonLoop)
+                .flat_map(|finding| &finding.members);
+            members.any(|member| name.is_none_or(|name| member.name() == name))
+        })
+    }
+
     /// Actions on a returning item stay enabled while it is taken or requeued, because the server follows it.
     pub(crate) fn actionable_item(self, item: Memo<Option<Item>>) -> Memo<Option<Item>> {
-        let is_returning = move |name: Option<&str>| {
-            self.queue.with(|queue| {
-                let findings = queue.iter().flat_map(|queue| &queue.findings);
-                let mut members = findings
-                    .filter(|finding| finding.code() == FindingCode::PoisonLoop)
-                    .flat_map(|finding| &finding.members);
-                members.any(|member| name.is_none_or(|name| member.name() == name))
-            })
-        };
-
         Memo::new(move |before: Option<&Option<Item>>| match item.get() {
-            Some(item) if is_returning(Some(&item.name)) => Some(Item {
+            Some(item) if self.is_returning(Some(&item.name)) => Some(Item {
                 taken_by: None,
                 ..item
             }),
             Some(item) => Some(item),
-            None => before.cloned().flatten().filter(|_| is_returning(None)),
+            None => before
+                .cloned()
+                .flatten()
+                .filter(|_| self.is_returning(None)),
         })
     }
 

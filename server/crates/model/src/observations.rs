@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::{Confidence, MemberState, QueueKind, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{
+    Confidence, DeadLetterOrigin, MemberState, QueueKind, Timestamp, ZnodePath, Zxid,
+};
 
 use crate::catalog::Catalog;
 use crate::holders::HolderRule;
@@ -147,6 +149,25 @@ impl Observations {
 
         self.observe_missed_holds(change);
         self.observe_items(change);
+        self.observe_dead_letters(change);
+    }
+
+    /// A returning item without a znode is expected back for a while, unless it has become a dead letter.
+    fn observe_dead_letters(&mut self, change: &Change<'_>) {
+        if self.returning_items.is_empty() {
+            return;
+        }
+
+        let paths = change.differences.iter().map(|difference| &difference.path);
+        let origins = paths
+            .filter(|path| path.name() == DeadLetterOrigin::ZNODE_NAME)
+            .filter_map(|path| serde_json::from_slice(change.tree.get(path)?.data()).ok());
+
+        for DeadLetterOrigin { queue, czxid, .. } in origins {
+            if let Some(items) = self.returning_items.get_mut(&queue) {
+                items.forget(czxid);
+            }
+        }
     }
 
     fn observe_items(&mut self, change: &Change<'_>) {

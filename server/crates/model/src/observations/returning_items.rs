@@ -160,6 +160,17 @@ impl ReturningItems {
             .collect();
     }
 
+    /// Forgets the item whose last znode this transaction created.
+    pub(super) fn forget(&mut self, czxid: Zxid) {
+        let item = self
+            .returned
+            .iter()
+            .find(|(_, item)| item.znode.czxid == czxid);
+        if let Some(key) = item.map(|(key, _)| key.clone()) {
+            self.returned.remove(&key);
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.returned.is_empty() && self.departures.is_empty()
     }

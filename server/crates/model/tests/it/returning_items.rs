@@ -3,7 +3,7 @@
 use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, QueueEnd, Requeue};
 use zooscope_protocol::{
-    Action, FindingCode, Plan, RefusalCode, Severity, Step, Target, Timestamp,
+    Action, DeadLetterOrigin, FindingCode, Plan, RefusalCode, Severity, Step, Target, Timestamp,
 };
 
 use crate::support::{
@@ -74,6 +74,34 @@ fn requeued_item_is_reported_after_five_returns() {
         None,
         "its last return is too old"
     );
+}
+
+#[test]
+fn dead_letter_ends_the_finding_at_once() {
+    let mut queue = FailingQueue::new(b"poison");
+    (0..5).for_each(|_| queue.requeue(b"poison"));
+    let origin = DeadLetterOrigin {
+        queue: at("/q"),
+        origin: at(&queue.path()),
+        prefix: at("/q/queue-"),
+        czxid: queue.target().czxid,
+        created: Timestamp(0),
+        at: Timestamp(0),
+        by: "ann".to_owned(),
+        reason: String::new(),
+        audit_id: "1".to_owned(),
+    };
+
+    queue.zk.delete(&queue.path());
+    queue.next();
+    assert!(find(&queue.now, CODE).is_some(), "a consumer may have it");
+
+    let path = format!("/q-dead-letter/letter/{}", DeadLetterOrigin::ZNODE_NAME);
+    queue
+        .zk
+        .create(&path, 0, &serde_json::to_vec(&origin).unwrap());
+    queue.next();
+    assert_eq!(find(&queue.now, CODE), None);
 }
 
 #[test]
