@@ -5,6 +5,7 @@
 mod actions;
 mod history;
 mod lock;
+mod problems;
 mod transfer;
 mod users;
 mod waits;
@@ -18,6 +19,7 @@ use crate::format::{format_duration, format_number};
 pub use self::actions::*;
 pub use self::history::*;
 pub use self::lock::*;
+pub use self::problems::*;
 pub use self::transfer::*;
 pub use self::users::*;
 pub use self::waits::*;

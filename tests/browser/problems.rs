@@ -1,4 +1,4 @@
-//! The list of problems, and the cures in its rows.
+//! The list of problems, the page of a problem, and their cures.
 
 use std::time::Duration;
 
@@ -13,6 +13,10 @@ use crate::helpers::{PLAN_DIALOG, close_plan, confirm_plan, open_screen, plan_te
 
 const ROW: &str = "[data-testid=problem-row]";
 const PAGE: &str = "[data-testid=problem-page]";
+const ANSWER: &str = "[data-testid=problem-answer]";
+const TO_DO: &str = "[data-testid=problem-to-do]";
+const STEPS: &str = "[data-testid=problem-steps]";
+const CULPRIT: &str = "[data-testid=problem-culprit]";
 const EXPLANATION: &str = "[data-testid=problem-explanation]";
 const BANNER: &str = "[data-testid=problem-banner]";
 const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [1, 2, 3]\nreturns = 3\n";
@@ -44,7 +48,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser
         .wait_for_texts(
             &deadlock,
-            &["Deadlock", "/app/index", "ann", "bob", "open for"],
+            &["Deadlock", "/app/index", "ann", "bob", "Release…"],
         )
         .await;
     browser
@@ -55,26 +59,38 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         )
         .await;
 
-    // Both locks are used for the first time, so they might be elections.
-    browser
-        .wait_for_count(&format!("{deadlock} [data-testid=mark-election]"), 2)
-        .await;
+    assert_rows_are_one_line(&browser).await;
 
     browser
         .click_selector(&format!("{deadlock} [data-testid=problem-link]"))
         .await;
     browser
-        .wait_for_texts(PAGE, &["Consequences", "Clients"])
+        .wait_for_texts(ANSWER, &["ann", "bob", "wait for each other's locks."])
+        .await;
+    browser.wait_for_texts(CULPRIT, &["ann", "bob"]).await;
+    browser.wait_for_text(PAGE, "Consequences").await;
+    browser.wait_for_text(STEPS, "Detected").await;
+
+    // Both locks are used for the first time, so they might be elections.
+    let explanation = FindingCode::Deadlock.explanation();
+    browser.wait_for_text(TO_DO, &explanation.cure).await;
+    browser
+        .wait_for_count(&format!("{TO_DO} [data-testid=mark-election]"), 2)
+        .await;
+
+    browser
+        .click_selector(&format!("{EXPLANATION} > summary"))
         .await;
     browser
-        .click_selector(&format!("{EXPLANATION} summary"))
-        .await;
-    browser
-        .wait_for_text(EXPLANATION, &FindingCode::Deadlock.explanation().cure)
+        .wait_for_text(EXPLANATION, &explanation.meaning)
         .await;
     check_appearance(&browser, "problem").await;
-    assert_report_is_copied(&browser, &["ann", "bob", "/app/mail"]).await;
+    assert_is_copied(&browser, "report", &["ann", "bob", "/app/mail"]).await;
+    assert_is_copied(&browser, "link", &["/problem?key=deadlock:/app/index"]).await;
 
+    browser
+        .click_selector(&format!("{PAGE} [data-key=Escape]"))
+        .await;
     browser
         .click_selector(&format!("{deadlock} [data-testid=release-button]"))
         .await;
@@ -105,15 +121,19 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .await;
 
     let text = browser.text(&deadlock).await;
-    assert!(text.contains("ended"), "{text}");
     assert!(
-        !text.contains("open for") && !text.contains("Release"),
+        text.contains("Resolved") && !text.contains("Release"),
         "{text}"
     );
+    assert_rows_are_one_line(&browser).await;
 
     browser
         .click_selector(&format!("{deadlock} [data-testid=problem-link]"))
         .await;
+    browser.wait_for_text(ANSWER, "were deadlocked.").await;
+    browser.wait_for_text(STEPS, "Resolved").await;
+    assert_eq!(browser.count(TO_DO).await, 0);
+
     browser.click("incident-moment").await;
     browser
         .wait_for_texts("[data-testid=deadlock]", &["ann", "bob"])
@@ -121,7 +141,33 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser
         .wait_for_text("[data-testid=moment-problem]", "At this time: 1 deadlock")
         .await;
+
+    // The page of that moment does not know the end.
+    browser.click("moment-problem").await;
+    browser
+        .wait_for_text(ANSWER, "wait for each other's locks.")
+        .await;
+    let steps = browser.wait_for_texts(STEPS, &["ann ", "bob "]).await;
+    assert!(!steps.contains("Resolved"), "{steps}");
     browser.close().await;
+}
+
+/// Each cell has one line, and all cells are beside each other.
+async fn assert_rows_are_one_line(browser: &Browser) {
+    const MAX_WORDS: usize = 20;
+    const MAX_HEIGHT: f64 = 44.0;
+
+    let script = format!(
+        "return [...document.querySelectorAll('{ROW}')].map(row => [
+            row.innerText.replace(/\\s*\\/\\s*/g, '/'), row.getBoundingClientRect().height])"
+    );
+    let rows: Vec<(String, f64)> = browser.script_as(&script).await;
+
+    assert!(!rows.is_empty());
+    for (text, height) in rows {
+        assert!(text.split_whitespace().count() <= MAX_WORDS, "{text}");
+        assert!(height <= MAX_HEIGHT, "{height} px: {text}");
+    }
 }
 
 #[tokio::test]
@@ -167,17 +213,24 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     ];
     open_screen(&browser, &fixture.console, "problems").await;
     let row = format!("{ROW}[data-problem='lock:/mylockpath']");
-    browser.wait_for_texts(&row, &culprit).await;
+    browser.wait_for_text(&row, "my-identifier").await;
 
     browser
         .click_selector(&format!("{row} [data-testid=problem-link]"))
         .await;
+    browser.wait_for_texts(ANSWER, &culprit).await;
     browser
-        .wait_for_text("[data-testid=incident]", "the holder hangs")
+        .wait_for_texts(CULPRIT, &["my-identifier", "127.0.0.1"])
         .await;
-    assert_report_is_copied(&browser, &culprit).await;
+    browser
+        .wait_for_texts(STEPS, &["Force-released by local user", "the holder hangs"])
+        .await;
+    assert_is_copied(&browser, "report", &culprit).await;
 
     // kazoo does not tell the old holder, so it stays a problem of its own.
+    browser.wait_for_text(PAGE, "Stop its process.").await;
+    check_appearance(&browser, "post-mortem").await;
+
     let note = format!("{ROW}[data-code=released_holder_alive]");
     open_screen(&browser, &fixture.console, "problems").await;
     browser.wait_for_text(&note, "my-identifier").await;
@@ -217,21 +270,24 @@ async fn election_without_evidence_is_marked_from_the_banner() {
     browser.close().await;
 }
 
-async fn assert_report_is_copied(browser: &Browser, parts: &[&str]) {
+/// `what` is `report` or `link`.
+async fn assert_is_copied(browser: &Browser, what: &str, parts: &[&str]) {
     browser
         .script("navigator.clipboard.writeText = async text => { window.copied = text }")
         .await;
-    browser.click("problem-copy").await;
-    browser.wait_for_text(".toasts", "Copied the report").await;
+    browser.click(&format!("problem-copy-{what}")).await;
+    browser
+        .wait_for_text(".toasts", &format!("Copied the {what}"))
+        .await;
 
-    let report: String = browser.script_as("return window.copied").await;
+    let copied: String = browser.script_as("return window.copied").await;
     for part in parts {
-        assert!(report.contains(part), "{part}: {report}");
+        assert!(copied.contains(part), "{part}: {copied}");
     }
 }
 
 #[tokio::test]
-async fn poison_item_is_cured_from_the_banner() {
+async fn poison_item_is_cured_from_its_row() {
     let fixture = Fixture::start_with(options(), THRESHOLDS).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
@@ -254,7 +310,16 @@ async fn poison_item_is_cured_from_the_banner() {
         .wait_for_texts(BANNER, &["Poison item", "/jobs/mail"])
         .await;
 
-    browser.click("dead-letter-button").await;
+    let cure = "[data-testid=dead-letter-button]";
+    open_screen(&browser, &fixture.console, "queue?path=/jobs/mail").await;
+    browser
+        .find(&format!("[data-testid=item-row] {cure}"))
+        .await;
+    assert_eq!(browser.count("[data-testid=requeue-button]").await, 0);
+
+    let open_row = format!("{ROW}[data-code=poison_loop][data-state=open]");
+    open_screen(&browser, &fixture.console, "problems").await;
+    browser.click_selector(&format!("{open_row} {cure}")).await;
     assert!(plan_text(&browser).await.contains("mail-dead-letter"));
     let confirmation = match browser.count(&format!("{PLAN_DIALOG} .expected")).await {
         0 => String::new(),
@@ -267,6 +332,7 @@ async fn poison_item_is_cured_from_the_banner() {
         .wait_for_items("/jobs/mail-dead-letter", 1)
         .await;
     assert_eq!(letters[0].preview.0, b"poison".as_slice());
+    browser.wait_until_gone(&open_row).await;
     browser.close().await;
 }
 

@@ -169,6 +169,8 @@ async fn cured_problem_keeps_its_culprit() {
         format!("hung on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it.");
     assert!(row.sentence.ends_with(&sentence), "{row:?}");
     assert_eq!(row.finding.members, [holder.path]);
+    assert_eq!(row.summary, sentence);
+    assert_eq!(row.culprit.as_deref(), Some("hung"));
 
     let report = wait_for_report(&ann, KEY, &sentence).await;
     assert_roles(&report, "hung", &VICTIMS);

@@ -321,7 +321,7 @@ fn moment_note(rewind: Rewind, at: Timestamp) -> Option<AnyView> {
     };
 
     let note = view! {
-        <a class="link" href=router.live_href(Page::Problems) data-testid="moment-problem">
+        <a class="link" href=router.live_href(Page::Problem(worst.key.to_string())) data-testid="moment-problem">
             {level_mark(problem_level(&worst))} " "
             "At this time: " {text::finding_count(worst.finding.code(), 1)} " " <span class="mono">{escape_invisible(&scope)}</span>
         </a>

@@ -89,7 +89,7 @@ pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
     })
 }
 
-pub(crate) fn level_word(level: Level) -> impl IntoView + use<> {
-    let class = level_class(level);
-    view! { <span class=format!("word {class}")>{level_icon(level).map(icon)} {level_name(level)}</span> }
+pub(crate) fn level_pill(level: Level) -> AnyView {
+    let class = format!("pill severity {}", level_class(level));
+    view! { <span class=class>{level_icon(level).map(icon)} {level_name(level)}</span> }.into_any()
 }

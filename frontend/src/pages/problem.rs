@@ -1,60 +1,34 @@
-//! One problem: its facts, its cure, its clients, and each time that it occurred.
+//! The page of one problem, which is also its post-mortem: the culprit, what is left to do, and what happened.
+
+mod mute;
+pub(super) mod parts;
 
 use leptos::prelude::*;
-use zooscope_protocol::finding::{CureKind, HarmLevel};
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::problem::{
-    ProblemClient, ProblemDetail, ProblemKey, ProblemRow, ProblemState,
+    ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow, ProblemState, ProblemStep,
+    StepKind,
 };
 use zooscope_protocol::request::ProblemRequest;
-use zooscope_protocol::{FindingScope, Permission, Timestamp, View, ZnodePath};
+use zooscope_protocol::{FindingCode, Timestamp, View};
 
-use crate::components::{
-    age, cure_button, dynamic, error_state, evidence_links, finding_list, finding_note, footnote,
-    guarded_button, level_class, level_mark, local_and_utc, local_seconds, problem_level, prose,
-    section, skeleton, text_of, when, write_clipboard,
+use self::mute::mute_control;
+use self::parts::{
+    ProblemMemo, blocked_count, copy_text, cure, page_of, problem_age, problem_name, problem_part,
+    problem_subject, problem_summary, report_button, scope_link, scope_page, state_pill,
 };
-use crate::format::{Level, format_duration};
+pub(super) use self::parts::{problem_banner, queue_cure};
+use crate::components::{
+    CopyButton, Icon, dynamic, error_state, evidence_links, figure, finding_list, finding_note,
+    footnote, guarded_button, icon, level_class, local_and_utc, local_seconds, problem_level,
+    prose, short_time, skeleton, text_of, when,
+};
+use crate::format::{Level, format_duration, format_preview, or_unknown};
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
-use crate::pages::list::detail_head;
-use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::router::{MOMENT, Page, Router};
-use crate::state::{Fetch, OpenProblems, Permissions, Stream, Toasts, use_fetch, use_view};
+use crate::state::{Fetch, OpenProblems, Stream, Toasts, use_fetch, use_view};
 use crate::{api, text};
-
-const CLIENTS_IN_ROW: usize = 4;
-
-/// An entry of the menu that turns off the alerts of a problem.
-struct Mute {
-    minutes: u32,
-    label: &'static str,
-}
-
-const MUTES: [Mute; 4] = [
-    Mute {
-        minutes: 60,
-        label: "For 1 hour",
-    },
-    Mute {
-        minutes: 8 * 60,
-        label: "For 8 hours",
-    },
-    Mute {
-        minutes: 24 * 60,
-        label: "For 1 day",
-    },
-    Mute {
-        minutes: 7 * 24 * 60,
-        label: "For 1 week",
-    },
-];
-const UNMUTE: Mute = Mute {
-    minutes: 0,
-    label: "Unmute",
-};
-
-pub(super) type ProblemMemo = Memo<Option<ProblemRow>>;
 
 pub(super) fn problem_page(key: String) -> AnyView {
     let view = use_view(move || View::Problem {
@@ -75,25 +49,60 @@ pub(super) fn problem_page(key: String) -> AnyView {
         None => skeleton(6),
     };
 
-    let title = move || {
-        let title = problem.read().as_ref().map(|problem| problem.title.clone());
-        title.unwrap_or_else(|| "Problem".to_owned())
-    };
-    let title = view! { <h1 class="problem-title">{dynamic(title)}</h1> };
-
-    let state = text_of(problem, |problem| match problem.state {
-        ProblemState::Open => "Open".to_owned(),
-        ProblemState::Unconfirmed => text::PROBLEM_UNCONFIRMED.to_owned(),
-        ProblemState::Resolved => "Resolved".to_owned(),
-    });
-
     view! {
-        <section class="page scrolls" aria-label="Problem" data-testid="problem-page">
-            {detail_head(title.into_any(), ().into_any(), state.into_any())}
-            <div class="body">{dynamic(body)}</div>
+        <section class="page scrolls problem-page" aria-label="Problem" data-testid="problem-page">
+            {problem_head(problem)}
+            <div class="body problem-panels">{dynamic(body)}</div>
         </section>
     }
     .into_any()
+}
+
+fn problem_head(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let list = move || router.route().map(|route| route.list().href());
+
+    let tools = move || {
+        view! {
+            <span class="live-only">{mute_control(problem)}</span>
+            {link_button()}
+            {report_button(problem)}
+        }
+    };
+    let name = problem_name(problem);
+    let name = move || {
+        if problem.read().is_some() {
+            name.get()
+        } else {
+            "Problem".to_owned()
+        }
+    };
+
+    view! {
+        <header class="page-head">
+            <a class="link" href=list data-key="Escape">"Problems"</a>
+            <span class="quiet">{icon(Icon::CHEVRON)}</span>
+            <h1>{dynamic(name)}</h1>
+            {problem_subject(problem)}
+            {state_pill(problem)}
+            <span class="spacer"></span>
+            <div class="problem-tools">{when(move || problem.read().is_some(), tools)}</div>
+        </header>
+    }
+    .into_any()
+}
+
+fn link_button() -> AnyView {
+    let toasts = expect_context::<Toasts>();
+
+    let copy = move || {
+        let url = window().location().href().unwrap_or_default();
+        toasts.run(async move {
+            copy_text(toasts, &url, "Copied the link.").await;
+            Ok(())
+        });
+    };
+    guarded_button("problem-copy-link", "Copy link", || None, copy)
 }
 
 /// Loads the explanation, and the incidents with their actions. Loads them again when the row shows that they have changed.
@@ -110,6 +119,7 @@ fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
             problem.until,
             problem.muted_until,
             problem.acted_at,
+            problem.culprits.len(),
         );
         Some((
             router.cluster(),
@@ -126,427 +136,446 @@ fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
 }
 
 fn problem_body(problem: ProblemMemo) -> AnyView {
-    let router = expect_context::<Router>();
     let detail = fetch_detail(problem);
 
-    let links = move || {
+    view! {
+        <p class="answer" data-testid="problem-answer">{problem_summary(problem)}</p>
+        {next_step(problem, detail)}
+        {released_holders(problem)}
+        {figures(problem, detail)}
+        <div class="problem-columns">
+            <div class="problem-panels">{steps_panel(problem, detail)} {consequences(problem)} {occurrences(problem, detail)}</div>
+            <div class="problem-panels">{culprit_panel(problem)} {waiters_panel(problem)}</div>
+        </div>
+        {explanation(problem, detail)}
+    }
+    .into_any()
+}
+
+fn panel(title: &'static str, testid: &'static str, extra: AnyView, content: AnyView) -> AnyView {
+    view! {
+        <section class="panel" data-testid=testid>
+            <header class="panel-head"><h2>{title}</h2> <span class="spacer"></span> {extra}</header>
+            {content}
+        </section>
+    }
+    .into_any()
+}
+
+fn to_do(level: Level, advice: AnyView, buttons: AnyView) -> AnyView {
+    let class = level_class(level);
+
+    view! {
+        <section class=format!("panel problem-to-do is-{class}") data-testid="problem-to-do">
+            <h2 class=class>"To do"</h2>
+            <div class="problem-advice">{advice}</div>
+            <div class="problem-tools">{buttons}</div>
+        </section>
+    }
+    .into_any()
+}
+
+/// The cure of an open problem.
+fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+    let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
+    let advice = move || {
+        let cure = detail.last_value(|detail| prose(&detail.explanation.cure));
+        let note = problem
+            .read()
+            .as_ref()
+            .and_then(|problem| finding_note(&problem.finding));
+        view! { <p>{cure}</p> {note} }
+    };
+
+    problem_part(problem, state, move |(state, level)| match state {
+        ProblemState::Open => to_do(level, dynamic(advice).into_any(), cure(problem)),
+        ProblemState::Unconfirmed => footnote(text::PROBLEM_UNCONFIRMED),
+        ProblemState::Resolved => ().into_any(),
+    })
+}
+
+/// A release leaves the old holder running, which is a problem of its own.
+fn released_holders(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let open_problems = expect_context::<OpenProblems>();
+
+    let follow_up: ProblemMemo = Memo::new(move |_| {
         let problem = problem.read();
-        let finding = &problem.as_ref()?.finding;
-        let (page, label) = scope_page(&finding.about);
-        Some(view! {
-            <p><a class="link" href=router.live_href(page) data-testid="problem-scope">{label}</a></p>
-            {evidence_links(&finding.members)}
+        let locks = problem.as_ref()?.finding.locks();
+
+        open_problems.find(|other| {
+            let is_same_lock = other
+                .finding
+                .about
+                .path()
+                .is_some_and(|path| locks.contains(&path));
+            is_same_lock && other.finding.code() == FindingCode::ReleasedHolderAlive
         })
+    });
+
+    problem_part(
+        follow_up,
+        |other| (page_of(other), problem_level(other)),
+        move |(page, level)| {
+            let advice = view! {
+                <p>
+                    {problem_summary(follow_up)} " Stop its process. "
+                    <a class="link" href=router.live_href(page)>"Show details"</a>
+                </p>
+            };
+            to_do(level, advice.into_any(), cure(follow_up))
+        },
+    )
+}
+
+fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+    let detection = text_of(problem, |problem| {
+        time_between(problem.began, problem.since)
+    });
+    let count = text_of(problem, |problem| problem.count.to_string());
+
+    let reaction = move || {
+        let first_action = detail.last_value(|detail| {
+            let action = detail
+                .steps
+                .iter()
+                .find(|step| step.kind == StepKind::Action);
+            action.map(|action| action.at)
+        });
+        time_between(
+            problem.read().as_ref().and_then(|problem| problem.since),
+            first_action.flatten(),
+        )
     };
 
-    let lists = move || {
-        let problem = problem.read();
-        let problem = problem.as_ref()?;
+    view! {
+        <dl class="figures panel" data-testid="problem-figures">
+            {figure("Duration", None, problem_age(problem))}
+            {figure("Clients blocked", Some("Now, or at the peak if it has ended"), blocked_count(problem))}
+            {figure("Time to detect", Some("From its start to its detection"), detection)}
+            {figure("Time to act", Some("From its detection to the first action in this console"), dynamic(reaction))}
+            {figure("Occurrences", None, count)}
+        </dl>
+    }
+    .into_any()
+}
 
-        let symptoms = (!problem.symptoms.is_empty())
-            .then(|| section("Consequences", (), finding_list(&problem.symptoms)));
-        let clients = (!problem.clients.is_empty()).then(|| client_section(problem));
-        Some((symptoms, clients))
-    };
+/// Unknown unless `to` is later.
+fn time_between(from: Option<Timestamp>, to: Option<Timestamp>) -> String {
+    let times = from.zip(to).filter(|(from, to)| from < to);
+    or_unknown(times.map(|(from, to)| format_duration(from.millis_until(to))))
+}
 
-    let occurrences = move || {
+fn steps_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+    let steps = move || {
         if let Some(error) = detail.error() {
-            return Some(error_state(
-                "Could not load the occurrences",
-                error.message(),
-            ));
+            return error_state("Could not load what happened", error.message());
         }
 
-        detail.last_value(|detail| match detail.incidents.as_slice() {
-            [] => footnote("None is recorded yet. Very short problems are not recorded."),
-            incidents => {
-                let lines = incidents.iter().map(occurrence).collect_view();
-                view! { <ul class="problem-list">{lines}</ul> }.into_any()
+        let list = detail.last_value(|detail| {
+            if detail.steps.is_empty() {
+                return footnote("Nothing is recorded for this problem.");
             }
-        })
+
+            let lines = detail.steps.iter().map(step_line).collect_view();
+            let incomplete = detail.incidents.first().and_then(missing_actions_note);
+            view! { <ul class="problem-lines">{lines}</ul> {incomplete} }.into_any()
+        });
+        list.unwrap_or_else(|| skeleton(3))
     };
 
-    view! {
-        <div class="problem-summary">
-            {problem_text(problem)}
-            {dynamic(links)}
-            {explanation(detail)}
-            <div class="problem-tools">{cure(problem)} {report_button(problem)} {mute_control(problem)}</div>
-        </div>
-        {dynamic(lists)}
-        {section("Occurrences", (), dynamic(occurrences))}
-    }
-    .into_any()
-}
-
-fn explanation(detail: Fetch<ProblemDetail>) -> AnyView {
-    let paragraphs = move || {
-        let explanation = detail.last_value(|detail| detail.explanation.clone())?;
-        Some(view! {
-            <p>{prose(&explanation.meaning)}</p>
-            <p><span class="strong">"Cure:"</span> " " {prose(&explanation.cure)}</p>
-        })
-    };
-
-    view! {
-        <details class="detection" data-testid="problem-explanation">
-            <summary class="quiet">"What this means"</summary>
-            {dynamic(paragraphs)}
-        </details>
-    }
-    .into_any()
-}
-
-/// The page that shows the subject of a problem, and the text of a link to it.
-fn scope_page(about: &FindingScope) -> (Page, &'static str) {
-    match about {
-        FindingScope::Lock(path) => (Page::Lock(path.to_string()), "Show the lock"),
-        FindingScope::Queue(path) => (Page::Queue(path.to_string()), "Show the queue"),
-        FindingScope::Sessions(_) => (Page::Waits, "Show in Waits"),
-        other => match other.path() {
-            Some(path) => (Page::Tree(Some(path.to_string())), "Show in the tree"),
-            None => (Page::Ensemble, "Show the ensemble"),
+    let muted = problem_part(
+        problem,
+        |problem| problem.muted_until,
+        |until| {
+            let note =
+                until.map(|until| view! { <span class="soft">"Muted until " {date(until)}</span> });
+            note.into_any()
         },
-    }
+    );
+    let links = (muted, rewind_link(problem), scope_link(problem)).into_any();
+
+    panel(
+        "What happened",
+        "problem-steps",
+        links,
+        dynamic(steps).into_any(),
+    )
 }
 
-/// The sentence, the clients and the times of a problem.
-pub(super) fn problem_text(problem: ProblemMemo) -> AnyView {
+fn missing_actions_note(incident: &Incident) -> Option<AnyView> {
+    incident
+        .actions_incomplete
+        .then(|| footnote("Some actions may be missing here. See Audit."))
+}
+
+fn step_line(step: &ProblemStep) -> AnyView {
+    let (symbol, class) = match step.kind {
+        StepKind::Began => (Icon::PLAY, "quiet"),
+        StepKind::Detected => (Icon::WARN, "warn"),
+        StepKind::Action => (Icon::PERSON, "soft"),
+        StepKind::HolderLeft => (Icon::LEAVE, "soft"),
+        StepKind::Resolved => (Icon::CHECK, "ok"),
+    };
+    let note = step
+        .note
+        .clone()
+        .map(|note| view! { ": " <span class="soft">{note}</span> });
+
+    view! {
+        <li class="problem-step">
+            <time class="quiet num" title=local_and_utc(step.at)>{short_time(step.at)}</time>
+            <span class=class>{icon(symbol)}</span>
+            <span>{step.label.clone()} {note}</span>
+        </li>
+    }
+    .into_any()
+}
+
+fn date(moment: Timestamp) -> AnyView {
+    view! { <time class="num" title=local_and_utc(moment)>{local_seconds(moment)}</time> }
+        .into_any()
+}
+
+fn rewind_link(problem: ProblemMemo) -> AnyView {
+    let period = |problem: &ProblemRow| {
+        (
+            scope_page(&problem.finding.about).0,
+            problem.since.zip(problem.until),
+        )
+    };
+    problem_part(problem, period, |(page, period)| {
+        moment_link(page, period).into_any()
+    })
+}
+
+/// Links to the middle of an occurrence that has ended.
+fn moment_link(page: Page, period: Option<(Timestamp, Timestamp)>) -> Option<AnyView> {
+    let router = expect_context::<Router>();
+    let (since, until) = period.filter(|_| page.has_past())?;
+
+    let middle = Timestamp(since.0.midpoint(until.0));
+    let href = untrack(|| router.link(page))
+        .with(MOMENT, &middle.to_string())
+        .href();
+    let label = format!("Rewind to {}", short_time(middle));
+
+    Some(
+        view! { <a class="button small" href=href data-testid="incident-moment">{label}</a> }
+            .into_any(),
+    )
+}
+
+fn consequences(problem: ProblemMemo) -> AnyView {
+    problem_part(
+        problem,
+        |problem| problem.symptoms.clone(),
+        |symptoms| {
+            if symptoms.is_empty() {
+                return ().into_any();
+            }
+
+            let list = view! { <div class="panel-body">{finding_list(&symptoms)}</div> };
+            panel(
+                "Consequences",
+                "problem-symptoms",
+                ().into_any(),
+                list.into_any(),
+            )
+        },
+    )
+}
+
+/// The occurrences before the one that the page describes.
+fn occurrences(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+    let is_recorded = Memo::new(move |_| {
+        problem
+            .read()
+            .as_ref()
+            .is_some_and(|problem| problem.since.is_some())
+    });
+
     dynamic(move || {
-        let problem = problem.read();
-        let problem = problem.as_ref()?;
+        let lines: Vec<AnyView> = detail.last_value(|detail| {
+            let earlier = detail.incidents.iter().skip(usize::from(is_recorded.get()));
+            earlier.map(occurrence).collect()
+        })?;
 
-        let (waiters, others) = problem
-            .clients
-            .iter()
-            .partition::<Vec<_>, _>(|client| client.is_waiter);
-        let clients = vec![
-            client_names(problem, &others),
-            client_names(problem, &waiters),
-        ];
-
-        Some(view! {
-            <p>{prose(&problem.sentence)}</p>
-            {finding_note(&problem.finding)}
-            <p class="dots soft num">{clients} {problem_facts(problem)}</p>
+        (!lines.is_empty()).then(|| {
+            let list = view! { <ul class="problem-lines">{lines}</ul> };
+            panel("Earlier", "problem-earlier", ().into_any(), list.into_any())
         })
     })
     .into_any()
 }
 
-/// Either all or none of `clients` are waiters.
-fn client_names(problem: &ProblemRow, clients: &[&ProblemClient]) -> Option<AnyView> {
-    let label = problem.client_heading(clients.first()?.is_waiter);
-    let mut names: Vec<String> = clients.iter().map(|client| client.label()).collect();
+fn occurrence(incident: &Incident) -> AnyView {
+    let (page, _) = scope_page(&incident.finding.about);
+    let link = moment_link(page, Some(incident.since).zip(incident.until));
+    let length = time_between(Some(incident.since), incident.until);
 
-    // The server sends only the first clients, so their number is unknown.
-    if names.len() > CLIENTS_IN_ROW {
-        names.truncate(CLIENTS_IN_ROW);
-        names.push("…".to_owned());
+    let actions = (!incident.actions.is_empty()).then(|| {
+        let lines = incident
+            .actions
+            .iter()
+            .cloned()
+            .map(event_line)
+            .collect_view();
+        view! { <ul class="lines">{lines}</ul> }
+    });
+
+    view! {
+        <li data-testid="incident">
+            {date(incident.since)} <span class="soft num">{length}</span> <span class="spacer"></span> {link}
+            {actions}
+            {missing_actions_note(incident)}
+        </li>
     }
-
-    Some(fact(format!("{label}: {}", names.join(", ")), None))
+    .into_any()
 }
 
-fn problem_facts(problem: &ProblemRow) -> Vec<AnyView> {
-    let mut facts = Vec::new();
-    let is_open = problem.state == ProblemState::Open;
+/// What the panel of the culprit shows.
+#[derive(Clone, PartialEq)]
+struct Suspects {
+    name: Option<String>,
+    /// Whether `clients` are to blame, and not merely involved.
+    are_culprits: bool,
+    clients: Vec<ProblemClient>,
+    item: Option<ProblemItem>,
+}
 
-    if is_open && problem.harm.blocked > 0 {
-        let blocked = text::many(u64::from(problem.harm.blocked), "client", "clients");
-        facts.push(fact(format!("{blocked} blocked"), None));
-    }
+impl Suspects {
+    fn of(problem: &ProblemRow) -> Self {
+        let ended = problem.culprits.iter().map(|culprit| &culprit.client);
+        let is_named = |client: &&ProblemClient| problem.culprit.as_ref() == Some(&client.label());
+        let named = ended.chain(&problem.clients).find(is_named);
 
-    match (problem.since, problem.until) {
-        (Some(since), Some(until)) => {
-            let length = format_duration(since.millis_until(until));
-            let ended = format!("ended {} after {length}", local_seconds(until));
-            facts.push(fact(ended, Some(until)));
+        let clients = match named {
+            Some(client) => vec![client.clone()],
+            None => problem
+                .clients
+                .iter()
+                .filter(|client| !client.is_waiter)
+                .cloned()
+                .collect(),
+        };
+        let is_deadlock = problem.finding.code() == FindingCode::Deadlock;
+
+        Self {
+            name: problem
+                .culprit
+                .clone()
+                .filter(|_| named.is_none() && !is_deadlock),
+            are_culprits: problem.culprit.is_some(),
+            clients,
+            item: problem.item.clone(),
         }
-        (Some(since), None) if is_open => {
-            facts.push(view! { <span>"open for " {age(since)}</span> }.into_any());
+    }
+}
+
+fn culprit_panel(problem: ProblemMemo) -> AnyView {
+    problem_part(problem, Suspects::of, |suspects| {
+        let name = suspects
+            .name
+            .map(|name| fact("Name", copyable(name, "name")));
+        let data = suspects.item.and_then(|item| {
+            let preview = format_preview(&item.data?.0);
+            Some(fact(
+                "Data",
+                view! { <span class="mono">{preview}</span> }.into_any(),
+            ))
+        });
+
+        let clients = suspects.clients.iter().flat_map(client_facts);
+        let facts: Vec<AnyView> = name.into_iter().chain(data).chain(clients).collect();
+        if facts.is_empty() {
+            return ().into_any();
         }
-        _ => {}
-    }
 
-    if let Some(first) = problem.first_since.filter(|_| problem.count > 1) {
-        let count = format!("{} times since {}", problem.count, local_seconds(first));
-        facts.push(fact(count, Some(first)));
-    }
+        let title = if suspects.are_culprits {
+            "Culprit"
+        } else {
+            "Clients"
+        };
+        let list = view! { <dl class="problem-lines">{facts}</dl> };
+        panel(title, "problem-culprit", ().into_any(), list.into_any())
+    })
+}
 
-    if let Some(until) = problem.muted_until {
-        let muted = format!("muted until {}", local_seconds(until));
-        facts.push(fact(muted, Some(until)));
-    }
+fn client_facts(client: &ProblemClient) -> Vec<AnyView> {
+    let address = client.address.clone();
+    let session = client.session.map(|session| session.to_string());
 
+    let mut facts = vec![fact("Client", client_link(client))];
+    facts.extend(address.map(|address| fact("Address", copyable(address, "address"))));
+    facts.extend(session.map(|session| fact("Session", copyable(session, "session"))));
     facts
 }
 
-fn fact(text: String, time: Option<Timestamp>) -> AnyView {
-    view! { <span title=time.map(local_and_utc)>{text}</span> }.into_any()
-}
-
-fn client_section(problem: &ProblemRow) -> AnyView {
-    let has_holders = problem.has_holders();
-    let line = |client: &ProblemClient| client_line(client, has_holders);
-    let lines = problem.clients.iter().map(line).collect_view();
-
-    section("Clients", (), view! { <ul class="lines">{lines}</ul> })
-}
-
-fn client_line(client: &ProblemClient, has_holders: bool) -> AnyView {
-    let name = match client.session {
+fn client_link(client: &ProblemClient) -> AnyView {
+    match client.session {
         Some(session) => session_link(session, client.name.as_deref()),
         None => client.label().into_any(),
-    };
-    let role = if client.is_waiter {
-        Some("waiter")
-    } else {
-        has_holders.then_some("holder")
-    };
-
-    view! {
-        <li class="problem-client">
-            {name} <span class="mono soft">{client.address.clone()}</span> <span class="soft">{role}</span>
-        </li>
     }
-    .into_any()
 }
 
-/// Links to the middle of an incident that has ended.
-fn occurrence(incident: &Incident) -> AnyView {
-    let router = expect_context::<Router>();
-    let since = incident.since;
+fn fact(name: &'static str, value: AnyView) -> AnyView {
+    view! { <div class="problem-fact"><dt class="quiet">{name}</dt><dd>{value}</dd></div> }
+        .into_any()
+}
 
-    let length = match incident.until {
-        Some(until) => format_duration(since.millis_until(until)),
-        None => "open".to_owned(),
+fn copyable(value: String, what: &'static str) -> AnyView {
+    let shown = value.clone();
+    view! { <span class="mono">{shown}</span> <CopyButton value=value what=what/> }.into_any()
+}
+
+fn waiters_panel(problem: ProblemMemo) -> AnyView {
+    let waiters = |problem: &ProblemRow| {
+        let waiters = problem.clients.iter().filter(|client| client.is_waiter);
+        (
+            problem.client_heading(true),
+            waiters.cloned().collect::<Vec<_>>(),
+        )
     };
 
-    let (page, _) = scope_page(&incident.finding.about);
-    let link = incident.until.filter(|_| page.has_past()).map(|until| {
-        let middle = Timestamp(since.0.midpoint(until.0));
-        let href = untrack(|| router.link(page))
-            .with(MOMENT, &middle.to_string())
-            .href();
-        view! { <a class="link" href=href data-testid="incident-moment">"Open this time"</a> }
-    });
-
-    let actions = incident
-        .actions
-        .iter()
-        .cloned()
-        .map(event_line)
-        .collect_view();
-    let actions =
-        (!incident.actions.is_empty()).then(|| view! { <ul class="lines">{actions}</ul> });
-    let incomplete = incident
-        .actions_incomplete
-        .then(|| footnote("Some actions may be missing here. See Audit."));
-
-    view! {
-        <li class="problem-occurrence" data-testid="incident">
-            <p class="dots num">{fact(local_seconds(since), Some(since))} {fact(length, None)} {link}</p>
-            {actions}
-            {incomplete}
-        </li>
-    }
-    .into_any()
-}
-
-/// The buttons that end the problem: its action, and a mark for each lock that may be an election.
-pub(super) fn cure(problem: ProblemMemo) -> AnyView {
-    // The target is left out: a poison item has a new znode after each retry, and the button must keep its focus.
-    let cure: Memo<Option<(CureKind, ZnodePath)>> = Memo::new(move |_| {
-        let problem = problem.read();
-        let cure = problem.as_ref()?.cure.as_ref()?;
-        Some((cure.kind, cure.path.clone()))
-    });
-
-    let marks = Memo::new(move |_| {
-        let problem = problem.read();
-        let problem = problem.as_ref()?;
-        let label = match problem.harm.level {
-            HarmLevel::Deadlock => ElectionLabel::WithLockName,
-            _ => ElectionLabel::Plain,
-        };
-        Some((problem.possible_elections.clone(), label))
-    });
-
-    let action = dynamic(move || {
-        let (kind, path) = cure.get()?;
-        untrack(|| match kind {
-            CureKind::Dismiss => Some(dismiss_button(path)),
-            _ => cure_button(kind, path, problem),
-        })
-    });
-    let marks = dynamic(move || {
-        let (locks, label) = marks.get()?;
-        Some(untrack(|| election_buttons(&locks, label)))
-    });
-    (action, marks).into_any()
-}
-
-fn dismiss_button(lock: ZnodePath) -> AnyView {
-    let router = expect_context::<Router>();
-    let toasts = expect_context::<Toasts>();
-    let permissions = expect_context::<Permissions>();
-    let path = lock.to_string();
-
-    let dismiss = move || {
-        let cluster = untrack(|| router.cluster());
-        let lock = lock.clone();
-
-        toasts.run(async move {
-            api::dismiss_problem(&cluster, lock).await?;
-            toasts.show_success("Dismissed the note.");
-            Ok(())
-        });
-    };
-
-    let disabled_reason = move || permissions.disabled_reason(&path, Permission::Mute);
-    guarded_button("problem-dismiss", "Dismiss", disabled_reason, dismiss)
-}
-
-/// The cure for the problem of a queue, for the page of that queue.
-pub(super) fn queue_cure(queue: ZnodePath) -> AnyView {
-    let problems = expect_context::<OpenProblems>();
-    let is_cure =
-        move |problem: &ProblemRow| problem.cure.as_ref().is_some_and(|cure| cure.path == queue);
-    cure(Memo::new(move |_| problems.find(&is_cure)))
-}
-
-/// The worst problem, at the top of the Overview.
-pub(super) fn problem_banner(problem: ProblemMemo) -> AnyView {
-    let router = expect_context::<Router>();
-    let level = move || {
-        let problem = problem.read();
-        problem.as_ref().map_or(Level::Ok, problem_level)
-    };
-    let key = text_of(problem, |problem| problem.key.to_string());
-
-    let banner = move || {
-        view! {
-            <section class="section first deadlocks" aria-label="Worst problem">
-                <div class=move || format!("deadlock problem-banner is-{}", level_class(level())) data-testid="problem-banner">
-                    {dynamic(move || level_mark(level()))}
-                    <div class="grow">
-                        <p class="deadlock-head"><span class="strong">{text_of(problem, |problem| problem.title.clone())}</span></p>
-                        {problem_text(problem)}
-                    </div>
-                    <div class="deadlock-actions">
-                        {cure(problem)}
-                        <a class="button small" href=move || router.href(Page::Problem(key.get()))>"Show details"</a>
-                    </div>
-                </div>
-            </section>
-        }
-    };
-
-    when(move || problem.read().is_some(), banner).into_any()
-}
-
-fn report_button(problem: ProblemMemo) -> AnyView {
-    let router = expect_context::<Router>();
-    let toasts = expect_context::<Toasts>();
-    let key = text_of(problem, |problem| problem.key.to_string());
-
-    let copy = move || {
-        let cluster = untrack(|| router.cluster());
-        let request = ProblemRequest {
-            key: key.get_untracked(),
-            at: None,
-        };
-
-        toasts.run(async move {
-            let markdown = api::problem_markdown(&cluster, &request).await?;
-
-            let (level, message) = match write_clipboard(&markdown).await {
-                true => (Level::Ok, "Copied the report as Markdown."),
-                false => (Level::Warn, "The browser did not allow this page to copy."),
-            };
-            toasts.show_message(level, message.to_owned());
-            Ok(())
-        });
-    };
-
-    guarded_button("problem-copy", "Copy report", || None, copy)
-}
-
-fn mute_control(problem: ProblemMemo) -> AnyView {
-    let router = expect_context::<Router>();
-    let toasts = expect_context::<Toasts>();
-    let permissions = expect_context::<Permissions>();
-
-    let disabled_reason = Memo::new(move |_| {
-        let problem = problem.read();
-        let problem = problem.as_ref()?;
-        let path = problem.finding.about.path().map_or("/", ZnodePath::as_str);
-        let too_new = problem
-            .incident
-            .is_none()
-            .then(|| text::PROBLEM_TOO_NEW.to_owned());
-
-        permissions
-            .disabled_reason(path, Permission::Mute)
-            .or(too_new)
-    });
-
-    let is_muted = Memo::new(move |_| {
-        problem
-            .read()
-            .as_ref()
-            .is_some_and(|problem| problem.muted_until.is_some())
-    });
-
-    let option =
-        |value: String, label: &'static str| view! { <option value=value>{label}</option> };
-    let options = move || {
-        let offered = MUTES.into_iter().chain(is_muted.get().then_some(UNMUTE));
-
-        let mut options = vec![option(String::new(), "Mute alerts…")];
-        options.extend(offered.map(|mute| option(mute.minutes.to_string(), mute.label)));
-        options
-    };
-
-    let mute = move |event: web_sys::Event| {
-        let incident = problem
-            .read_untracked()
-            .as_ref()
-            .and_then(|problem| problem.incident);
-        let (Ok(minutes), Some(id)) = (event_target_value(&event).parse::<u32>(), incident) else {
-            return;
-        };
-
-        // The list is a menu, and shows no state.
-        if let Some(list) = event.target() {
-            let _ = js_sys::Reflect::set(&list, &"value".into(), &"".into());
+    problem_part(problem, waiters, |(title, waiters)| {
+        if waiters.is_empty() {
+            return ().into_any();
         }
 
-        let cluster = untrack(|| router.cluster());
-        toasts.run(async move {
-            api::mute_incident(&cluster, id, minutes).await?;
+        let names = waiters
+            .iter()
+            .map(|client| view! { <li>{client_link(client)}</li> })
+            .collect_view();
+        let list = view! { <ul class="panel-body problem-waiters">{names}</ul> };
+        panel(title, "problem-waiters", ().into_any(), list.into_any())
+    })
+}
 
-            toasts.show_success(match minutes {
-                0 => "This problem causes alerts again.",
-                _ => "This problem causes no alerts.",
-            });
-            Ok(())
-        });
+fn explanation(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+    let sentence = |problem: &ProblemRow| {
+        (problem.sentence != problem.summary).then(|| problem.sentence.clone())
     };
+    let sentence = problem_part(problem, sentence, |sentence| {
+        sentence
+            .map(|sentence| view! { <p>{prose(&sentence)}</p> })
+            .into_any()
+    });
+
+    let meaning = move || detail.last_value(|detail| prose(&detail.explanation.meaning));
+    let evidence = problem_part(
+        problem,
+        |problem| problem.finding.members.clone(),
+        |members| evidence_links(&members).into_any(),
+    );
 
     view! {
-        <span class="action" title=move || disabled_reason.get()>
-            <select
-                aria-label="Mute alerts"
-                aria-description=move || disabled_reason.get()
-                prop:disabled=move || disabled_reason.with(Option::is_some)
-                data-testid="problem-mute"
-                on:change=mute
-            >
-                {dynamic(options)}
-            </select>
-        </span>
+        <details class="detection problem-details" data-testid="problem-explanation">
+            <summary class="quiet">"Details"</summary>
+            {sentence}
+            <p>{dynamic(meaning)}</p>
+            {evidence}
+        </details>
     }
     .into_any()
 }

@@ -7,10 +7,13 @@ use zooscope_protocol::{FindingCode, View};
 
 use crate::components::{
     FilterField, Icon, ListState, absence_state, dynamic, error_state, footnote, keyed_rows,
-    latest, level_word, loading_state_of, option_control, problem_level, skeleton, text_of, when,
+    latest, loading_state_of, option_control, skeleton, text_of, when,
 };
-use crate::pages::list::split_page;
-use crate::pages::problem::{ProblemMemo, cure, problem_page, problem_text};
+use crate::pages::problem::parts::{
+    ProblemMemo, blocked_count, main_action, problem_age, problem_culprit, problem_name,
+    problem_subject, state_pill,
+};
+use crate::pages::problem::problem_page;
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, ViewHandle, shows_files, use_view};
 use crate::text;
@@ -33,6 +36,19 @@ static STATES: [UrlOption<bool>; 2] = [
 
 #[component]
 pub(crate) fn Problems() -> impl IntoView {
+    let router = expect_context::<Router>();
+    let selected = Memo::new(move |_| match router.route()?.page {
+        Page::Problem(key) => Some(key),
+        _ => None,
+    });
+
+    dynamic(move || {
+        let key = selected.get();
+        untrack(|| key.map_or_else(list_page, problem_page))
+    })
+}
+
+fn list_page() -> AnyView {
     let router = expect_context::<Router>();
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
@@ -61,7 +77,7 @@ pub(crate) fn Problems() -> impl IntoView {
         })
     };
 
-    let page = view! {
+    view! {
         <section class="page scrolls" aria-label="Problems" data-testid="problems-page">
             <header class="page-head">
                 <h1>"Problems" <span class="count num">{dynamic(open_count)}</span></h1>
@@ -69,15 +85,10 @@ pub(crate) fn Problems() -> impl IntoView {
                 <FilterField hint="type, path or client" label="Filter problems by type, path or client"/>
                 {option_control("State", "state", &STATES)}
             </header>
-            <div class="body">{dynamic(code_filter)} {problem_list(list, filter, limit)}</div>
+            <div class="body problem-panels">{dynamic(code_filter)} {problem_list(list, filter, limit)}</div>
         </section>
-    };
-
-    let selected = Memo::new(move |_| match router.route()?.page {
-        Page::Problem(key) => Some(key),
-        _ => None,
-    });
-    split_page(page.into_any(), selected, problem_page)
+    }
+    .into_any()
 }
 
 /// Reactive.
@@ -92,16 +103,15 @@ fn url_filter(router: Router, limit: u32) -> ProblemFilter {
 
 fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u32>) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let keys: Memo<Vec<String>> = Memo::new(move |_| {
-        let keys = |list: &ProblemList| list.items.iter().map(|row| row.key.to_string()).collect();
-        list.read(keys).unwrap_or_default()
-    });
 
     // Old rows may stay while the next ones load. An old empty list proves nothing.
     let error = Memo::new(move |_| list.refusal());
     let state = Memo::new(move |_| {
         let is_complete = list.read_current(|list: &ProblemList| !list.incomplete) == Some(true);
-        let state = match keys.with(Vec::len) {
+        let state = match list
+            .read(|list: &ProblemList| list.items.len())
+            .unwrap_or(0)
+        {
             0 if !is_complete && cluster.has_evidence.get() => ListState::Loading,
             0 => ListState::Empty,
             _ => ListState::Rows,
@@ -109,26 +119,23 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
         state.filtered_if(*filter.read() != ProblemFilter::first(limit.get()))
     });
 
-    let row = move |key: String, _| {
-        let own_key = key.clone();
-        let problem = latest(move || {
-            let find =
-                |list: &ProblemList| list.items.iter().find(|row| row.key.0 == own_key).cloned();
-            list.read(find)?
-        });
-        problem_row(key, problem)
-    };
-
     let note = Memo::new(move |_| list_note(cluster, list));
 
     dynamic(move || match (error.get(), state.get()) {
         (Some(error), _) => error_state("Could not load the problems", error),
         (None, ListState::Loading) => skeleton(8),
-        (None, ListState::Empty) => absence_state(Icon::CHECK, "No problems found", text::NO_PROBLEMS_BODY),
-        (None, ListState::NoMatch) => absence_state(Icon::SEARCH, "No results", "No problem matches this filter."),
+        (None, ListState::Empty) => {
+            absence_state(Icon::CHECK, "No problems found", text::NO_PROBLEMS_BODY)
+        }
+        (None, ListState::NoMatch) => absence_state(
+            Icon::SEARCH,
+            "No results",
+            "No problem matches this filter.",
+        ),
         (None, ListState::Rows) => view! {
             {dynamic(move || note.get().map(footnote))}
-            <ul class="problem-list" aria-label="Problems">{keyed_rows(move || keys.get(), row)}</ul>
+            {problem_table(list, true)}
+            {problem_table(list, false)}
             {more_rows(list, limit)}
             {when(move || cluster.unavailable.get(), || loading_state_of(|| None, 0))}
         }
@@ -169,11 +176,60 @@ fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {
     .into_any()
 }
 
+/// The open problems, or the others.
+fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
+    let keys: Memo<Vec<String>> = Memo::new(move |_| {
+        let keys = |list: &ProblemList| {
+            let rows = list
+                .items
+                .iter()
+                .filter(|row| (row.state == ProblemState::Open) == is_open);
+            rows.map(|row| row.key.to_string()).collect()
+        };
+        list.read(keys).unwrap_or_default()
+    });
+
+    let row = move |key: String, _| {
+        let own_key = key.clone();
+        let problem = latest(move || {
+            let find =
+                |list: &ProblemList| list.items.iter().find(|row| row.key.0 == own_key).cloned();
+            list.read(find)?
+        });
+        problem_row(key, problem)
+    };
+
+    let (title, age) = if is_open {
+        ("Open", "Age")
+    } else {
+        ("Ended", "Lasted")
+    };
+    let table = move || {
+        view! {
+            <section class="panel">
+                <header class="panel-head"><h2>{title}</h2></header>
+                <div class="problem-list" role="table" aria-label=title>
+                    <div class="problem-row head" role="row">
+                        <span role="columnheader">"State"</span>
+                        <span role="columnheader">"Problem"</span>
+                        <span role="columnheader">"Culprit"</span>
+                        <span role="columnheader" class="p-blocked">"Blocked"</span>
+                        <span role="columnheader" class="p-age">{age}</span>
+                        <span role="columnheader" class="p-trend">"Last 30 min"</span>
+                        <span role="columnheader"><span class="hidden-label">"Action"</span></span>
+                    </div>
+                    {keyed_rows(move || keys.get(), row)}
+                </div>
+            </section>
+        }
+    };
+
+    when(move || !keys.read().is_empty(), table).into_any()
+}
+
 fn problem_row(key: String, problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let page = Page::Problem(key.clone());
-    let own_page = page.clone();
-    let is_selected = move || router.route().is_some_and(|route| route.page == own_page);
 
     // The link keeps the filters.
     let href = move || {
@@ -184,33 +240,26 @@ fn problem_row(key: String, problem: ProblemMemo) -> AnyView {
         route.href()
     };
 
-    let state = move || {
-        let problem = problem.read();
-        let problem = problem.as_ref()?;
-
-        Some(match problem.state {
-            ProblemState::Open => level_word(problem_level(problem)).into_any(),
-            ProblemState::Unconfirmed => view! { <span class="word soft" title=text::PROBLEM_UNCONFIRMED>"not seen now"</span> }.into_any(),
-            ProblemState::Resolved => view! { <span class="word soft">"resolved"</span> }.into_any(),
-        })
-    };
-
     view! {
-        <li
+        <div
             class="problem-row"
-            class:chosen=is_selected
+            role="row"
             data-testid="problem-row"
             data-problem=key
             data-code=text_of(problem, |problem| problem.finding.code().to_string())
             data-state=text_of(problem, |problem| problem.state.to_string())
         >
-            {dynamic(state)}
-            <div class="grow">
-                <p><a class="link strong" href=href data-testid="problem-link">{text_of(problem, |problem| problem.title.clone())}</a></p>
-                {problem_text(problem)}
-            </div>
-            {cure(problem)}
-        </li>
+            <span role="cell" class="p-state">{state_pill(problem)}</span>
+            <span role="cell" class="p-title">
+                <a href=href data-testid="problem-link">{problem_name(problem)}</a>
+                {problem_subject(problem)}
+            </span>
+            <span role="cell" class="p-culprit">{problem_culprit(problem)}</span>
+            <span role="cell" class="p-blocked num">{blocked_count(problem)}</span>
+            <span role="cell" class="p-age num">{problem_age(problem)}</span>
+            <span role="cell" class="p-trend"></span>
+            <span role="cell" class="p-action">{main_action(problem)}</span>
+        </div>
     }
     .into_any()
 }

@@ -465,6 +465,18 @@ fn findings_have_titles_and_past_sentences() {
 }
 
 #[test]
+fn summaries_have_at_most_25_words() {
+    for fact in examples() {
+        let about = FindingScope::Lock(znode("locks/pay"));
+        let finding = Finding::new(fact, Severity::Warn, about, Vec::new());
+
+        for summary in [finding.summary(), finding.past_summary()] {
+            assert!(summary.split(' ').count() <= 25, "{summary}");
+        }
+    }
+}
+
+#[test]
 fn findings_have_names() {
     let line = |code: FindingCode| {
         let (one, several) = code.names();

@@ -1,0 +1,301 @@
+//! The parts of a problem that its page, the list and the Overview share.
+
+use leptos::prelude::*;
+use zooscope_protocol::finding::{CureKind, HarmLevel};
+use zooscope_protocol::problem::{ProblemRow, ProblemState};
+use zooscope_protocol::request::ProblemRequest;
+use zooscope_protocol::{FindingScope, Permission, ZnodePath};
+
+use crate::components::{
+    Icon, age, cure_button, dynamic, finding_note, guarded_button, icon, level_class, level_mark,
+    level_pill, local_and_utc, name_text, path_text, problem_level, prose, text_of, when,
+    write_clipboard,
+};
+use crate::format::{Level, UNKNOWN, format_duration, identity_name};
+use crate::pages::lock::mark::{ElectionLabel, election_buttons};
+use crate::router::{Page, Router};
+use crate::state::{OpenProblems, Permissions, Toasts};
+use crate::{api, text};
+
+pub(crate) type ProblemMemo = Memo<Option<ProblemRow>>;
+
+/// Renders a part of a problem again only when that part changes, so that its links keep the focus.
+pub(crate) fn problem_part<T: Clone + PartialEq + Send + Sync + 'static>(
+    problem: ProblemMemo,
+    select: fn(&ProblemRow) -> T,
+    render: impl Fn(T) -> AnyView + Send + 'static,
+) -> AnyView {
+    let part = Memo::new(move |_| problem.read().as_ref().map(select));
+    dynamic(move || part.get().map(|part| untrack(|| render(part)))).into_any()
+}
+
+pub(crate) fn page_of(problem: &ProblemRow) -> Page {
+    Page::Problem(problem.key.to_string())
+}
+
+/// The severity of an open problem, or that it has ended.
+pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
+    let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
+
+    problem_part(problem, state, |(state, level)| match state {
+        ProblemState::Open => level_pill(level),
+        ProblemState::Unconfirmed => {
+            view! { <span class="pill" title=text::PROBLEM_UNCONFIRMED>"Not seen now"</span> }
+                .into_any()
+        }
+        ProblemState::Resolved => {
+            view! { <span class="pill ok">{icon(Icon::CHECK)} "Resolved"</span> }.into_any()
+        }
+    })
+}
+
+/// At most five words, without the path.
+pub(crate) fn problem_name(problem: ProblemMemo) -> Signal<String> {
+    text_of(problem, |problem| {
+        text::problem_name(problem.finding.code())
+    })
+}
+
+/// The lock, queue or directory. A server is the culprit instead.
+pub(crate) fn problem_subject(problem: ProblemMemo) -> AnyView {
+    let subject = |problem: &ProblemRow| {
+        let locks = problem.finding.deadlocked_locks();
+        let first = locks.first().copied().or(problem.finding.about.path());
+        (first.cloned(), locks.len().saturating_sub(1))
+    };
+
+    problem_part(problem, subject, |(path, others)| {
+        let path = path.map(
+            |path| view! { <span class="problem-path mono">{path_text(path.as_str())}</span> },
+        );
+        let others =
+            (others > 0).then(|| view! { <span class="quiet">{format!("+{others}")}</span> });
+        (path, others).into_any()
+    })
+}
+
+pub(crate) fn problem_culprit(problem: ProblemMemo) -> AnyView {
+    let name = |problem: &ProblemRow| identity_name(problem.culprit.as_deref());
+
+    problem_part(problem, name, |name| match name {
+        Some(name) => name_text(&name).into_any(),
+        None => UNKNOWN.into_any(),
+    })
+}
+
+/// The one sentence, with the culprit emphasised if it is the subject.
+pub(crate) fn problem_summary(problem: ProblemMemo) -> AnyView {
+    let texts = |problem: &ProblemRow| (problem.summary.clone(), problem.culprit.clone());
+
+    problem_part(problem, texts, |(summary, culprit)| {
+        let culprit = culprit.unwrap_or_default();
+        match summary.strip_prefix(&culprit) {
+            Some(rest) if !culprit.is_empty() => {
+                view! { <strong>{culprit}</strong> {prose(rest)} }.into_any()
+            }
+            _ => prose(&summary).into_any(),
+        }
+    })
+}
+
+/// The number of blocked clients. The console counts them only at locks.
+pub(crate) fn blocked_count(problem: ProblemMemo) -> Signal<String> {
+    text_of(problem, |problem| match problem.harm.blocked {
+        0 => UNKNOWN.to_owned(),
+        count => count.to_string(),
+    })
+}
+
+/// The running age of an open problem, or the length of a resolved one.
+pub(crate) fn problem_age(problem: ProblemMemo) -> AnyView {
+    let times = |problem: &ProblemRow| (problem.state, problem.began, problem.until);
+
+    problem_part(problem, times, |times| match times {
+        (ProblemState::Open, Some(began), _) => age(began).into_any(),
+        (_, Some(began), Some(until)) => {
+            let ended = format!("Ended {}", local_and_utc(until));
+            view! { <span title=ended>{format_duration(began.millis_until(until))}</span> }
+                .into_any()
+        }
+        _ => UNKNOWN.into_any(),
+    })
+}
+
+/// The page that shows the subject of a problem, and the text of a link to it.
+pub(super) fn scope_page(about: &FindingScope) -> (Page, &'static str) {
+    match about {
+        FindingScope::Lock(path) => (Page::Lock(path.to_string()), "Open lock"),
+        FindingScope::Queue(path) => (Page::Queue(path.to_string()), "Open queue"),
+        FindingScope::Directory(path) => (Page::Tree(Some(path.to_string())), "Open znode"),
+        FindingScope::Sessions(_) => (Page::Waits, "Open Waits"),
+        FindingScope::Ensemble | FindingScope::Server(_) => (Page::Ensemble, "Open Ensemble"),
+    }
+}
+
+pub(super) fn scope_link(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+
+    problem_part(
+        problem,
+        |problem| scope_page(&problem.finding.about),
+        move |(page, label)| {
+            view! { <a class="button small" href=router.live_href(page) data-testid="problem-scope">{label}</a> }.into_any()
+        },
+    )
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum MainAction {
+    /// A stuck lock looks like an election, so both answers are offered.
+    CureOrMark,
+    Cure,
+    OpenScope,
+    CopyReport,
+}
+
+/// The cure, or else the way to the subject. A problem that has ended offers its report.
+pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
+    let choose = |problem: &ProblemRow| {
+        let is_deadlock = problem.harm.level == HarmLevel::Deadlock;
+
+        match problem.state {
+            ProblemState::Open if !is_deadlock && !problem.possible_elections.is_empty() => {
+                MainAction::CureOrMark
+            }
+            ProblemState::Open if problem.cure.is_some() => MainAction::Cure,
+            ProblemState::Open => MainAction::OpenScope,
+            ProblemState::Unconfirmed | ProblemState::Resolved => MainAction::CopyReport,
+        }
+    };
+
+    problem_part(problem, choose, move |action| match action {
+        MainAction::CureOrMark => cure(problem),
+        MainAction::Cure => cure_action(problem),
+        MainAction::OpenScope => scope_link(problem),
+        MainAction::CopyReport => report_button(problem),
+    })
+}
+
+/// The buttons that end the problem: its action, and a mark for each lock that may be an election.
+pub(crate) fn cure(problem: ProblemMemo) -> AnyView {
+    let elections = |problem: &ProblemRow| {
+        let label = match problem.harm.level {
+            HarmLevel::Deadlock => ElectionLabel::WithLockName,
+            _ => ElectionLabel::Plain,
+        };
+        (problem.possible_elections.clone(), label)
+    };
+
+    let marks = problem_part(problem, elections, |(locks, label)| {
+        election_buttons(&locks, label).into_any()
+    });
+    (marks, cure_action(problem)).into_any()
+}
+
+fn cure_action(problem: ProblemMemo) -> AnyView {
+    // The target is left out: a poison item has a new znode after each retry, and the button must keep its focus.
+    let cure = |problem: &ProblemRow| {
+        problem
+            .cure
+            .as_ref()
+            .map(|cure| (cure.kind, cure.path.clone()))
+    };
+
+    problem_part(problem, cure, move |cure| {
+        let button = cure.and_then(|(kind, path)| match kind {
+            CureKind::Dismiss => Some(dismiss_button(path)),
+            _ => cure_button(kind, path, problem),
+        });
+        button.into_any()
+    })
+}
+
+fn dismiss_button(lock: ZnodePath) -> AnyView {
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+    let permissions = expect_context::<Permissions>();
+    let path = lock.to_string();
+
+    let dismiss = move || {
+        let cluster = untrack(|| router.cluster());
+        let lock = lock.clone();
+
+        toasts.run(async move {
+            api::dismiss_problem(&cluster, lock).await?;
+            toasts.show_success("Dismissed the note.");
+            Ok(())
+        });
+    };
+
+    let disabled_reason = move || permissions.disabled_reason(&path, Permission::Mute);
+    guarded_button("problem-dismiss", "Dismiss", disabled_reason, dismiss)
+}
+
+/// The cure for the problem of a queue, for the page of that queue.
+pub(crate) fn queue_cure(queue: ZnodePath) -> AnyView {
+    let problems = expect_context::<OpenProblems>();
+    let is_cure =
+        move |problem: &ProblemRow| problem.cure.as_ref().is_some_and(|cure| cure.path == queue);
+    cure(Memo::new(move |_| problems.find(&is_cure)))
+}
+
+/// The worst problem, at the top of the Overview.
+pub(crate) fn problem_banner(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let level = move || {
+        let problem = problem.read();
+        problem.as_ref().map_or(Level::Ok, problem_level)
+    };
+    let href = move || Some(router.href(page_of(problem.read().as_ref()?)));
+
+    let banner = move || {
+        view! {
+            <section class="section first deadlocks" aria-label="Worst problem">
+                <div class=move || format!("deadlock problem-banner is-{}", level_class(level())) data-testid="problem-banner">
+                    {dynamic(move || level_mark(level()))}
+                    <div class="grow">
+                        <p class="deadlock-head"><span class="strong">{text_of(problem, |problem| problem.title.clone())}</span></p>
+                        <p>{problem_summary(problem)}</p>
+                        {dynamic(move || finding_note(&problem.read().as_ref()?.finding))}
+                    </div>
+                    <div class="deadlock-actions">
+                        {cure(problem)}
+                        <a class="button small" href=href>"Show details"</a>
+                    </div>
+                </div>
+            </section>
+        }
+    };
+
+    when(move || problem.read().is_some(), banner).into_any()
+}
+
+pub(super) fn report_button(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+    let key = text_of(problem, |problem| problem.key.to_string());
+
+    let copy = move || {
+        let cluster = untrack(|| router.cluster());
+        let request = ProblemRequest {
+            key: key.get_untracked(),
+            at: untrack(|| router.route()?.moment()),
+        };
+
+        toasts.run(async move {
+            let markdown = api::problem_markdown(&cluster, &request).await?;
+            copy_text(toasts, &markdown, "Copied the report as Markdown.").await;
+            Ok(())
+        });
+    };
+
+    guarded_button("problem-copy-report", "Copy report", || None, copy)
+}
+
+pub(super) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
+    let (level, message) = match write_clipboard(text).await {
+        true => (Level::Ok, confirmation),
+        false => (Level::Warn, "The browser did not allow this page to copy."),
+    };
+    toasts.show_message(level, message.to_owned());
+}

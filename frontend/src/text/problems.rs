@@ -1,0 +1,32 @@
+//! The titles of problems.
+
+use zooscope_protocol::FindingCode;
+
+/// A title of at most five words.
+pub fn problem_name(code: FindingCode) -> String {
+    let name = match code {
+        FindingCode::ContendersGiveUp => "contenders give up",
+        FindingCode::PublishedLeaderDiffers => "leader is not first",
+        FindingCode::ReleasedHolderAlive => "released holder may run",
+        FindingCode::WatchesSuccessor => "waiter watches wrong znode",
+        other => other.names().0,
+    };
+
+    let mut letters = name.chars();
+    let initial = letters.next().unwrap_or_default().to_ascii_uppercase();
+    format!("{initial}{}", letters.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::IntoEnumIterator as _;
+
+    use super::*;
+
+    #[test]
+    fn problem_names_have_at_most_five_words() {
+        for name in FindingCode::iter().map(problem_name) {
+            assert!(name.split(' ').count() <= 5, "{name}");
+        }
+    }
+}
