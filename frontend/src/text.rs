@@ -291,7 +291,7 @@ pub fn many(count: u64, one: &str, several: &str) -> String {
 
 pub fn needs_confirm(expected: &str, typed: &str) -> String {
     if typed.trim().is_empty() {
-        format!("Type {expected} to confirm.")
+        "Not confirmed yet.".to_owned()
     } else {
         format!("The text is not {expected} yet.")
     }

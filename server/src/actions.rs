@@ -8,6 +8,7 @@
 
 mod acl;
 mod approvals;
+mod ceremony;
 mod change;
 mod commit_marker;
 mod digest_key;
@@ -283,7 +284,7 @@ impl ActionContext {
     ) -> Result<Vec<Permit>, ExecuteError> {
         let plan = &attempt.plan;
         let confirmed = plan.confirmation().accepts(&request.confirm);
-        if plan.always_needs_confirmation() && !confirmed {
+        if self.is_final(plan) && !confirmed {
             let prompt = plan
                 .confirmation()
                 .what
@@ -291,6 +292,10 @@ impl ActionContext {
                 .copied()
                 .unwrap_or(Prompt::Unknown);
             return Err(Refusal::from(OperationRefusal::WrongConfirmation { prompt }).into());
+        }
+
+        if self.requirements(plan).reason && request.reason.trim().is_empty() {
+            return Err(Refusal::from(RequestRefusal::InvalidReason).into());
         }
 
         // Check before authorizing, so that a refusal does not use up the rate limit. `start` checks again.
@@ -452,21 +457,23 @@ impl ActionContext {
     }
 
     fn redacted_plan(&self, plan: &ReviewedPlan) -> OperationPlanBody {
+        let requirements = self.requirements(plan);
+
         match plan {
-            ReviewedPlan::Action(plan, requirements) => {
+            ReviewedPlan::Action(plan, _) => {
                 let mut plan = Plan::clone(plan);
                 self.redact_plan(&mut plan);
 
                 OperationPlanBody {
                     plan: plan.into(),
-                    requirements: requirements.clone(),
+                    requirements,
                 }
             }
             ReviewedPlan::Job(job) => OperationPlanBody {
                 plan: job
                     .redacted_plan(&job.visibility(&self.app, &self.principal))
                     .into(),
-                requirements: job.requirements.clone().into(),
+                requirements,
             },
         }
     }
@@ -516,7 +523,7 @@ fn check_live(revision: &Revision) -> Result<(), Refusal> {
 }
 
 fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {
-    if !(3..=500).contains(&request.reason.trim().chars().count()) {
+    if !matches!(request.reason.trim().chars().count(), 0 | 3..=500) {
         return Err(RequestRefusal::InvalidReason.into());
     }
 

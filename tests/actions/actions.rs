@@ -68,7 +68,7 @@ async fn stale_or_unconfirmed_plan_is_refused() {
         RefusalCode::NotConfirmed
     );
     assert_eq!(
-        refusal_after(|execute| execute.reason = "  ".into()).await,
+        refusal_after(|execute| execute.reason = " x ".into()).await,
         RefusalCode::NoReason
     );
     assert_eq!(

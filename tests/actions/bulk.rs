@@ -32,12 +32,6 @@ async fn bulk_skips_changed_items() {
     );
     assert_eq!(plan.confirm.expected, "130");
 
-    let wrong = console
-        .start_bulk(&plan.digest, &confirmation("129", "k"))
-        .await
-        .unwrap_err();
-    assert_eq!(wrong.code, RefusalCode::NotConfirmed);
-
     // Two items are consumed during the review, and one is changed.
     let mut poison = console.wait_for_items("/bulk/queue", 190).await;
     poison.retain(|item| item.preview.0.starts_with(b"poison"));

@@ -11,7 +11,7 @@ use zooscope_protocol::action::{ExecutionResult, Restore};
 use zooscope_protocol::api::{ExecuteRequest, PermissionsBody, UserBody};
 use zooscope_protocol::audit::{AuditKind, AuditOutcome, AuditPage};
 use zooscope_protocol::operation::{
-    Operation, OperationBody, OperationState, PlanWithRequirements,
+    Operation, OperationBody, OperationPlanBody, OperationState, PlanWithRequirements, Requirements,
 };
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
 
@@ -565,4 +565,85 @@ async fn denial_applies_to_actions_without_path() {
         audit.items.iter().all(|entry| entry.subject == "local:bob"),
         "{audit:?}"
     );
+}
+
+#[tokio::test]
+async fn only_final_actions_need_a_typed_name() {
+    let rules = "[[policy]]\npath = '/final/**'\ndeny = { admin = ['restore'] }\n";
+    let fixture = Fixture::start_with_rules(rules).await;
+    let client = fixture.client().await;
+    let bob = fixture.console.sign_in("bob").await;
+
+    for (path, can_undo) in [("/final/a", false), ("/open/a", true)] {
+        zookeeper::put(&client, path, b"data").await;
+        let delete = Action::Delete(bob.wait_for_target(path).await);
+        let PlanWithRequirements { plan, requirements } =
+            plan_with_requirements(&bob, &delete).await;
+        assert_eq!(
+            (requirements.undo, requirements.typed),
+            (can_undo, !can_undo)
+        );
+        assert!(!requirements.reason && !requirements.one_click);
+
+        let bare = ExecuteRequest {
+            idempotency_key: format!("bare-{can_undo}"),
+            ..ExecuteRequest::default()
+        };
+        if !can_undo {
+            assert_eq!(
+                execution_error(&bob, &plan, &bare).await,
+                RefusalCode::NotConfirmed
+            );
+            continue;
+        }
+
+        let audit_id = bob.execute(&plan.digest, &bare).await.unwrap().audit_id;
+        let undo = plan_with_requirements(&bob, &Action::Restore(Restore { audit_id })).await;
+        assert!(undo.requirements.one_click);
+    }
+}
+
+#[tokio::test]
+async fn only_production_needs_a_reason_for_a_copy() {
+    for is_production in [false, true] {
+        let cluster = format!("production = {is_production}\n");
+        let rules = "[[policy]]\npath = '/final/**'\ndeny = { admin = ['restore'] }\n";
+        let fixture = Fixture::start_with_users("", rules, &cluster).await;
+        let client = fixture.client().await;
+        let bob = fixture.console.sign_in("bob").await;
+        for path in ["/source/a", "/used/b"] {
+            zookeeper::put(&client, path, b"data").await;
+        }
+
+        for (to, is_empty, can_undo) in [
+            ("/used", false, true),
+            ("/final/new", true, false),
+            ("/new", true, true),
+        ] {
+            let copy = json!({"type": "copy", "from": {"path": "/source"}, "to": to});
+            let reply = bob.post("/clusters/test/plans", &copy).await;
+            let PlanWithRequirements { plan, requirements }: OperationPlanBody =
+                reply.result().unwrap();
+
+            let expected = Requirements {
+                reason: is_production,
+                typed: !can_undo,
+                undo: can_undo,
+                one_click: is_empty && can_undo && !is_production,
+                ..Requirements::default()
+            };
+            assert_eq!(requirements, expected, "{to}");
+
+            let bare = ExecuteRequest {
+                idempotency_key: plan.digest[..32].to_owned(),
+                ..ExecuteRequest::default()
+            };
+            let refusal = bob.start_bulk(&plan.digest, &bare).await.err();
+            let expected = match can_undo {
+                true => is_production.then_some(RefusalCode::NoReason),
+                false => Some(RefusalCode::NotConfirmed),
+            };
+            assert_eq!(refusal.map(|refusal| refusal.code), expected, "{to}");
+        }
+    }
 }

@@ -6,7 +6,7 @@ use harness::bulk::{bulk_deletion, restore_job};
 use harness::queue_fixture::refusal_code;
 use harness::tree::read_tree;
 use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT};
-use harness::{ApiClient, Console, Fixture, TIMEOUT, confirmation, eventually};
+use harness::{ApiClient, Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_protocol::action::{Create, CreateMode, ExecutionResult, Restore, SetData};
@@ -256,11 +256,6 @@ async fn subtree_is_deleted_only_as_reviewed() {
 
     let delete = Action::DeleteTree(target);
     let plan = console.plan(&delete).await.unwrap();
-    let unconfirmed = console
-        .execute(&plan.digest, &confirmation("", "none"))
-        .await
-        .unwrap_err();
-    assert_eq!(unconfirmed.code, RefusalCode::NotConfirmed);
 
     let executed = execute_with_concurrent_change(
         console,

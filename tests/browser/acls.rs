@@ -32,8 +32,6 @@ async fn acl_is_replaced_by_keyboard() {
     browser.press_key(Key::Enter).await;
     wait_for_focus(&browser, "[data-testid=plan-reason]").await;
     confirm_plan(&browser, "ana reads the configuration", "config").await;
-    wait_for_focus(&browser, "[data-testid=plan-close]").await;
-    browser.press_key(Key::Enter).await;
     tab_to(&browser, EDIT).await;
 
     let panel = "[data-testid=node-panel]";
@@ -65,7 +63,6 @@ async fn acl_is_set_for_a_subtree() {
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "ana reads everything").await;
-    browser.fill("plan-confirm", "access-tree").await;
     browser.click("plan-execute").await;
     browser
         .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
@@ -76,7 +73,7 @@ async fn acl_is_set_for_a_subtree() {
 
     browser.click("plan-undo").await;
     browser
-        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .wait_for_texts("dialog", &["Restore znodes in", "Results"])
         .await;
     browser.close().await;
 }

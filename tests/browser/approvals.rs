@@ -32,6 +32,7 @@ async fn request_approval(browser: &Browser, reason: &str) -> String {
     browser.click_selector(RELEASE_BUTTON).await;
     browser.wait_for_text(PLAN_DIALOG, "second person").await;
     browser.fill("plan-reason", reason).await;
+    browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
     browser.wait_for_text(EXECUTE, "Ask for approval").await;
     browser.click("plan-execute").await;
@@ -220,9 +221,8 @@ async fn request_about_a_znode_links_to_the_tree() {
 }
 
 /// Fills in the open dialog of a job, and asks for approval.
-async fn request_job(requester: &Browser, reason: &str, confirmation: &str) {
+async fn request_job(requester: &Browser, reason: &str) {
     requester.fill("plan-reason", reason).await;
-    requester.fill("plan-confirm", confirmation).await;
     requester.wait_for_text(EXECUTE, "Ask for approval").await;
     requester.click("plan-execute").await;
     requester
@@ -259,7 +259,7 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
     bob.click("item-mark").await;
     bob.click("bulk-all").await;
     bob.click("bulk-delete").await;
-    request_job(&bob, "nobody reads these", "120").await;
+    request_job(&bob, "nobody reads these").await;
     check_appearance(&bob, "job-waiting").await;
 
     eve.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "120")
@@ -284,7 +284,6 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
     .await;
     bob.wait_for_attribute(REQUEST, "data-state", "approved")
         .await;
-    bob.fill("plan-confirm", "120").await;
 
     // The job waits before the second of its three batches.
     console.arm_failpoint("batch", 2);
@@ -315,7 +314,7 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
     bob.click("plan-undo").await;
     bob.wait_for_attribute("dialog [data-testid=bulk-plan]", "data-count", "100")
         .await;
-    request_job(&bob, "the wrong queue", "queue").await;
+    request_job(&bob, "the wrong queue").await;
     approve_job(&eve, &["Restore znodes in", "the wrong queue"]).await;
 
     bob.wait_until_enabled(EXECUTE, true).await;
@@ -353,7 +352,6 @@ async fn job_that_starts_without_the_stream_is_followed() {
     let fixture = start_with_users(RULES).await;
     let bob = review_deletion(&fixture, "/one/queue").await;
     bob.fill("plan-reason", "nobody reads these").await;
-    bob.fill("plan-confirm", "3").await;
     bob.wait_until_enabled(EXECUTE, true).await;
 
     // No frame can be read from the click on, but HTTP still works.
@@ -381,7 +379,7 @@ async fn job_that_starts_without_the_stream_is_followed() {
 async fn discarded_request_for_a_job_is_planned_again() {
     let fixture = start_with_users(RULES).await;
     let bob = review_deletion(&fixture, "/two/queue").await;
-    request_job(&bob, "nobody reads these", "3").await;
+    request_job(&bob, "nobody reads these").await;
     bob.click("plan-cancel").await;
 
     let eve = fixture.console.sign_in("eve").await;
@@ -395,7 +393,6 @@ async fn discarded_request_for_a_job_is_planned_again() {
     .await;
     bob.wait_for_attribute(REQUEST, "data-state", "approved")
         .await;
-    bob.fill("plan-confirm", "3").await;
 
     // A reload of the policy removes the request, as its expiry does.
     let rule = "[[policy]]\npath = '/other/**'\nrequire = { reason = true }\n";
@@ -405,7 +402,7 @@ async fn discarded_request_for_a_job_is_planned_again() {
     bob.click("plan-execute").await;
 
     bob.click("plan-look-again").await;
-    request_job(&bob, "still nobody", "3").await;
+    request_job(&bob, "still nobody").await;
 
     // The browser logs the refusal of the old plan.
     bob.clear_console_errors().await;

@@ -62,12 +62,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     wait_for_focus(&browser, "[data-testid=plan-reason]").await;
     check_appearance(&browser, "bulk").await;
     browser.fill("plan-reason", "they break the worker").await;
-    assert!(
-        !browser.is_enabled("[data-testid=plan-execute]").await,
-        "the confirmation is missing"
-    );
 
-    browser.fill("plan-confirm", "3").await;
     browser.click("plan-execute").await;
     browser
         .wait_for_attribute(PROGRESS, "data-state", "done")
@@ -120,7 +115,6 @@ async fn replay_all_letters(browser: &Browser) {
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "the worker is fixed").await;
-    browser.fill("plan-confirm", "3").await;
     browser.click("plan-execute").await;
     browser
         .wait_for_attribute(PROGRESS, "data-state", "done")

@@ -85,6 +85,7 @@ async fn lost_connection_is_shown_and_recovers() {
     let bob = kazoo.report().await.get("bob").unwrap().session.clone();
     assert_ne!(bob, session);
     browser.fill("plan-reason", "it is stuck").await;
+    browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
     browser.wait_until_enabled(EXECUTE, true).await;
     proxy.cut();

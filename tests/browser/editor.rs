@@ -72,7 +72,6 @@ async fn changes_of_two_users_are_merged() {
     browser.wait_for_text(DIFF, r#""timeout_ms":5000"#).await;
     browser.click("editor-review").await;
     confirm_plan(&browser, "both are needed", "").await;
-    browser.click("plan-close").await;
     wait_for_data(&client, PATH, json(100, 5, 5000)).await;
     browser.wait_until_gone(EDITOR).await;
     browser.close().await;

@@ -124,7 +124,6 @@ async fn change_event_opens_its_diff() {
         .click_selector(&format!("{CHANGE} [data-testid=restore-value]"))
         .await;
     confirm_plan(&browser, "the first limit was right", "").await;
-    browser.click("plan-close").await;
     assert_eq!(client.get_data(PATH).await.unwrap().0, b"max=1\nmin=0\n");
 
     browser

@@ -14,6 +14,7 @@ const MAX_MEDIAN_LATENCY: Duration = Duration::from_millis(500);
 
 pub(crate) const CONNECTION_STATE: &str = "[data-testid=connection-state]";
 pub(crate) const RELEASE_BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
+const FORCE: &str = "[data-testid=plan-option-force]";
 pub(crate) const EXECUTE: &str = "[data-testid=plan-execute]";
 /// Shown if the plan has changed since the dialog was opened.
 pub(crate) const CHANGED: &str = "[data-testid=plan-changed]";
@@ -71,26 +72,51 @@ pub(crate) async fn plan_text(browser: &Browser) -> String {
 /// Fills in the plan dialog, executes the plan, and returns the audit id.
 pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: &str) -> String {
     browser.fill("plan-reason", reason).await;
-    if !confirmation.is_empty() {
+    if browser.count(FORCE).await > 0 {
+        browser.click_selector(FORCE).await;
+    }
+    if needs_confirmation(browser).await {
         browser.fill("plan-confirm", confirmation).await;
     }
 
     browser.click("plan-execute").await;
-    browser
-        .wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
-    browser
-        .attribute("[data-testid=audit-id]", "data-id")
-        .await
-        .unwrap()
+    wait_until_done(browser).await
+}
+
+async fn needs_confirmation(browser: &Browser) -> bool {
+    browser.count("[data-testid=plan-confirm]").await > 0
+}
+
+/// Returns the audit id from the result, which is in the dialog or in the newest toast.
+async fn wait_until_done(browser: &Browser) -> String {
+    browser.wait_until_gone(EXECUTE).await;
+
+    let result = match browser.count(PLAN_DIALOG).await {
+        0 => "[data-testid=toast]:last-child",
+        _ => "[data-testid=plan-outcome][data-outcome=done]",
+    };
+    let link = format!("{result} [data-testid=audit-id]");
+    browser.find(&link).await;
+    browser.attribute(&link, "data-id").await.unwrap()
+}
+
+/// Presses Undo in the newest toast, and returns the audit id of the undo.
+pub(crate) async fn undo_from_toast(browser: &Browser) -> String {
+    const NEWEST: &str = "[data-testid=toast]:last-child";
+
+    tab_to(browser, &format!("{NEWEST} [data-testid=toast-lead]")).await;
+    browser.press_key(Key::Enter).await;
+    browser.wait_for_text(NEWEST, "Restored").await;
+    wait_until_done(browser).await
 }
 
 pub(crate) async fn confirm_job(browser: &Browser) {
     browser.find_id("bulk-plan").await;
-    let confirmation = browser.text(&format!("{PLAN_DIALOG} .expected")).await;
-
     browser.fill("plan-reason", "a test").await;
-    browser.fill("plan-confirm", &confirmation).await;
+    if needs_confirmation(browser).await {
+        let confirmation = browser.text(&format!("{PLAN_DIALOG} .expected")).await;
+        browser.fill("plan-confirm", &confirmation).await;
+    }
     browser.click("plan-execute").await;
 }
 
@@ -183,13 +209,11 @@ pub(crate) async fn type_into(browser: &Browser, id: &str, text: &str) {
 /// Fills in the plan dialog and executes the plan, with the keyboard alone.
 pub(crate) async fn execute_by_keyboard(browser: &Browser, confirmation: &str) {
     type_into(browser, "plan-reason", "a test").await;
-    if !confirmation.is_empty() {
+    if needs_confirmation(browser).await {
         type_into(browser, "plan-confirm", confirmation).await;
     }
     press(browser, "plan-execute").await;
-    browser
-        .wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
+    wait_until_done(browser).await;
 }
 
 pub(crate) async fn close_plan(browser: &Browser) {
@@ -199,8 +223,11 @@ pub(crate) async fn close_plan(browser: &Browser) {
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 
+/// Does nothing if the result was a toast.
 pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
-    browser.press_key(Key::Escape).await;
+    if browser.count(PLAN_DIALOG).await > 0 {
+        browser.press_key(Key::Escape).await;
+    }
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 

@@ -7,8 +7,8 @@ use serde_json::json;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, click_in_row, close_plan, confirm_plan, open_screen, plan_text,
-    row_paths, row_selector, session_suffix, wait_for_focus, wait_for_rows,
+    CHANGED, EXECUTE, click_in_row, close_plan, confirm_plan, open_screen, plan_text, row_paths,
+    row_selector, session_suffix, wait_for_focus, wait_for_rows,
 };
 
 const QUEUE: &str = "/items/mail";
@@ -73,7 +73,6 @@ async fn item_is_added_moved_deleted_and_restored() {
     click_in_row(&browser, "item", &head, "item-menu-button").await;
     browser.click("item-delete").await;
     let audit_id = confirm_plan(&browser, "obsolete", &head).await;
-    browser.click("plan-close").await;
     browser.wait_until_gone(&row_selector("item", &head)).await;
     open_screen(
         &browser,
@@ -87,7 +86,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     check_appearance(&browser, "restore").await;
     confirm_plan(&browser, "deleted by mistake", &head).await;
     check_appearance(&browser, "restored").await;
-    assert_eq!(browser.count(OUTCOME).await, 1);
+    browser.wait_for_text(".toasts", "Restored").await;
 
     let restored = observer
         .get_data(&format!("{QUEUE}/{head}"))
@@ -142,7 +141,7 @@ async fn item_is_requeued_unless_taken() {
     click_in_row(&browser, "item", &items[0], "requeue-button").await;
     let plan = plan_text(&browser).await;
     assert!(plan.contains(&format!("{ENTRIES}/{}", items[0])), "{plan}");
-    assert!(!browser.is_enabled(EXECUTE).await, "a reason is missing");
+    browser.wait_until_enabled(EXECUTE, true).await;
 
     let confirmations = browser.count("[data-testid=plan-confirm]").await;
     assert_eq!(

@@ -56,6 +56,8 @@ async fn lock_is_released_by_keyboard() {
     // Keyboard shortcuts are disabled behind a dialog.
     tab_to(&browser, "[data-testid=plan-reason]").await;
     browser.type_keys("gq by keyboard?").await;
+    tab_to(&browser, "[data-testid=plan-option-force]").await;
+    browser.type_keys(" ").await;
     tab_to(&browser, "[data-testid=plan-confirm]").await;
     browser.type_keys("lock").await;
     tab_to(&browser, "[data-testid=plan-execute]").await;
@@ -228,8 +230,7 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         execute_by_keyboard(&browser, &name).await;
         assert!(client.check_stat(&path).await.unwrap().is_none());
 
-        press(&browser, "plan-undo").await;
-        execute_by_keyboard(&browser, &name).await;
+        crate::helpers::undo_from_toast(&browser).await;
         wait_for_data(&client, &path, b"host=b\r\nport=10").await;
         wait_for_data(&client, &format!("{path}/child"), b"").await;
         close_plan_by_keyboard(&browser).await;

@@ -144,6 +144,7 @@ async fn cancelled_release_ignores_a_late_step_up() {
     let sign_in_is_old = tokio::time::sleep(Duration::from_secs(5));
     browser.click_selector(RELEASE_BUTTON).await;
     browser.fill("plan-reason", "the worker hangs").await;
+    browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
     sign_in_is_old.await;
     browser.click("plan-execute").await;

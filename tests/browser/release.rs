@@ -51,9 +51,24 @@ async fn released_lock_passes_to_next_waiter() {
     );
     assert_dialog_fits_screen(&browser).await;
 
-    browser.fill("plan-confirm", "lock").await;
     browser
-        .wait_for_exact_text(MISSING, "Enter a reason.")
+        .wait_for_exact_text(MISSING, "Choose an option.")
+        .await;
+    browser
+        .wait_for_exact_text("[data-testid=plan-cluster]", harness::console::CLUSTER)
+        .await;
+    browser
+        .wait_for_text("[data-testid=plan-options]", "Stop its process")
+        .await;
+    let dialog = browser.text(PLAN_DIALOG).await;
+    let (summary, _) = dialog.split_once("Technical details").unwrap();
+    assert!(summary.split_whitespace().count() <= 60, "{summary}");
+
+    browser.click("plan-option-force").await;
+    browser.fill("plan-confirm", "lock").await;
+    browser.fill("plan-reason", "x").await;
+    browser
+        .wait_for_exact_text(MISSING, "A reason needs at least 3 characters.")
         .await;
     browser
         .fill("plan-reason", "stuck since the deployment")
@@ -140,6 +155,7 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     browser.click_selector(RELEASE_BUTTON).await;
     plan_text(browser).await;
     browser.fill("plan-reason", "stuck again").await;
+    browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
     browser.wait_until_enabled(EXECUTE, true).await;
     kazoo.release("bob").await.unwrap();

@@ -141,6 +141,7 @@ async fn browser_keeps_no_secrets() {
     tokio::time::sleep(std::time::Duration::from_secs(5)).await;
     browser.click_selector(RELEASE_BUTTON).await;
     browser.fill("plan-reason", "it hangs").await;
+    browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
     browser.click("plan-execute").await;
     browser.fill("prove-password", PASSWORD).await;

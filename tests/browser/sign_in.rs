@@ -235,6 +235,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     browser
         .fill("plan-reason", "the payment worker hangs")
         .await;
+    browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
     browser.wait_for_text(PLAN_DIALOG, "Enter a ticket.").await;
 

@@ -34,7 +34,12 @@ async fn large_subtree_is_deleted_and_restored_as_a_job() {
     assert!(client.check_stat("/undo/large").await.unwrap().is_none());
 
     browser.click("plan-undo").await;
-    run_job(&browser).await;
+    browser
+        .wait_for_texts("dialog", &["Restore znodes in", "Results"])
+        .await;
+    browser
+        .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
+        .await;
     assert!(read_tree(&client, "/undo/large").await == before);
     browser.close().await;
 }
@@ -60,7 +65,7 @@ async fn deletion_without_an_undo_says_so_first() {
     browser.click_selector(MENU_BUTTON).await;
     browser.click("znode-delete").await;
     browser
-        .wait_for_text("[data-testid=plan-no-undo]", "cannot be undone")
+        .wait_for_text("dialog [data-code=no_undo]", "cannot be undone")
         .await;
     browser
         .wait_for_text("dialog [data-testid=preview]", "the only copy")
@@ -128,8 +133,7 @@ async fn odd_names_are_listed_deleted_and_restored() {
     let deletion = confirm_plan(&browser, "a test", "odd").await;
     assert!(client.check_stat("/odd").await.unwrap().is_none());
 
-    browser.click("plan-undo").await;
-    let undo = confirm_plan(&browser, "a test", "odd").await;
+    let undo = crate::helpers::undo_from_toast(&browser).await;
     assert!(client.check_stat(&long).await.unwrap().is_some());
 
     open_screen(&browser, &fixture.console, &format!("audit?id={undo}")).await;

@@ -115,7 +115,7 @@ pub(crate) fn freeze_dialog(
                 >
                     {title}
                 </button>
-                <span class="soft" aria-live="polite">{dynamic(move || missing().then_some("Enter a reason."))}</span>
+                <span class="soft" aria-live="polite">{dynamic(move || missing().then_some("Enter a reason of at least 3 characters."))}</span>
             </div>
         </form>
     };

@@ -10,6 +10,7 @@ use crate::components::{
     EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark,
     path_text,
 };
+use crate::router::{Page, Router};
 use crate::state::{ToastAction, Toasts};
 
 /// The attributes of a `dialog` element.
@@ -162,9 +163,18 @@ pub(crate) fn card_dialog(
     )
 }
 
+#[derive(Clone, Copy)]
+pub(crate) struct InputLabels {
+    pub(crate) title: &'static str,
+    pub(crate) submit_label: &'static str,
+}
+
 /// Asks for the input of an action on `path`, and passes it to `review` on submit. `name` is the prefix of the test IDs.
 pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
-    title: &'static str,
+    InputLabels {
+        title,
+        submit_label,
+    }: InputLabels,
     name: &str,
     path: String,
     input: Memo<Result<T, String>>,
@@ -192,7 +202,7 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
                     data-testid=format!("{name}-review")
                     prop:disabled=move || error.read().is_some()
                 >
-                    "Review…"
+                    {submit_label}
                 </button>
                 <span class="soft" aria-live="polite">{dynamic(move || error.get())}</span>
             </div>
@@ -214,7 +224,8 @@ pub(crate) fn dialog_section(title: &'static str, content: impl IntoView + 'stat
 
 /// The title with the path and the environment of the cluster.
 pub(crate) fn review_head(title: &'static str, path: &str, close: impl Fn() + 'static) -> AnyView {
-    let title = view! { <h2><span>{title}</span> <span class="mono">{path_text(path)}</span> <EnvironmentLabel/></h2> };
+    let cluster = untrack(|| expect_context::<Router>().cluster());
+    let title = view! { <h2><span>{title}</span> <span class="mono">{path_text(path)}</span> <span class="chip" data-testid="plan-cluster">{cluster}</span> <EnvironmentLabel/></h2> };
     dialog_head(title, close)
 }
 
@@ -242,6 +253,7 @@ fn restore_focus(before: Option<web_sys::Element>) {
 #[component]
 pub(crate) fn ToastList() -> impl IntoView {
     let toasts = expect_context::<Toasts>();
+    let router = expect_context::<Router>();
     let ids = move || {
         toasts
             .shown
@@ -264,9 +276,14 @@ pub(crate) fn ToastList() -> impl IntoView {
             view! { <button type="button" class="link" data-testid="toast-lead" on:click=press>{label}</button> }
         });
 
+        let audit = toast.audit_id.map(|id| {
+            let href = untrack(|| router.href(Page::Audit(Some(id.clone()))));
+            view! { <a class="link" href=href data-testid="audit-id" data-id=id>"Audit"</a> }
+        });
+
         Some(view! {
             <div class=format!("toast {}", level_class(toast.level)) data-testid="toast">
-                {level_mark(toast.level)} <span>{toast.message}</span> {action}
+                {level_mark(toast.level)} <span>{toast.message}</span> {action} {audit}
                 <button type="button" class="icon-button" aria-label="Dismiss" on:click=move |_| toasts.dismiss(id)>
                     {icon(Icon::CLOSE)}
                 </button>

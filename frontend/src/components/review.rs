@@ -5,13 +5,14 @@ mod approval;
 mod changes;
 mod form;
 mod job;
+mod options;
 mod plan_view;
 mod target;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::RefusalCode;
 use zooscope_protocol::operation::{Operation, OperationPlanBody};
+use zooscope_protocol::{ActionKind, RefusalCode};
 
 use crate::api::ApiError;
 use crate::components::review::approval::{approval_status, matching_approval};
@@ -33,6 +34,8 @@ struct Dialog {
     review: StoredValue<Review>,
     stage: RwSignal<Stage>,
     fields: ConfirmFields,
+    /// Whether the user has chosen the release by force.
+    is_forced: RwSignal<bool>,
     idempotency_key: StoredValue<String>,
     /// After a change, this is the new plan.
     shown_plan: Memo<Option<OperationPlanBody>>,
@@ -108,6 +111,7 @@ impl Dialog {
             reviews: expect_context(),
             stage,
             fields,
+            is_forced: RwSignal::new(false),
             idempotency_key: StoredValue::new(api::new_idempotency_key()),
             shown_plan,
             has_changed: Memo::new(move |_| {
@@ -118,9 +122,30 @@ impl Dialog {
         };
 
         if matches!(*stage.read_untracked(), Stage::Planning) {
-            dialog.plan();
+            dialog.start();
         }
         dialog
+    }
+
+    /// Requests the first plan, and executes it at once if it needs no review.
+    fn start(self) {
+        let is_copy = matches!(&*self.review.read_value(), Review::Action(review) if review.action.kind() == ActionKind::Copy);
+        let may_skip_review = self.reviews.take_is_undo() || is_copy;
+
+        spawn_local(async move {
+            request_plan(self.stage, self.review).await;
+
+            let is_one_click =
+                |stage: &Stage| matches!(stage, Stage::Ready(body) if body.requirements.one_click);
+            if may_skip_review && self.stage.try_with_untracked(is_one_click) == Some(true) {
+                self.execute();
+            }
+        });
+    }
+
+    fn undo(self, review: Review) {
+        self.close();
+        self.reviews.undo(review);
     }
 
     fn plan(self) {
@@ -139,7 +164,11 @@ impl Dialog {
         let next = match self.stage.get_untracked() {
             // Only the input was refused, so the typed confirmation stays.
             Stage::NotExecuted(plan, _) => return self.stage.set(Stage::Ready(plan)),
-            Stage::Changed(_, Ok(new)) => Stage::Ready(new),
+            // A refusal has the new plan, but not its requirements.
+            Stage::Changed(_, Ok(new)) => {
+                self.plan();
+                Stage::Ready(new)
+            }
             _ => {
                 self.plan();
                 Stage::Planning

@@ -266,7 +266,7 @@ fn table_head(
     });
 
     let (preview, taken) = if is_dead_letter_queue {
-        ("Reason", "Set aside")
+        ("Reason", "Moved here")
     } else {
         ("Data", "Taken by")
     };
@@ -607,7 +607,7 @@ fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
             <dd class="prose">{escape_invisible(&letter.reason)}</dd>
             <dt>"From"</dt>
             <dd>{path_links(letter.origin.as_str())}</dd>
-            <dt>"Set aside"</dt>
+            <dt>"Moved here"</dt>
             <dd>{date_and_time(letter.at)}</dd>
             <dt>"By"</dt>
             <dd>{escape_invisible(&letter.by)}</dd>

@@ -7,7 +7,7 @@ use zooscope_protocol::compare::{FolderUpload, TreeSource, Upload};
 use zooscope_protocol::{Action, ActionKind, Bytes, ZnodePath};
 
 use crate::api::ApiError;
-use crate::components::{PathField, Submission, dynamic, input_dialog, when};
+use crate::components::{InputLabels, PathField, Submission, dynamic, input_dialog, when};
 use crate::lists::join_path;
 use crate::router::{Page, Route, Router};
 use crate::state::{Reviews, Stream};
@@ -143,12 +143,29 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
         {options.view(kind)}
     };
 
+    // A copy to an empty path may start without a review.
+    let submit_label = if kind == ActionKind::Copy {
+        "Copy"
+    } else {
+        "Review…"
+    };
     let title = match kind {
         ActionKind::Import => "Import",
         ActionKind::Move => "Move or rename",
         _ => "Copy",
     };
-    input_dialog(title, "transfer", subtitle, request, review, close, content)
+    input_dialog(
+        InputLabels {
+            title,
+            submit_label,
+        },
+        "transfer",
+        subtitle,
+        request,
+        review,
+        close,
+        content,
+    )
 }
 
 /// A file goes into the directory, unless it is an export of a directory with the same name.

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::{
-    EffectCode, ExecutionResult, ExpectedZnode, OperationPlan, Transaction,
+    ExecutionResult, ExpectedZnode, OperationPlan, Restore, Transaction,
 };
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
+use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{
     Action, ActionKind, Item, Member, Node, Outcome, RefusalCode, RevisionId, ZnodePath,
 };
@@ -331,6 +332,8 @@ pub(crate) struct Reviews {
     pub(crate) shown_job: RwSignal<Option<String>>,
     /// The last jobs for which this page has requested approval. The console does not keep their selection.
     requested_jobs: StoredValue<Vec<RequestedJob>>,
+    /// Whether the next review comes from an Undo button.
+    is_undo_next: StoredValue<bool>,
     /// Of single actions.
     progress: RwSignal<HashMap<ActionTarget, Progress>>,
     router: Router,
@@ -358,6 +361,7 @@ impl Reviews {
             open: RwSignal::new(None),
             shown_job: RwSignal::new(None),
             requested_jobs: StoredValue::new(Vec::new()),
+            is_undo_next: StoredValue::new(false),
             progress,
             router,
             toasts,
@@ -379,6 +383,61 @@ impl Reviews {
     /// Waits until the current dialog has closed.
     pub(crate) fn open_next(self, review: Review) {
         after_dialog_closes(move || self.open.set(Some(review)));
+    }
+
+    /// Runs an undo, without a review if the server allows that.
+    pub(crate) fn undo(self, review: Review) {
+        after_dialog_closes(move || {
+            self.is_undo_next.set_value(true);
+            self.open.set(Some(review));
+        });
+    }
+
+    /// Restores what an action has saved, or puts its dead letter back.
+    pub(crate) fn undo_action(self, done: ActionReview, result: &ExecutionResult) {
+        let (Action::DeadLetter(_), Some(path)) = (&done.action, result.created.clone()) else {
+            let audit_id = result.audit_id.clone();
+            return self.undo(Review::Action(ActionReview {
+                action: Action::Restore(Restore { audit_id }),
+                seen: None,
+                ..done
+            }));
+        };
+
+        self.toasts.run(async move {
+            let request = NodeRequest {
+                path,
+                bytes: Some(1),
+                at: None,
+            };
+            let letter: Node = api::read_part(&done.cluster, &request).await?;
+
+            let seen = expected_node(&letter);
+            self.undo(Review::Action(ActionReview {
+                action: Action::Replay(seen.target()),
+                seen: Some(seen),
+                ..done
+            }));
+            Ok(())
+        });
+    }
+
+    /// Whether the review that is being opened comes from [`Self::undo`].
+    pub(crate) fn take_is_undo(self) -> bool {
+        std::mem::take(&mut *self.is_undo_next.write_value())
+    }
+
+    /// For an action that is done.
+    fn show_result(self, review: &ActionReview, result: &ExecutionResult, can_undo: bool) {
+        let (done, outcome) = (review.clone(), result.clone());
+        let undo = can_undo.then(|| ToastAction {
+            label: "Undo",
+            run: Arc::new(move || self.undo_action(done.clone(), &outcome)),
+        });
+
+        let message = text::result_message(review.action.kind(), &review.target_name());
+        self.toasts
+            .show_result(message, undo, result.audit_id.clone());
     }
 
     fn action_review(
@@ -405,6 +464,10 @@ impl Reviews {
         stage.set(Stage::Working(plan.clone()));
         self.set_progress(&review, Some(Progress::Sent));
 
+        let can_undo = plan.requirements.undo;
+        let is_undo = review.kind() == ActionKind::Restore;
+        let ends_in_toast = (can_undo || is_undo) && plan.plan.excluded_count() == 0;
+
         spawn_local(async move {
             let next = match api::execute(review.cluster(), &plan.plan, &request).await {
                 Ok(Execution::Finished(result)) => Stage::Finished(result),
@@ -426,7 +489,15 @@ impl Reviews {
             };
             self.set_progress(&review, progress);
 
-            if let Some(unseen) = stage.try_set(next) {
+            if let (Review::Action(review), Stage::Finished(result)) = (&review, &next)
+                && result.outcome == Outcome::Done
+                && (ends_in_toast || stage.is_disposed())
+            {
+                self.show_result(review, result, can_undo);
+                if !stage.is_disposed() {
+                    self.open.set(None);
+                }
+            } else if let Some(unseen) = stage.try_set(next) {
                 self.show_toast(&review, unseen);
             }
         });
@@ -477,8 +548,8 @@ impl Reviews {
     fn show_toast(self, review: &Review, stage: Stage) {
         let heading = format!("{} {}", review.title(), review.subject());
 
-        match (review, stage) {
-            (_, Stage::Started(id)) => {
+        match stage {
+            Stage::Started(id) => {
                 let started = Review::Job(JobReview {
                     cluster: review.cluster().to_owned(),
                     kind: review.kind(),
@@ -487,13 +558,7 @@ impl Reviews {
                 });
                 self.toast_with_review(Level::Info, format!("{heading}: Started"), started);
             }
-            (Review::Action(review), Stage::Finished(result))
-                if result.outcome == Outcome::Done =>
-            {
-                let message = text::result_message(review.action.kind(), &review.target_name());
-                self.toasts.show_success(message);
-            }
-            (_, stage) => {
+            stage => {
                 if let Some(failure) = failure_message(stage) {
                     self.toasts
                         .show_message(Level::Warn, format!("{heading}: {failure}"));
@@ -599,13 +664,6 @@ fn is_input_problem(code: RefusalCode) -> bool {
             | RefusalCode::Busy
             | RefusalCode::NoAudit
     )
-}
-
-pub(crate) fn promises_undo(plan: &OperationPlan) -> bool {
-    // A job that deletes items has the warnings of their plans, but not their effects.
-    let is_promise = |code| matches!(code, EffectCode::CanBeRestored | EffectCode::ItemsDeleted);
-
-    plan.effects.iter().any(|effect| is_promise(effect.code())) && !plan.rules_out_undo()
 }
 
 pub(crate) fn expected_member(member: &Member) -> ExpectedZnode {

@@ -30,6 +30,8 @@ pub(crate) struct Toast {
     pub(crate) level: Level,
     pub(crate) message: String,
     pub(crate) action: Option<ToastAction>,
+    /// The audit entry of the action whose result it shows.
+    pub(crate) audit_id: Option<String>,
 }
 
 impl Toasts {
@@ -85,6 +87,7 @@ impl Toasts {
                 level,
                 message,
                 action,
+                audit_id: None,
             });
             let excess = shown.len().saturating_sub(MAX_TOASTS);
             shown.drain(..excess);
@@ -94,6 +97,14 @@ impl Toasts {
             set_timeout(move || self.dismiss(id), Duration::from_secs(seconds));
         }
         id
+    }
+
+    pub(crate) fn show_result(self, message: String, undo: Option<ToastAction>, audit_id: String) {
+        self.show(Level::Ok, message, undo);
+
+        if let Some(toast) = self.shown.write().last_mut() {
+            toast.audit_id = Some(audit_id);
+        }
     }
 
     pub(crate) fn dismiss(self, id: u32) {

@@ -39,7 +39,7 @@ pub fn review_title(kind: ActionKind) -> &'static str {
 pub fn execute_button(kind: ActionKind) -> &'static str {
     match kind {
         ActionKind::Requeue => "Requeue item",
-        ActionKind::Release => "Release lock",
+        ActionKind::Release => "Release by force",
         ActionKind::Revoke => "Ask holder",
         ActionKind::Evict => "Release all",
         ActionKind::Cure => "Delete znode",
@@ -68,7 +68,7 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
         ActionKind::Evict => "Released all locks of {}",
         ActionKind::Cure => "Deleted {}",
         ActionKind::GiveBack => "Returned {}",
-        ActionKind::DeadLetter => "Set aside {}",
+        ActionKind::DeadLetter => "Moved {} to dead letters",
         ActionKind::Replay => "Put back {}",
         ActionKind::Delete => "Deleted {}",
         ActionKind::DeleteTree => "Deleted {} and everything below it",
@@ -104,7 +104,7 @@ pub fn request_title(kind: ActionKind) -> &'static str {
         ActionKind::Evict => "Release all locks of a session",
         ActionKind::Cure => "Repair a lock",
         ActionKind::GiveBack => "Return an item",
-        ActionKind::DeadLetter => "Set an item aside",
+        ActionKind::DeadLetter => "Move an item to dead letters",
         ActionKind::Replay => "Put an item back",
         ActionKind::Delete => "Delete a znode",
         ActionKind::DeleteTree => "Delete a subtree",
@@ -197,8 +197,7 @@ pub fn znode_and_below(below: u64) -> String {
 }
 
 // Dead letters.
-pub const NO_DEAD_LETTERS_BODY: &str =
-    "Items that are set aside appear here until they are put back or deleted.";
+pub const NO_DEAD_LETTERS_BODY: &str = "Dead letters stay here until they are put back or deleted.";
 
 // Bulk actions.
 pub const BULK_JOB_UNKNOWN: &str = "The console no longer tracks this job. It may have restarted. See the audit log for the results.";
@@ -255,7 +254,7 @@ pub fn bulk_button(action: &BulkAction, count: u32) -> String {
     match action {
         BulkAction::Requeue { .. } => format!("Requeue {items}"),
         BulkAction::GiveBack { .. } => format!("Return {items}"),
-        BulkAction::DeadLetter {} => format!("Set {items} aside"),
+        BulkAction::DeadLetter {} => format!("Move {items} to dead letters"),
         BulkAction::Replay {} => format!("Put {items} back"),
         BulkAction::Delete {} => format!("Delete {}", many(count.into(), "znode", "znodes")),
         BulkAction::SetAcl { .. } => format!("Replace {}", many(count.into(), "ACL", "ACLs")),

@@ -80,7 +80,7 @@ pub fn environment(environment: &Environment) -> Option<String> {
 pub fn environment_hint(environment: &Environment) -> String {
     let label = self::environment(environment).unwrap_or_default();
     if environment.production {
-        format!("{label}: every action needs a reason and a confirmation.")
+        format!("{label}: every action needs a reason.")
     } else {
         format!("Environment: {label}")
     }

@@ -27,7 +27,7 @@ pub struct Authorizer {
     read_only: bool,
     /// Without an audit log, nothing can be muted or frozen.
     has_audit_log: bool,
-    /// In these clusters, actions need a reason and a typed confirmation.
+    /// In these clusters, actions need a reason.
     production_clusters: BTreeSet<String>,
     /// Applies to each user in addition to the limits of the policy.
     action_rate: RateLimit,
@@ -213,7 +213,6 @@ impl Authorizer {
                 requirements.rates.insert(self.action_rate.clone());
                 if self.production_clusters.contains(cluster) {
                     requirements.reason = true;
-                    requirements.typed_confirmation = true;
                 }
             }
         }
@@ -821,7 +820,7 @@ mod tests {
     }
 
     #[test]
-    fn production_requires_reason_and_confirmation() {
+    fn production_requires_a_reason() {
         let (_folder, authorizer) = authorizer("", false);
         let permissions = BTreeSet::from([Permission::Delete]);
         let requirements = authorizer
@@ -832,7 +831,7 @@ mod tests {
                 "prod",
             )
             .unwrap();
-        assert!(requirements.reason && requirements.typed_confirmation);
+        assert!(requirements.reason && !requirements.typed_confirmation);
 
         let requirements = authorizer
             .check(

@@ -107,6 +107,7 @@ impl From<Requirements> for operation::Requirements {
             approvals: requirements.approvals,
             typed: requirements.typed_confirmation,
             step_up_ms: requirements.step_up.map(millis),
+            ..Self::default()
         }
     }
 }

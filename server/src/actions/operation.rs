@@ -152,14 +152,6 @@ impl ReviewedPlan {
         }
     }
 
-    /// Whether the confirmation must be typed even if no rule requires it.
-    pub(super) fn always_needs_confirmation(&self) -> bool {
-        match self {
-            Self::Action(plan, _) => plan.always_needs_confirmation(),
-            Self::Job(_) => true,
-        }
-    }
-
     /// Starts now.
     pub(super) fn lifetime(&self) -> Lifetime {
         Lifetime::starting_now(match self {

@@ -263,11 +263,14 @@ fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<Execut
 
     Ok(ExecuteRequest {
         idempotency_key: random_id(),
-        reason: ask(
-            &flags.reason,
-            "--reason with the reason for this action",
-            "Reason",
-        )?,
+        reason: match body.requirements.reason {
+            true => ask(
+                &flags.reason,
+                "--reason with the reason for this action",
+                "Reason",
+            )?,
+            false => flags.reason.clone().unwrap_or_default(),
+        },
         ticket: match tickets[..] {
             [] => flags.ticket.clone(),
             _ => {
@@ -289,6 +292,18 @@ fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<Execut
                 &format!("--confirm with the text {text}"),
                 &format!("Type {text} to confirm"),
             )?,
+            // Without any other question, a terminal would execute the plan before it was read.
+            None if flags.reason.is_none()
+                && !body.requirements.reason
+                && !body.requirements.one_click =>
+            {
+                ask(
+                    &None,
+                    "--reason with the reason for this action",
+                    "Press Enter to execute, or Ctrl-C to cancel",
+                )?;
+                String::new()
+            }
             None => String::new(),
         },
     })

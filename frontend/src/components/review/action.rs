@@ -1,15 +1,17 @@
 //! A single action in the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{ExecutionResult, GiveBack, OperationPlan, Restore};
+use zooscope_protocol::action::{ExecutionResult, GiveBack};
+use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::{Action, Outcome};
 
+use super::options::release_options;
 use super::plan_view::{details, holds_now, summary};
 use super::target::{replan_on_change, successor};
 use super::{Content, Dialog};
 use crate::browser::focus_without_scrolling;
 use crate::components::{button, dynamic, result_panel, when};
-use crate::state::{ActionReview, Review, Stage, ViewHandle, promises_undo};
+use crate::state::{ActionReview, Review, Stage, ViewHandle};
 use crate::text;
 
 /// `job` is shown instead if the console answers with the plan of a job.
@@ -21,7 +23,7 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
     let last_plan = StoredValue::new(None);
     Effect::new(move || {
         if let Some(body) = dialog.stage.read().plan() {
-            last_plan.set_value(Some(body.plan.clone()));
+            last_plan.set_value(Some(body.clone()));
         }
     });
 
@@ -69,6 +71,7 @@ fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHand
         ))
     };
 
+    let is_release = matches!(review.read_value().action, Action::Release(_));
     let is_revoke = matches!(review.read_value().action, Action::Revoke(_));
     let waiting_for_holder = move || {
         (is_revoke && matches!(*stage.read(), Stage::Working(_)))
@@ -77,6 +80,7 @@ fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHand
 
     view! {
         {dynamic(summary)}
+        {is_release.then(|| release_options(dialog, review, target, plan))}
         {details(stage, review, plan, dialog.has_changed)}
         {dynamic(waiting_for_holder)}
     }
@@ -103,11 +107,11 @@ fn result_view(
     review: StoredValue<ActionReview>,
     target: ViewHandle,
     result: &ExecutionResult,
-    done: Option<&OperationPlan>,
+    done: Option<&OperationPlanBody>,
 ) -> AnyView {
-    let can_undo = done.is_some_and(promises_undo);
+    let can_undo = done.is_some_and(|body| body.requirements.undo);
     let excluded = done
-        .map(OperationPlan::excluded_count)
+        .map(|body| body.plan.excluded_count())
         .filter(|count| *count > 0);
     let incomplete = excluded.map(|count| {
         let sentence = text::znodes_left_out(count);
@@ -117,14 +121,10 @@ fn result_view(
     let close_button = NodeRef::new();
     focus_without_scrolling(close_button);
 
-    let audit_id = result.audit_id.clone();
+    let outcome = result.clone();
     let undo = move || {
-        let audit_id = audit_id.clone();
-        dialog.replace(Some(Review::Action(ActionReview {
-            action: Action::Restore(Restore { audit_id }),
-            seen: None,
-            ..review.get_value()
-        })));
+        dialog.close();
+        dialog.reviews.undo_action(review.get_value(), &outcome);
     };
 
     view! {
@@ -135,7 +135,7 @@ fn result_view(
                 <button type="button" class="button solid" data-testid="plan-close" node_ref=close_button on:click=move |_| dialog.close()>
                     "Close"
                 </button>
-                {can_undo.then(|| button("plan-undo", "Undo…", undo))}
+                {can_undo.then(|| button("plan-undo", "Undo", undo))}
             </div>
         </div>
     }

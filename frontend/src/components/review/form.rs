@@ -1,7 +1,8 @@
 //! The form that executes a plan, or requests its approval.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{Confirmation, Work};
+use zooscope_protocol::ActionKind;
+use zooscope_protocol::action::{Confirmation, EffectCode, Work};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{OperationPlanBody, OperationState};
 
@@ -23,8 +24,12 @@ pub(super) struct ConfirmFields {
 impl ConfirmFields {
     /// Names the input that the plan still needs. Reactive.
     fn missing_input(self, plan: &OperationPlanBody) -> Option<String> {
-        if is_reason_missing(self.reason) {
+        let is_empty = self.reason.read().trim().is_empty();
+        if is_empty && plan.requirements.reason {
             return Some("Enter a reason.".to_owned());
+        }
+        if !is_empty && is_reason_missing(self.reason) {
+            return Some("A reason needs at least 3 characters.".to_owned());
         }
         if !plan.requirements.tickets.is_empty() && self.ticket.read().trim().is_empty() {
             return Some("Enter a ticket.".to_owned());
@@ -77,9 +82,13 @@ impl Dialog {
             return Some(String::new());
         };
 
+        let is_release = self.review.read_value().kind() == ActionKind::Release;
+        let needs_choice = is_release && !self.is_forced.get() && self.approval_state().is_none();
+
         let own_reason = || match self.approval_state() {
             Some(OperationState::Waiting) => Some("Not approved yet.".to_owned()),
             Some(OperationState::Rejected) => Some(text::REJECTED_REQUEST.to_owned()),
+            _ if needs_choice => Some("Choose an option.".to_owned()),
             _ => self.fields.missing_input(plan),
         };
         cluster.disabled_reason.get().or_else(own_reason)
@@ -160,15 +169,22 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
         let patterns = &plan.as_ref()?.requirements.tickets;
         (!patterns.is_empty()).then(|| patterns.join(" and "))
     });
+    let needs_reason = move || {
+        dialog
+            .shown_plan
+            .read()
+            .as_ref()
+            .is_some_and(|plan| plan.requirements.reason)
+    };
     let needs_ticket = move || ticket_pattern.with(Option::is_some);
 
     view! {
         <label>
-            <span>"Reason, for the audit log"</span>
+            <span>{dynamic(move || if needs_reason() { "Reason" } else { "Reason (optional)" })}</span>
             <input
                 autocomplete="off"
                 maxlength="500"
-                required=true
+                prop:required=needs_reason
                 placeholder="Why are you doing this?"
                 node_ref=reason_field
                 data-testid="plan-reason"
@@ -214,7 +230,7 @@ fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
     .into_any()
 }
 
-/// Announces an approval and a step-up, and repeats the lack of an undo, which may have scrolled out of sight.
+/// Announces an approval and a step-up, and an undo that the policy denies.
 fn notes(dialog: Dialog) -> AnyView {
     let will_request = move || {
         dialog.needs_approval() && dialog.approval_state().is_none() && !dialog.is_working()
@@ -240,11 +256,15 @@ fn notes(dialog: Dialog) -> AnyView {
 
     let is_final = move || {
         let plan = dialog.shown_plan.read();
-        plan.as_ref().is_some_and(|body| body.plan.rules_out_undo())
+        plan.as_ref().is_some_and(|body| {
+            let mut effects = body.plan.effects.iter();
+            !body.requirements.undo
+                && effects.any(|effect| effect.code() == EffectCode::CanBeRestored)
+        })
     };
 
     let no_undo = || {
-        view! { <p class="form-error strong" data-testid="plan-no-undo">{level_mark(Level::Warn)} "This cannot be undone."</p> }
+        view! { <p class="form-error strong" data-testid="plan-no-undo">{level_mark(Level::Warn)} "The policy does not allow you to undo this."</p> }
     };
 
     view! { {when(is_final, no_undo)} {when(will_request, approval)} {when(needs_step_up, step_up)} }.into_any()

@@ -5,20 +5,21 @@ use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
 use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkResult, BulkState};
+use zooscope_protocol::compare::TreeSource;
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::{AclEntry, View};
 
 use super::changes::change_list;
+use super::plan_view::is_folded;
 use super::{Content, Dialog};
 use crate::components::{
-    button, comparison_totals, dialog_section, dynamic, level_mark, path_list, prose, sentences,
-    skeleton, warning_list, when,
+    Icon, button, dialog_section, dynamic, icon, level_mark, path_list, prose, sentences, skeleton,
+    warning_list, when,
 };
 use crate::format::{Level, format_number, visible_name};
 use crate::router::{Page, Route};
 use crate::state::{
-    ConnectionState, Review, Stage, Stream, Toasts, ViewHandle, promises_undo, use_cluster_view,
-    use_fetch,
+    ConnectionState, Review, Stage, Stream, Toasts, ViewHandle, use_cluster_view, use_fetch,
 };
 use crate::{api, text};
 
@@ -58,14 +59,10 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
     let work = plan.batches()?;
     let unit = match work.action {
         BulkAction::Delete {} | BulkAction::SetAcl { .. } | BulkAction::Restore {} => "Znodes",
-        BulkAction::Import {} | BulkAction::Copy {} | BulkAction::Move {} => "Changes",
         _ => "Items",
     };
 
     let transfer = work.transfer.as_deref();
-    let comparison = transfer.and_then(|transfer| transfer.comparison.as_ref());
-    let comparison =
-        comparison.map(|comparison| dialog_section("Comparison", comparison_totals(comparison)));
 
     let writes_data = transfer.is_some() || work.action == BulkAction::Restore {};
     let znodes = match writes_data {
@@ -73,20 +70,27 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
         false => path_list("Selected", &work.selected, work.count),
     };
 
+    let all_effects = plan.effects.iter().cloned();
+    let (details, effects): (Vec<_>, Vec<_>) =
+        all_effects.partition(|effect| is_folded(effect.code()));
+
     let view = view! {
         <dl class="facts bulk-facts" data-testid="bulk-plan" data-count=work.count.to_string()>
             {transfer.map(|transfer| transfer_facts(&transfer.request))}
-            <dt>{unit}</dt>
-            <dd class="num strong">{format_number(work.count.into())}</dd>
-            <dt>"Batches"</dt>
-            <dd class="num">{format_number(work.batches.into())}</dd>
+            {transfer.is_none().then(|| view! { <dt>{unit}</dt><dd class="num strong">{format_number(work.count.into())}</dd> })}
             {new_acl(&work.action)}
         </dl>
         {(plan.excluded_count() > 0).then(|| skipped_items(plan))}
-        {dialog_section("Effects", sentences(&plan.effects, "effects"))}
+        {sentences(&effects, "effects")}
         {warning_list(&plan.warnings, &plan.notes)}
-        {comparison}
         {(work.count > 0).then_some(znodes)}
+        <details class="technical">
+            <summary>
+                <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
+                <span class="strong">"Technical details"</span>
+            </summary>
+            {sentences(&details, "effects")}
+        </details>
     };
     Some(view.into_any())
 }
@@ -259,15 +263,46 @@ fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<BulkState>) -> 
         move || has_changes.then(|| (job.cluster.clone(), job.id.clone())),
         |(cluster, id)| async move { api::stored_plan(&cluster, &id).await },
     );
-    let can_undo = move || plan.value(|stored| promises_undo(&stored.plan)) == Some(true);
+    let can_undo = move || plan.value(|stored| stored.requirements.undo) == Some(true);
 
     let undo_button = move || {
         let undo = undo.clone();
-        button("plan-undo", "Undo…", move || {
-            dialog.replace(Some(undo.clone()));
+        button("plan-undo", "Undo", move || {
+            dialog.undo(undo.clone());
         })
     };
-    view! { {close()} {when(can_undo, undo_button)} }.into_any()
+    let links = move || plan.value(|stored| transfer_links(dialog, &stored.plan));
+    view! { {close()} {when(can_undo, undo_button)} {dynamic(links)} }.into_any()
+}
+
+/// Leads to the target of an import, a copy or a move.
+fn transfer_links(dialog: Dialog, plan: &OperationPlan) -> Option<AnyView> {
+    let work = plan.batches()?;
+    let Transfer { from, to, .. } = &work.transfer.as_ref()?.request;
+    let cluster = dialog.review.read_value().cluster().to_owned();
+
+    let link = |label: &'static str, route: Route| {
+        view! { <a class="button" href=route.href() on:click=move |_| dialog.close()>{label}</a> }
+    };
+    let open = link(
+        "Open",
+        Route::new(&cluster, Page::Tree(Some(to.to_string()))),
+    );
+
+    let compare = match from {
+        TreeSource::Subtree {
+            cluster: source,
+            path,
+        } if work.action == (BulkAction::Copy {}) => {
+            let route = Route::new(&cluster, Page::Compare)
+                .with("from", source.as_deref().unwrap_or(&cluster))
+                .with("source", path.as_str())
+                .with("target", to.as_str());
+            Some(link("Compare", route))
+        }
+        _ => None,
+    };
+    Some(view! { {open} {compare} }.into_any())
 }
 
 fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
@@ -311,7 +346,7 @@ fn result_row(cluster: &str, result: &BulkResult) -> AnyView {
     view! {
         <li data-testid="bulk-result" data-path=result.path.to_string()>
             {level_mark(level)}
-            <span class="mono cut" title=result.path.to_string()>{visible_name(result.path.name())}</span>
+            <span class="mono cut" title=result.path.to_string()>{visible_name(result.path.as_str())}</span>
             <span class="grow soft">{text::bulk_outcome(result.outcome)} {detail}</span>
             {entry}
         </li>

@@ -66,7 +66,7 @@ pub(super) fn summary(
 
     for effect in &plan.effects {
         match effect.code() {
-            code if code.is_detail() => {}
+            code if is_folded(code) => {}
             EffectCode::NextHolder if is_release => {
                 effects.push(next_holder(next_waiter, effect.clone(), members));
                 next_waiter += 1;
@@ -77,10 +77,25 @@ pub(super) fn summary(
 
     view! {
         <ol class="plan-summary" data-testid="plan-course">{card} {effects}</ol>
-        {warning_list(&plan.warnings, &plan.notes)}
+        {warning_list(if is_release { &[] } else { plan.warnings.as_slice() }, &plan.notes)}
         {plan_changes(plan)}
         {excluded_znodes(&plan.excluded)}
     }
+}
+
+/// Whether an effect is the same for most plans, and so belongs in the details.
+pub(super) fn is_folded(code: EffectCode) -> bool {
+    code.is_detail()
+        || matches!(
+            code,
+            EffectCode::AtomicDeletion
+                | EffectCode::CreatesMarkerDirectory
+                | EffectCode::DataAndAclKept
+                | EffectCode::InBatches
+                | EffectCode::NewStat
+                | EffectCode::OriginStored
+                | EffectCode::RestoredAsPersistent
+        )
 }
 
 fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyView {
@@ -111,9 +126,8 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
     };
 
     let held_for = move || {
-        (!gone.get()).then(
-            || view! { <span class="plan-time soft">"held for " {elapsed(held_since)}</span> },
-        )
+        (!gone.get())
+            .then(|| view! { <span class="plan-time soft">"for " {elapsed(held_since)}</span> })
     };
 
     view! {
@@ -142,7 +156,6 @@ fn next_holder(index: usize, effect: Statement<action::Effect>, members: Memo<Me
         Some(member) => view! {
             <span class="plan-label soft">"Gets it next"</span>
             <span class="plan-who"><span class="strong">{member_name(&member)}</span></span>
-            <span class="plan-time soft">"waiting for " {age(member.created)}</span>
         }
         .into_any(),
         None => {
@@ -216,12 +229,14 @@ pub(super) fn details(
         let effects: Vec<Statement<action::Effect>> = plan
             .effects
             .iter()
-            .filter(|effect| effect.code().is_detail())
+            .filter(|effect| is_folded(effect.code()))
             .cloned()
             .collect();
         let effects = (!effects.is_empty())
             .then(|| dialog_section("Effects", sentences(&effects, "effects")));
-        Some(view! { {effects} {steps_and_checks(plan)} })
+        let is_release = matches!(plan.work.action, Action::Release(_));
+        let risks = is_release.then(|| warning_list(&plan.warnings, &[]));
+        Some(view! { {risks} {effects} {steps_and_checks(plan)} })
     };
 
     let count = move || {

@@ -42,9 +42,8 @@ pub(super) fn decision_form(card: Card) -> AnyView {
 
         match verdict {
             Verdict::Approve => card.has_changed().then_some(text::CHANGED_SINCE_REQUEST),
-            Verdict::Reject => {
-                is_reason_missing(reason).then_some("Enter a reason to reject the request.")
-            }
+            Verdict::Reject => is_reason_missing(reason)
+                .then_some("Enter a reason of at least 3 characters to reject the request."),
         }
     };
 

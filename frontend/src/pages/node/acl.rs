@@ -8,7 +8,8 @@ use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    EDIT_ACL, action_button, dynamic, footnote, input_dialog, keyed_rows, section, when,
+    EDIT_ACL, InputLabels, action_button, dynamic, footnote, input_dialog, keyed_rows, section,
+    when,
 };
 use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
@@ -236,7 +237,18 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
     };
 
     let content = view! { {entry_list(rows)} {scope} };
-    input_dialog("Edit access", "acl", path, acl, review, close, content)
+    input_dialog(
+        InputLabels {
+            title: "Edit access",
+            submit_label: "Review…",
+        },
+        "acl",
+        path,
+        acl,
+        review,
+        close,
+        content,
+    )
 }
 
 /// Fails if a field is empty, or if nobody could change the ACL again. Reactive.

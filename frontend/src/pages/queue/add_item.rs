@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, Permission, QueueKind};
 
-use crate::components::{dynamic, guarded_button, input_dialog, segmented_control};
+use crate::components::{InputLabels, dynamic, guarded_button, input_dialog, segmented_control};
 use crate::format::{Draft, Encoding};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
@@ -141,5 +141,16 @@ fn put_form(context: QueueContext) -> AnyView {
         {has_time.then(|| NOT_BEFORE.view(time))}
     };
 
-    input_dialog("Add a test item", "put", path, put, review, close, content)
+    input_dialog(
+        InputLabels {
+            title: "Add a test item",
+            submit_label: "Review…",
+        },
+        "put",
+        path,
+        put,
+        review,
+        close,
+        content,
+    )
 }

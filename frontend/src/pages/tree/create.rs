@@ -7,7 +7,7 @@ use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use super::TreeDialogs;
 use crate::components::{
-    PathField, dynamic, focus_field_on_mount, input_dialog, segmented_control,
+    InputLabels, PathField, dynamic, focus_field_on_mount, input_dialog, segmented_control,
 };
 use crate::format::parse_duration;
 use crate::lists::join_path;
@@ -67,7 +67,10 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
     };
 
     input_dialog(
-        "New znode",
+        InputLabels {
+            title: "New znode",
+            submit_label: "Review…",
+        },
         "create",
         shown_path,
         request,

@@ -234,11 +234,12 @@ pub struct JournalPage {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExecuteRequest {
-    /// The reason for the audit log, 3 to 500 characters.
+    /// The reason for the audit log, 3 to 500 characters. May be empty unless the plan requires one.
+    #[serde(default)]
     pub reason: String,
     /// A name for this attempt, at most 64 letters, digits, `-` and `_`. A repeated request with the same key does nothing.
     pub idempotency_key: String,
-    /// The typed confirmation. Actions that lose nothing need none, unless a rule requires it.
+    /// The typed confirmation. Needed only if the plan requires it.
     #[serde(default)]
     pub confirm: String,
     /// The ticket, if one is required.

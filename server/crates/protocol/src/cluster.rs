@@ -177,7 +177,7 @@ pub struct Environment {
     /// A label such as `production`.
     pub label: Option<String>,
     pub colour: Colour,
-    /// In production, even administrators must give a reason and type a confirmation.
+    /// In production, even administrators must give a reason.
     pub production: bool,
 }
 

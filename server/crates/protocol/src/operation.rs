@@ -134,6 +134,10 @@ pub struct Requirements {
     pub typed: bool,
     /// The maximum time since the user last entered the password, in milliseconds.
     pub step_up_ms: Option<u64>,
+    /// Whether the plan promises an undo, and the policy allows the user to run it. Only for plans.
+    pub undo: bool,
+    /// Whether it needs no review: an undo or a copy to an empty path, without risks or requirements. Only for plans.
+    pub one_click: bool,
 }
 
 /// A plan with the requirements of the policy.
@@ -165,10 +169,9 @@ impl Operation {
 }
 
 impl OperationPlanBody {
-    /// The text that the user must type. A job always has one.
+    /// The text that the user must type.
     pub fn confirmation(&self) -> Option<&Confirmation> {
-        let is_required = self.plan.always_needs_confirmation() || self.requirements.typed;
-        is_required.then_some(&self.plan.confirm)
+        self.requirements.typed.then_some(&self.plan.confirm)
     }
 }
 

@@ -56,7 +56,7 @@ fn set_acl_warns_if_console_may_lose_access() {
             acl: acl.to_vec()
         }]
     );
-    assert!(plan.warnings.is_empty() && plan.always_needs_confirmation());
+    assert!(plan.warnings.is_empty());
 
     let acl = [anyone(1), entry("digest", &format!("ana:{HASH}"), 31)];
     let mut plan = set_acl(&revision, "/app/config", &acl).unwrap();

@@ -74,7 +74,7 @@ fn set_data_checks_version_and_content() {
     };
 
     assert_eq!(path, &at("/app/config"));
-    assert!(plan.warnings.is_empty() && !plan.always_needs_confirmation());
+    assert!(plan.warnings.is_empty());
     assert!(has(
         &set_data(&revision, "/app/config", b"{\"size\": ")
             .unwrap()

@@ -310,12 +310,6 @@ impl OperationPlan {
         let listed = u32::try_from(self.excluded.len()).unwrap_or(u32::MAX);
         self.batches().map_or(listed, |job| job.excluded_count)
     }
-
-    /// Whether a confirmation must be typed even if no rule requires it.
-    pub fn always_needs_confirmation(&self) -> bool {
-        let action = self.transaction().map(|work| &work.action);
-        !action.is_some_and(Action::loses_no_data) || self.rules_out_undo()
-    }
 }
 
 impl From<&ExcludedZnode> for RefusedZnode {
@@ -354,17 +348,6 @@ impl Plan {
             excluded: Vec::new(),
             work,
         }
-    }
-
-    /// Whether a confirmation must be typed even if no rule requires it.
-    pub fn always_needs_confirmation(&self) -> bool {
-        !self.work.action.loses_no_data() || self.rules_out_undo()
-    }
-}
-
-impl Action {
-    fn loses_no_data(&self) -> bool {
-        matches!(self, Self::Requeue(_) | Self::Create(_) | Self::SetData(_))
     }
 }
 
