@@ -48,11 +48,8 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
             .as_deref()
             .and_then(displayable);
     };
-    if text.trim_start().starts_with('{') {
-        return json_client(name, text)
-            .as_deref()
-            .and_then(displayable)
-            .or_else(|| displayable(text));
+    if is_json_object(text) {
+        return json_client(name, text).as_deref().and_then(displayable);
     }
 
     // kazoo's semaphore passes the `repr` of the identifier's bytes to its inner lock.
@@ -60,6 +57,20 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         Some(inner) => displayable(&inner),
         None => displayable(text),
     }
+}
+
+/// Also true for the beginning of an object, because long data is truncated.
+fn is_json_object(text: &str) -> bool {
+    let content = text.trim_start().strip_prefix('{');
+    content.is_some_and(|content| content.trim_start().starts_with(['"', '}']))
+}
+
+/// The first texts of an object without a known field.
+fn json_texts(json: &Value) -> Option<String> {
+    const MAX_TEXTS: usize = 3;
+
+    let texts = json.as_object()?.values().filter_map(Value::as_str);
+    Some(texts.take(MAX_TEXTS).collect::<Vec<_>>().join(" "))
 }
 
 fn json_client(name: &str, text: &str) -> Option<String> {
@@ -84,7 +95,9 @@ fn json_client(name: &str, text: &str) -> Option<String> {
         return Some(format!("{name} ({host}:{port})"));
     }
 
-    let client = JSON_FIELDS.iter().find_map(|key| field(&json, key))?;
+    let Some(client) = JSON_FIELDS.iter().find_map(|key| field(&json, key)) else {
+        return json_texts(&json);
+    };
     Some(
         match field(&json, "UserName").filter(|_| json.get("HostName").is_some()) {
             Some(user) => format!("{user}@{client}"),
@@ -218,7 +231,11 @@ mod tests {
 
     #[test]
     fn identity_is_decoded_and_escaped() {
-        let cases: [(&[u8], Option<&str>); 10] = [
+        let cases: [(&[u8], Option<&str>); 14] = [
+            (br#"{"app":"shop","node":"a-1","up":7}"#, Some("shop a-1")),
+            (br#"{"up":7}"#, None),
+            (br#"{"app":"sh"#, None),
+            (b"{worker}", Some("{worker}")),
             (b"", None),
             (b"  worker-1\n", Some("worker-1")),
             (b"b'host-C'", Some("host-C")),
