@@ -6,6 +6,7 @@
 mod geometry;
 mod grouping;
 mod layout;
+mod outline;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -15,6 +16,7 @@ use zooscope_protocol::view::{WaitEdge, WaitGraph};
 pub use self::geometry::*;
 pub use self::grouping::*;
 pub use self::layout::*;
+pub use self::outline::*;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Node {
@@ -114,6 +116,7 @@ impl Node {
 
 #[cfg(test)]
 fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
+    use zooscope_protocol::finding::HarmLevel;
     use zooscope_protocol::view::WaitNode;
     use zooscope_protocol::{Timestamp, ZnodePath};
 
@@ -134,6 +137,7 @@ fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
         blocked_total: 0,
         root: edges.iter().all(|(waiter, ..)| waiter != session),
         deadlocked: false,
+        harm_level: HarmLevel::None,
     };
 
     let edge = |(waiter, blocker, name): &(i64, i64, &str)| WaitEdge {

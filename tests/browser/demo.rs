@@ -51,7 +51,7 @@ const SCREENS: [(&str, &str); 22] = [
     ("tree?path=/app/locks/billing", "[data-testid=child-row]"),
     ("search?q=billing", ".t-search .path"),
     ("events", "[data-testid=event-row]"),
-    ("ensemble", ".servers tbody tr"),
+    ("ensemble", "[data-testid=server]"),
     ("recipes", ".catalogue"),
     ("audit", ".exports"),
 ];

@@ -47,7 +47,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
         .await;
 
     open_screen(&browser, &fixture.console, "locks?q=/locks/").await;
-    // Sorted by blocked clients.
+    // Healthy locks are sorted by path.
     wait_for_rows(&browser, "lock", &[BUSY, CALM, FREE]).await;
 
     for (lock, holder, waiters, next) in [

@@ -55,6 +55,10 @@ async fn overview_shows_problems_first() {
     browser
         .wait_for_texts(DEADLOCK, &["waits for", "ann", "bob", "index", "mail"])
         .await;
+    let banner = browser
+        .wait_for_text(&format!("{DEADLOCK}[data-confirmed=true]"), "Deadlock")
+        .await;
+    assert!(banner.split_whitespace().count() <= 25, "{banner}");
     browser.wait_for_text(SUMMARY, "1 deadlock").await;
     browser.wait_for_texts(".rail", &["Locks", "2"]).await;
     browser.wait_for_text(".rail", "znodes").await;
@@ -100,7 +104,7 @@ async fn follow_link_to_servers(browser: &Browser, address: &str) {
     browser.wait_for_text(HEALTH, "ZooKeeper is healthy").await;
     browser.click_selector(&format!("{HEALTH} a")).await;
     browser
-        .wait_for_texts("[data-testid=server-row]", &[address, "standalone"])
+        .wait_for_texts("[data-testid=server]", &[address, "standalone"])
         .await;
 
     browser.script("history.back()").await;

@@ -28,7 +28,7 @@ async fn queue_list_is_live_filtered_and_sorted() {
         zookeeper::wait_for_children(&observer, queue, items).await;
     }
 
-    open_screen(&browser, &fixture.console, "queues?q=/queues/").await;
+    open_screen(&browser, &fixture.console, "queues?q=/queues/&sort=oldest").await;
     wait_for_rows(&browser, "queue", &[OLD, DEEP]).await;
 
     for (queue, depth) in [(OLD, "1"), (DEEP, "3")] {

@@ -162,6 +162,13 @@ async fn create_lock_znodes(client: &Client) {
 }
 
 async fn assert_catalogue_is_complete(browser: &Browser, console: &Console) {
+    browser.find("[data-testid=catalogue]").await;
+    let page = browser.text("[data-testid=recipes-page]").await;
+    assert!(page.split_whitespace().count() <= 160, "{page}");
+
+    browser
+        .click_selector("[data-testid=supported-recipes] summary")
+        .await;
     let catalogue = browser
         .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| {
             !text.is_empty()

@@ -39,7 +39,8 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
     browser.fill("compare-target", "/compare/prod").await;
     browser.click("compare-submit").await;
 
-    let paths = ["billing", "legacy", "search"].map(|name| format!("/compare/prod/{name}"));
+    let paths =
+        ["prod/billing", "prod/legacy", "staging/search"].map(|path| format!("/compare/{path}"));
     let paths = paths.each_ref().map(String::as_str);
     browser
         .wait_for_attributes(DIFFERENCE, "data-path", &paths)
@@ -54,6 +55,9 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
     }
     browser.wait_for_text(".diff-line.removed", "200").await;
     browser.wait_for_text(".diff-line.added", "500").await;
+    browser
+        .wait_for_text(".diff-line.added .json-key", "retries")
+        .await;
     browser
         .wait_for_texts("main", &["only in target", "old", "shards=4"])
         .await;

@@ -31,7 +31,7 @@ impl Badge {
 
     fn deadlocks(count: usize) -> Option<Self> {
         (count > 0).then(|| Self {
-            label: format!("{count}!"),
+            label: count.to_string(),
             level: Level::Critical,
             hint: Some(text::many(count as u64, "deadlock", "deadlocks")),
         })

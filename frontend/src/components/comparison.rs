@@ -49,8 +49,8 @@ pub(crate) fn comparison_totals(comparison: &Comparison) -> AnyView {
 
 fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifference) -> AnyView {
     let label = match difference.kind {
-        DifferenceKind::OnlyInSource => "only in source",
-        DifferenceKind::OnlyInTarget => "only in target",
+        DifferenceKind::OnlyInSource => "+ only in source",
+        DifferenceKind::OnlyInTarget => "− only in target",
         DifferenceKind::Data => "different data",
         DifferenceKind::Acl => "different ACL",
         DifferenceKind::DataAndAcl => "different data and ACL",
@@ -58,9 +58,16 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
         DifferenceKind::Unknown => "masked or unreadable",
     };
 
+    let class = match difference.kind {
+        DifferenceKind::OnlyInSource => "only-in-source",
+        DifferenceKind::OnlyInTarget => "only-in-target",
+        _ => "in-both",
+    };
+
     let path = difference.path.clone();
+    let shown_path = existing_path(&trees.read_value(), difference);
     let is_counter = difference.kind == DifferenceKind::Counter;
-    znode_row(&difference.path, label.to_owned(), move || {
+    let row = znode_row(&shown_path, label.to_owned(), move || {
         if is_counter {
             return footnote(
                 "New sequential children get lower numbers in the target. A copy raises the counter.",
@@ -81,7 +88,20 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
                 "Data (− target, + source)",
             )
         })
-    })
+    });
+
+    view! { <div class=class>{row}</div> }.into_any()
+}
+
+/// The server names each difference by its path in the target, even if the znode exists only in the source.
+fn existing_path(trees: &ComparedTrees, difference: &ZnodeDifference) -> ZnodePath {
+    let in_source = match (&trees.source, difference.kind) {
+        (TreeSource::Subtree { path, .. }, DifferenceKind::OnlyInSource) => {
+            difference.path.rebased(&trees.target, path)
+        }
+        _ => None,
+    };
+    in_source.unwrap_or_else(|| difference.path.clone())
 }
 
 /// `znode` is in the target.

@@ -5,9 +5,10 @@ use std::ops::Range;
 use leptos::prelude::*;
 use zooscope_protocol::compare::ShownData;
 
-use crate::components::{dynamic, footnote};
+use crate::components::{data_text, dynamic, footnote, json_text};
 use crate::format::{
-    DataFormat, DiffKind, DiffLine, ZnodeData, diff_lines, format_size, truncated_text,
+    DataFormat, DiffKind, DiffLine, ZnodeData, diff_lines, format_size, looks_like_json,
+    truncated_text,
 };
 use crate::text;
 
@@ -21,16 +22,21 @@ struct NumberedLine {
     /// Removed lines have their old number.
     number: usize,
     line: DiffLine,
+    is_json: bool,
 }
 
 impl NumberedLine {
     fn view(&self) -> AnyView {
         let (class, sign) = match self.line.kind {
             DiffKind::Same => ("diff-line", ""),
-            DiffKind::Removed => ("diff-line removed", "-"),
+            DiffKind::Removed => ("diff-line removed", "−"),
             DiffKind::Added => ("diff-line added", "+"),
         };
-        diff_line(class, self.number, sign, &self.line.text)
+        let text = match self.is_json {
+            true => json_text(&self.line.text),
+            false => self.line.text.clone().into_any(),
+        };
+        diff_line(class, self.number, sign, text)
     }
 }
 
@@ -38,9 +44,8 @@ pub(crate) fn diff_line(
     class: &'static str,
     number: usize,
     sign: &'static str,
-    text: &str,
+    text: AnyView,
 ) -> AnyView {
-    let text = text.to_owned();
     view! {
         <div class=class>
             <span class="number">{number}</span> <span class="sign">{sign}</span> <span class="text">{text}</span>
@@ -115,7 +120,7 @@ fn data_preview(shown: &ShownData) -> AnyView {
         let size = text::data_size(shown);
         footnote(format!("Only the beginning of {size} is shown."))
     });
-    view! { <pre class="data" tabindex="0" data-testid="preview">{content}</pre> {note} }.into_any()
+    view! { <pre class="data" tabindex="0" data-testid="preview">{data_text(&content)}</pre> {note} }.into_any()
 }
 
 /// Long unchanged parts are folded.
@@ -124,7 +129,8 @@ fn diff_view(before: &str, after: &str) -> AnyView {
         return view! { <p class="quiet">"No changes."</p> }.into_any();
     }
 
-    let lines = number_lines(diff_lines(before, after));
+    let is_json = looks_like_json(before) && looks_like_json(after);
+    let lines = number_lines(diff_lines(before, after), is_json);
     let parts: Vec<_> = lines.chunk_by(|a, b| a.line.kind == b.line.kind).collect();
 
     let views = |lines: &[NumberedLine]| lines.iter().map(NumberedLine::view).collect_view();
@@ -147,7 +153,7 @@ fn diff_view(before: &str, after: &str) -> AnyView {
     .into_any()
 }
 
-fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
+fn number_lines(lines: Vec<DiffLine>, is_json: bool) -> Vec<NumberedLine> {
     let mut before = 0;
     let mut after = 0;
 
@@ -162,6 +168,7 @@ fn number_lines(lines: Vec<DiffLine>) -> Vec<NumberedLine> {
                 after
             },
             line,
+            is_json,
         }
     };
 

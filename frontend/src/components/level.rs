@@ -33,6 +33,13 @@ pub(crate) fn problem_level(problem: &ProblemRow) -> Level {
 pub(crate) fn lock_level(lock: &Lock) -> Level {
     match lock.harm_level {
         HarmLevel::None => worst_level(&lock.findings),
+        harm => harm_level(harm),
+    }
+}
+
+pub(crate) fn harm_level(harm: HarmLevel) -> Level {
+    match harm {
+        HarmLevel::None => Level::Ok,
         HarmLevel::Info => Level::Info,
         HarmLevel::Warn => Level::Warn,
         HarmLevel::Critical | HarmLevel::Deadlock | HarmLevel::EnsembleDown => Level::Critical,

@@ -74,7 +74,11 @@ fn live_time(
         or_unknown(text)
     };
 
-    let class = move || format!("num {}", level_class(level.get()));
+    // An ordinary duration is no evidence of health, so it is not green.
+    let class = move || match level.get() {
+        Level::Ok => "num".to_owned(),
+        level => format!("num {}", level_class(level)),
+    };
     view! { <time class=class title=move || moment.get().map(local_and_utc)>{text}</time> }
         .into_any()
 }

@@ -7,6 +7,7 @@ mod protobuf;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+pub use self::json::{JsonToken, json_tokens, looks_like_json};
 use crate::format::{escape_invisible, truncated_text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -369,5 +369,5 @@ fn state_chip(state: OperationState) -> impl IntoView {
         _ => Level::Info,
     };
 
-    view! { <span class=format!("request-chip {}", level_class(level))>{level_mark(level)} {state.to_string()}</span> }
+    view! { <span class=format!("pill {}", level_class(level))>{level_mark(level)} {state.to_string()}</span> }
 }

@@ -9,11 +9,10 @@ use zooscope_protocol::request::{AuditActionRequest, SavedZnodesRequest};
 use zooscope_protocol::{Action, Permission, Plan, Role, ZnodePath};
 
 use crate::components::{
-    CopyButton, date_and_time, dynamic, error_state, footnote, guarded_button, level_class,
-    level_mark, local_and_utc, local_time, path_links, plan_details, prose, section, skeleton,
-    when,
+    CopyButton, Icon, data_text, date_and_time, dynamic, error_state, footnote, guarded_button,
+    icon, local_and_utc, local_time, path_links, plan_details, prose, section, skeleton, when,
 };
-use crate::format::{Level, ZnodeData, escape_invisible, format_size};
+use crate::format::{ZnodeData, escape_invisible, format_size};
 use crate::pages::list::detail_head;
 use crate::pages::node::{access_list, data_view};
 use crate::router::{Page, Router};
@@ -94,7 +93,7 @@ fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
         Some(plan) => plan_details(plan).into_any(),
         None => {
             let json = serde_json::to_string_pretty(json).unwrap_or_default();
-            view! { <pre class="data" tabindex="0">{json}</pre> }.into_any()
+            view! { <pre class="data" tabindex="0">{data_text(&json)}</pre> }.into_any()
         }
     };
 
@@ -345,13 +344,12 @@ fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
 }
 
 pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
-    let level = match entry.outcome {
-        Some(AuditOutcome::Done | AuditOutcome::Refused) => Level::Ok,
-        Some(AuditOutcome::Unknown) => Level::Warn,
-        Some(AuditOutcome::Denied) | None => Level::Info,
+    let (class, symbol) = match entry.outcome {
+        Some(AuditOutcome::Done) => ("pill ok", Icon::CHECK),
+        Some(AuditOutcome::Refused) => ("pill", Icon::CLOSE),
+        Some(AuditOutcome::Unknown) => ("pill warn", Icon::WARN),
+        Some(AuditOutcome::Denied) | None => ("pill info", Icon::INFO),
     };
 
-    view! {
-        <span class=format!("word {}", level_class(level))>{level_mark(level)} {text::outcome_word(entry)}</span>
-    }
+    view! { <span class=class>{icon(symbol)} {text::outcome_word(entry)}</span> }
 }

@@ -31,8 +31,6 @@ pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, link: GraphLink) -> 
 fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
 
-    let name = |member: &DeadlockMember| session_name(member.session, member.identity.as_deref());
-    let names: Vec<String> = deadlock.members.iter().map(name).collect();
     let unconfirmed = (!deadlock.confirmed).then(|| {
         view! { <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span> }
     });
@@ -43,13 +41,19 @@ fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> 
         clauses.push(member_clause(member, if is_last { "." } else { "; " }));
     }
 
-    let suggestion = deadlock.victim.as_ref().map(|victim| {
-        view! { <p><span class="strong">"Suggested:"</span> " " {victim.advice.to_string()}</p> }
-    });
-    let release = deadlock
-        .victim
-        .as_ref()
-        .map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
+    let cycle = view! { <p class="sentence">{clauses}</p> }.into_any();
+    let (short_cycle, long_cycle) = match deadlock.members.len() {
+        ..=2 => (Some(cycle), None),
+        _ => (None, Some(cycle)),
+    };
+
+    let victim = deadlock.victim.as_ref();
+    let summary = victim.map_or_else(
+        || "Details".to_owned(),
+        |victim| format!("Suggested: release {}", victim.lock.name()),
+    );
+    let advice = victim.map(|victim| view! { <p>{victim.advice.to_string()}</p> });
+    let release = victim.map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
 
     let elections = possible_elections(deadlock);
     let marks = (!elections.is_empty()).then(|| {
@@ -57,8 +61,18 @@ fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> 
         view! { <p class="footnote kind-mark">{text::DEADLOCK_OR_ELECTION} {buttons}</p> }
     });
 
+    let has_details = advice.is_some() || long_cycle.is_some() || marks.is_some();
+    let details = has_details.then(|| {
+        view! {
+            <details class="detection">
+                <summary class="soft">{summary}</summary>
+                {long_cycle} {advice} {marks}
+            </details>
+        }
+    });
+
     let graph_link = (link == GraphLink::Shown).then(|| {
-        view! { <a class="button small" href=router.live_href(Page::Waits)>"Show in Waits"</a> }
+        view! { <a class="button small" href=router.live_href(Page::Waits)>"Show graph"</a> }
     });
 
     view! {
@@ -66,12 +80,11 @@ fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> 
             {level_mark(Level::Critical)}
             <div class="grow">
                 <p class="deadlock-head">
-                    <span class="strong">{with_age(&text::deadlock_members(&names), deadlock.since)}</span>
+                    <span class="strong">{with_age(&text::deadlock_title(deadlock.members.len()), deadlock.since)}</span>
                     {unconfirmed}
                 </p>
-                <p class="sentence">{clauses}</p>
-                {suggestion}
-                {marks}
+                {short_cycle}
+                {details}
             </div>
             <div class="deadlock-actions">{release} {graph_link}</div>
         </li>
@@ -87,7 +100,7 @@ fn possible_elections(deadlock: &Deadlock) -> Vec<ZnodePath> {
     unsure.map(|member| member.holds.clone()).collect()
 }
 
-/// `worker-3 holds /a and waits for /b; `
+/// `worker-3 holds /a, waits for /b; `
 fn member_clause(member: &DeadlockMember, punctuation: &'static str) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let lock = |path: String| {
@@ -99,7 +112,7 @@ fn member_clause(member: &DeadlockMember, punctuation: &'static str) -> impl Int
         {session_link(member.session, member.identity.as_deref())}
         <span class="quiet">" holds "</span>
         {lock(member.holds.to_string())}
-        <span class="quiet">" and waits for "</span>
+        <span class="quiet">", waits for "</span>
         {lock(member.waits_for.to_string())}
         <span class="quiet">{punctuation}</span>
     }

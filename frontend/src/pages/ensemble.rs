@@ -60,7 +60,7 @@ pub(crate) fn ensemble_page() -> AnyView {
         <section class="page scrolls" aria-label="Ensemble" data-testid="ensemble-page">
             <header class="page-head"><h1>"Ensemble"</h1></header>
             <div class="body">
-                <p class="health headline" data-testid="health">{dynamic(move || verdict(health))}</p>
+                <p class="answer verdict" data-testid="health">{dynamic(move || verdict(health))}</p>
                 {dynamic(body)}
             </div>
         </section>
@@ -94,7 +94,9 @@ fn verdict(health: Health) -> AnyView {
     });
 
     let mark = match state {
-        EnsembleHealth::Healthy => icon(Icon::CHECK).into_any(),
+        EnsembleHealth::Healthy => {
+            view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any()
+        }
         EnsembleHealth::Unknown | EnsembleHealth::PartlyKnown => level_mark(Level::Info).into_any(),
         EnsembleHealth::Degraded => level_mark(Level::Warn).into_any(),
         EnsembleHealth::Down => level_mark(Level::Critical).into_any(),
@@ -116,11 +118,10 @@ fn details(health: Health) -> AnyView {
         })
     };
 
-    let title = |title: &'static str| view! { <th scope="col">{title}</th> };
     let setting = move || {
         let line = whitelist.get()?;
         Some(config_line(
-            "The empty columns need this line in zoo.cfg:",
+            "The missing values need this line in zoo.cfg:",
             &line,
         ))
     };
@@ -133,35 +134,37 @@ fn details(health: Health) -> AnyView {
 
     view! {
         {dynamic(move || finding_list(&findings.read()))}
-        <table class="servers" aria-label="Servers">
-            <thead><tr>{EnsembleServer::HEADINGS.into_iter().map(title).collect_view()}</tr></thead>
-            <tbody>{for_servers(server_row)}</tbody>
-        </table>
+        <ul class="servers" aria-label="Servers">{for_servers(server_card)}</ul>
         <div class="server-notes soft">{for_servers(server_notes)} {dynamic(setting)}</div>
-        {section("Load of this console", (), view! { <dl class="figures console-load">{dynamic(load)}</dl> })}
+        {section("Load of this console", (), view! { <dl class="figures panel">{dynamic(load)}</dl> })}
     }
     .into_any()
 }
 
-fn server_row(server: &EnsembleServer) -> AnyView {
-    let level = match server.role {
-        ServerRole::Unknown => Level::Info,
-        role if role.is_out() => Level::Warn,
-        _ => Level::Ok,
+fn server_card(server: &EnsembleServer) -> AnyView {
+    let (class, role_class, symbol) = match server.role {
+        ServerRole::Unknown => ("panel", "pill info", Icon::INFO),
+        role if role.is_out() => ("panel is-warn", "pill warn", Icon::WARN),
+        _ => ("panel", "pill ok", Icon::CHECK),
     };
 
-    // The mark is in the first cell.
-    let mut mark = Some(level_mark(level).into_any());
-    let cell = |(heading, value): (&'static str, Option<String>)| {
-        view! { <td class="num" data-label=heading>{mark.take()} {or_unknown(value)}</td> }
-            .into_any()
-    };
-
-    let cells = EnsembleServer::HEADINGS
+    // The name and the role are in the head.
+    let values = EnsembleServer::HEADINGS
         .into_iter()
-        .zip(server.cells(format_number));
-    let cells: Vec<AnyView> = cells.map(cell).collect();
-    view! { <tr data-testid="server-row">{cells}</tr> }.into_any()
+        .zip(server.cells(format_number))
+        .skip(2);
+    let values = values.map(|(name, value)| figure(name, None, or_unknown(value)));
+
+    view! {
+        <li class=class data-testid="server">
+            <header class="panel-head">
+                <h2 class="mono">{server.name.clone()}</h2>
+                <span class=role_class>{icon(symbol)} {server.role.label()}</span>
+            </header>
+            <dl class="panel-body">{values.collect::<Vec<_>>()}</dl>
+        </li>
+    }
+    .into_any()
 }
 
 fn server_notes(server: &EnsembleServer) -> AnyView {

@@ -9,22 +9,23 @@ use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitGraph, WaitNode};
 
 use crate::browser::has_modifier;
-use crate::components::{Icon, dynamic, icon_button, keyed_rows, latest, track_drag, when};
-use crate::format::{identity_name, short_session};
+use crate::components::{
+    Icon, dynamic, harm_level, icon_button, keyed_rows, latest, track_drag, when,
+};
+use crate::format::{Level, identity_name, short_session};
 use crate::pages::wheel_zoom_factor;
 use crate::router::Router;
 use crate::text;
 use crate::wait_graph::{
     Cell, Diagram, Direction, Edge, Layout, NODE_HEIGHT, NODE_WIDTH, Node, PanZoom, build_diagram,
-    compute_layout, diagram_size, edge_path, nearest_node, node_position, transitive_waiters,
-    truncate_middle,
+    compute_layout, diagram_size, edge_path, nearest_node, node_position, outline, outline_edge,
+    outline_height, outline_position, transitive_waiters, truncate_middle,
 };
 
 /// Larger diagrams must be scrolled.
 const MIN_INITIAL_SCALE: f64 = 0.85;
-/// In a narrower window, such as that of a phone, the diagram starts as small as its width requires.
-const NARROW_WIDTH: f64 = 400.0;
-const MIN_NARROW_SCALE: f64 = 0.4;
+/// In a narrower browser, the diagram is an outline that needs no panning.
+const OUTLINE_WIDTH: f64 = 560.0;
 const ZOOM_FACTOR: f64 = 1.25;
 const MIN_HEIGHT: f64 = 140.0;
 const MAX_HEIGHT: f64 = 520.0;
@@ -37,6 +38,7 @@ struct GraphView {
     waits: Memo<WaitGraph>,
     diagram: Memo<Diagram>,
     layout: Memo<Layout>,
+    is_outline: Memo<bool>,
     /// The selected session and everything that waits for it.
     highlighted: Memo<Option<BTreeSet<Node>>>,
     selected: Memo<Option<SessionId>>,
@@ -56,8 +58,13 @@ impl GraphView {
         let expanded = RwSignal::new(BTreeSet::new());
         let diagram =
             Memo::new(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
-        let layout = Memo::new(move |before: Option<&Layout>| {
+        let grid = Memo::new(move |before: Option<&Layout>| {
             diagram.with(|diagram| compute_layout(diagram, before))
+        });
+        let is_outline = follow_narrow_window();
+        let layout = Memo::new(move |_| match is_outline.get() {
+            true => outline(&grid.read()),
+            false => grid.get(),
         });
 
         let highlighted = Memo::new(move |_| {
@@ -72,6 +79,7 @@ impl GraphView {
             waits,
             diagram,
             layout,
+            is_outline,
             highlighted,
             selected,
             expanded,
@@ -91,16 +99,6 @@ impl GraphView {
                 f64::from(div.client_height()),
             )
         })
-    }
-
-    fn min_initial_scale(self) -> f64 {
-        let (width, _) = self.size();
-        if width >= NARROW_WIDTH {
-            return MIN_INITIAL_SCALE;
-        }
-
-        let (diagram_width, _) = self.layout.with_untracked(diagram_size);
-        (width / diagram_width.max(1.0)).clamp(MIN_NARROW_SCALE, MIN_INITIAL_SCALE)
     }
 
     fn fit(self, min_scale: f64) {
@@ -184,6 +182,16 @@ impl GraphView {
     }
 }
 
+fn follow_narrow_window() -> Memo<bool> {
+    let read_width = || window().inner_width().ok()?.as_f64();
+    let width = RwSignal::new(read_width());
+
+    let listener = window_event_listener(leptos::ev::resize, move |_| width.set(read_width()));
+    on_cleanup(move || listener.remove());
+
+    Memo::new(move |_| width.get().is_some_and(|width| width < OUTLINE_WIDTH))
+}
+
 /// Selecting a session adds it to the URL.
 pub(crate) fn wait_graph_view(
     waits: Memo<WaitGraph>,
@@ -198,12 +206,10 @@ pub(crate) fn wait_graph_view(
     } = graph;
 
     // Fit the width once. Afterwards the user is in control.
-    Effect::new(move |fitted: Option<bool>| {
-        let ready = graph.viewport.get().is_some();
-        if ready && fitted != Some(true) {
-            graph.fit(graph.min_initial_scale());
+    Effect::new(move || {
+        if graph.viewport.get().is_some() && !graph.is_outline.get() {
+            graph.fit(MIN_INITIAL_SCALE);
         }
-        ready
     });
 
     Effect::new(move || {
@@ -217,13 +223,20 @@ pub(crate) fn wait_graph_view(
     let edges = move || diagram.read().edges.clone();
 
     let height = move || {
+        if graph.is_outline.get() {
+            return format!("{}px", layout.with(outline_height));
+        }
+
         let (_, unscaled) = layout.with(diagram_size);
         let height = unscaled * graph.pan_zoom.get().scale;
         format!("{}px", height.clamp(MIN_HEIGHT, MAX_HEIGHT))
     };
 
     let transform = move || {
-        let pan_zoom = graph.pan_zoom.get();
+        let pan_zoom = match graph.is_outline.get() {
+            true => PanZoom::IDENTITY,
+            false => graph.pan_zoom.get(),
+        };
         format!(
             "translate({} {}) scale({})",
             pan_zoom.x, pan_zoom.y, pan_zoom.scale
@@ -231,7 +244,7 @@ pub(crate) fn wait_graph_view(
     };
 
     view! {
-        <section class="graph" data-testid="wait-graph">
+        <section class="graph" class:outline=graph.is_outline data-testid="wait-graph">
             <div
                 class="graph-window"
                 node_ref=graph.viewport
@@ -249,6 +262,7 @@ pub(crate) fn wait_graph_view(
                 >
                     <defs>
                         {arrow_marker("arrow", "arrow")}
+                        {arrow_marker("arrow-warn", "arrow warn")}
                         {arrow_marker("arrow-critical", "arrow critical")}
                     </defs>
                     <g transform=transform>
@@ -331,7 +345,11 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
     let label = move || node_label(name(), info.read().as_ref());
 
     let transform = move || {
-        let (x, y) = node_position(cell.get().unwrap_or_default());
+        let cell = cell.get().unwrap_or_default();
+        let (x, y) = match graph.is_outline.get() {
+            true => outline_position(cell),
+            false => node_position(cell),
+        };
         format!("translate({x} {y})")
     };
 
@@ -349,8 +367,9 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
             class:grouped=session.is_none()
             class:chosen=is_chosen
             class:dim=is_dimmed
-            class:root=move || is(|node| node.root)
-            class:deadlocked=move || is(|node| node.deadlocked)
+            class:root=move || is(is_root_blocker)
+            class:is-warn=move || is(|node| node_level(node) == Level::Warn)
+            class:is-critical=move || is(|node| node_level(node) == Level::Critical)
             node_ref=element
             transform=transform
             tabindex=move || if is_current.get() { "0" } else { "-1" }
@@ -388,6 +407,18 @@ fn follow_focus(graph: GraphView, key: StoredValue<Node>, element: NodeRef<lepto
     });
 }
 
+fn node_level(node: &WaitNode) -> Level {
+    match node.deadlocked {
+        true => Level::Critical,
+        false => harm_level(node.harm_level),
+    }
+}
+
+/// The holder at the head of a healthy chain is only doing its work.
+fn is_root_blocker(node: &WaitNode) -> bool {
+    node.root && node_level(node) >= Level::Warn
+}
+
 /// `None` is a group.
 fn second_line(node: Option<&WaitNode>) -> String {
     match node {
@@ -408,7 +439,7 @@ fn node_label(first_line: String, node: Option<&WaitNode>) -> String {
     let mut parts = vec![first_line, second_line(node)];
 
     if let Some(node) = node {
-        if node.root && !node.deadlocked {
+        if is_root_blocker(node) {
             parts.push("Root blocker".to_owned());
         }
         parts.push(text::node_label(
@@ -440,7 +471,7 @@ fn node_badge(node: &WaitNode) -> Option<AnyView> {
         return Some(view! { <path class="node-alarm" d=CRITICAL_ICON></path> }.into_any());
     }
 
-    node.root.then(|| {
+    is_root_blocker(node).then(|| {
         view! {
             <g class="node-head">
                 <title>{text::ROOT_BLOCKER_HINT}</title>
@@ -474,7 +505,10 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
         let waiter = layout.cells.get(&edge.to)?;
 
         let is_back_edge = layout.back_edges.contains(&edge);
-        let (path, (label_x, label_y)) = edge_path(*blocker, *waiter, is_back_edge);
+        let (path, (label_x, label_y)) = match graph.is_outline.get() {
+            true => outline_edge(*blocker, *waiter),
+            false => edge_path(*blocker, *waiter, is_back_edge),
+        };
         Some(EdgeLine {
             path,
             label_x,
@@ -491,15 +525,19 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
             .is_some_and(|nodes| !(nodes.contains(&edge.from) && nodes.contains(&edge.to)))
     });
 
-    let in_deadlock = Memo::new(move |_| {
+    // A group has the level of the session ahead of it.
+    let level = Memo::new(move |_| {
         let waits = graph.waits.read();
-        let is_deadlocked = |session: Option<SessionId>| {
-            let mut nodes = waits.sessions.iter();
-            nodes.any(|node| Some(node.session) == session && node.deadlocked)
-        };
-
-        is_deadlocked(from) && is_deadlocked(to)
+        let is_end = |node: &&WaitNode| [from, to].contains(&Some(node.session));
+        let levels = waits.sessions.iter().filter(is_end).map(node_level);
+        levels.min().unwrap_or(Level::Ok)
     });
+
+    let arrow = move || match level.get() {
+        Level::Ok | Level::Info => "url(#arrow)",
+        Level::Warn => "url(#arrow-warn)",
+        Level::Critical => "url(#arrow-critical)",
+    };
 
     // Name the lock only at the first edge of a queue.
     let has_label = move || {
@@ -530,13 +568,13 @@ fn edge_view(graph: GraphView, edge: Edge) -> AnyView {
     };
 
     view! {
-        <g class="wait-edge" class:dim=is_dimmed class:critical=in_deadlock>
+        <g class="wait-edge" class:dim=is_dimmed class:warn=move || level.get() == Level::Warn class:critical=move || level.get() == Level::Critical>
             <path
                 class="wait-line"
                 class:line=!held
                 class:any=any
                 d=move || line().path
-                marker-end=move || if in_deadlock.get() { "url(#arrow-critical)" } else { "url(#arrow)" }
+                marker-end=arrow
             ></path>
             {when(has_label, label)}
         </g>

@@ -6,16 +6,18 @@ mod timeline;
 use leptos::prelude::*;
 use zooscope_protocol::finding::Figure;
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Finding, Lock, LockKind, Member, MemberState, Timestamp, View, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingCode, Lock, LockKind, Member, MemberState, Timestamp, View, ZnodePath,
+};
 
 use crate::components::{
     CopyButton, DetailState, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state,
     command_line_copies, detection_note, dynamic, elapsed_with_level, error_state, figure_level,
-    keyed_rows, latest, level_class, level_mark, level_of, loading_state, locked_chip,
+    keyed_rows, latest, level_class, level_mark, level_of, loading_state, lock_level, locked_chip,
     option_control, path_links, protection_note, recipe_facts, release_lock, release_member,
-    show_more, system_chip, text_of, when,
+    show_more, system_chip, team_note, text_of, when,
 };
-use crate::format::member_name;
+use crate::format::{Level, member_name};
 use crate::pages::list::detail_head;
 use crate::pages::lock::timeline::lock_timeline;
 use crate::pages::{events, remedies};
@@ -91,12 +93,39 @@ fn headline(lock: Memo<Option<Lock>>, holder: Memo<Option<Member>>) -> AnyView {
         })
     };
 
-    view! { <p class="headline" data-testid="lock-headline">{dynamic(sentence)}</p> }.into_any()
+    let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+    let note = Memo::new(move |_| {
+        let lock = lock.read();
+        let lock = lock.as_ref()?;
+        let mut findings = lock.findings.iter();
+        findings
+            .find(|finding| is_in_headline(lock, finding))?
+            .note
+            .clone()
+    });
+
+    view! {
+        <p class="answer verdict">
+            {dynamic(move || level_mark(level.get()))}
+            <span data-testid="lock-headline">{dynamic(sentence)}</span>
+        </p>
+        {dynamic(move || note.read().as_deref().map(team_note))}
+    }
+    .into_any()
+}
+
+/// Whether the headline already says what the finding says: who has held the lock for how long.
+fn is_in_headline(lock: &Lock, finding: &Finding) -> bool {
+    let is_long_hold = matches!(
+        finding.code(),
+        FindingCode::HeldLong | FindingCode::HeldLongOrElection
+    );
+    is_long_hold && lock.held_by == 1
 }
 
 fn lock_facts(lock: &Lock) -> impl IntoView + use<> {
     let several_holders = text::holders(lock.kind, lock.held_by, lock.capacity);
-    let blocked = (lock.blocked_total > 0)
+    let blocked = (lock.blocked_total > lock.waiter_count)
         .then(|| text::waiting_and_blocked(lock.waiter_count, lock.blocked_total));
 
     view! {
@@ -123,6 +152,14 @@ fn current_state(
             .unwrap_or_default()
     });
 
+    let other_findings = Memo::new(move |_| {
+        let mut findings = findings.get();
+        if let Some(lock) = &*lock.read() {
+            findings.retain(|finding| !is_in_headline(lock, finding));
+        }
+        findings
+    });
+
     let protection =
         Memo::new(move |_| Some(lock.read().as_ref()?.protection.as_ref()?.to_string()));
     let explanation = view
@@ -146,7 +183,7 @@ fn current_state(
     view! {
         {when(move || state.get() == DetailState::Found, move || headline(lock, holder))}
         {dynamic(move || protection.get().map(protection_note))}
-        {remedies::findings_with_cures(view, path, findings)}
+        {remedies::findings_with_cures(view, path, other_findings)}
         {dynamic(body)}
         <p class="dots soft lock-facts">{dynamic(move || lock.read().as_ref().map(lock_facts))}</p>
         {mark::mark_buttons(lock)}
@@ -250,7 +287,7 @@ fn member_list(
     };
 
     view! {
-        <ol class="member-list" aria-label="Holders and waiters, in order" data-testid="chain">
+        <ol class="member-list panel" aria-label="Holders and waiters, in order" data-testid="chain">
             {when(move || holders.with(Vec::is_empty) && !is_group.get(), no_holder_row)}
             {rows(holders)}
             {dynamic(move || more(holders, held_by, holder_marker()))}
@@ -424,6 +461,15 @@ fn member_row(
         figure_level(&findings.read(), figure)
     };
 
+    // The headline has the duration of a single holder.
+    let duration = move || {
+        view! {
+            <span class="quiet">{dynamic(move || row.state_word())}" "</span>
+            {dynamic(move || bound.get().map(|bound| bound.sign))}
+            {elapsed_with_level(move || row.since(), level)}
+        }
+    };
+
     let client = move || Some(format!("@ {}", member.read().as_ref()?.client.as_ref()?));
     let mode = move || {
         let mode = text::mode(member.read().as_ref()?.mode)?;
@@ -457,9 +503,7 @@ fn member_row(
                 {dynamic(mode)}
             </span>
             <span class="span num" title=move || bound.get().map(|bound| bound.hint)>
-                <span class="quiet">{dynamic(move || row.state_word())}" "</span>
-                {dynamic(move || bound.get().map(|bound| bound.sign))}
-                {elapsed_with_level(move || row.since(), level)}
+                {when(move || !holds.get() || several_holders.get(), duration)}
             </span>
             {dynamic(move || member.read().as_ref().and_then(member_session))}
             {private_chip("session", |row| !row.has_session())}

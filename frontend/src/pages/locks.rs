@@ -18,7 +18,7 @@ use crate::text;
 
 const SORTS: [UrlOption<LockSort>; 4] = [
     UrlOption {
-        value: LockSort::Blocked,
+        value: LockSort::Worst,
         in_url: "",
         label: "Worst first",
     },
@@ -51,7 +51,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
             .map(|lock| lock.path.to_string());
         let badge = when(
             move || lock.read().as_ref().is_some_and(|lock| lock.deadlocked),
-            || view! { <span class="deadlock-badge" data-testid="deadlock-badge">"Deadlock"</span> },
+            || view! { <span class="pill critical deadlock-badge" data-testid="deadlock-badge">"Deadlock"</span> },
         );
 
         view! { {path_text(&path.unwrap_or_default())} {badge} }.into_any()

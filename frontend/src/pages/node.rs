@@ -20,7 +20,7 @@ use crate::components::{
     footnote, is_too_long, loading_state, local_time, path_links, path_suffix, section,
     system_chip, too_long_state, when,
 };
-use crate::format::{format_number, format_size, recipe_summary};
+use crate::format::{UNKNOWN, format_number, format_size, recipe_summary};
 use crate::pages::events;
 use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::back_link;
@@ -209,6 +209,11 @@ fn data_size(stat: &Stat) -> String {
 
 fn stat_table(stat: &Stat) -> impl IntoView + use<> {
     let time = |moment: Timestamp| {
+        // ZooKeeper's own znodes have no time.
+        if moment.0 <= 0 {
+            return UNKNOWN.into_any();
+        }
+
         let text = local_time(moment);
         view! { {text} " · " {age(moment)} }.into_any()
     };

@@ -18,8 +18,9 @@ use crate::components::{
     DEAD_LETTER, DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE,
     absence_state, age, countdown, date_and_time, detection_note, dynamic, elapsed, empty_state,
     error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
-    loading_state, local_and_utc, lower_bound_sign, name_text, no_matches, path_links, path_suffix,
-    protection_note, recipe_disabled_reason, recipe_facts, system_chip, text_of, when,
+    live_data_text, loading_state, local_and_utc, lower_bound_sign, name_text, no_matches,
+    path_links, path_suffix, protection_note, recipe_disabled_reason, recipe_facts, system_chip,
+    text_of, when,
 };
 use crate::format::{
     UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
@@ -372,7 +373,7 @@ fn item_row(
             </span>
             <span class="c-size right num" role="gridcell">{text_of(item, size)}</span>
             <span class="c-preview mono soft" role="gridcell">
-                <span class="cut">{text_of(item, data_preview)}</span>
+                <span class="cut">{live_data_text(text_of(item, data_preview))}</span>
             </span>
             <span class="c-taken mono" role="gridcell">{taken_by(item)}</span>
             <span class="c-action" role="gridcell">

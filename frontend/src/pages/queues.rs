@@ -15,16 +15,21 @@ use crate::pages::{depth_trend, oldest_item_age, out_rate};
 use crate::router::{Page, UrlOption};
 use crate::text;
 
-const SORTS: [UrlOption<QueueSort>; 3] = [
+const SORTS: [UrlOption<QueueSort>; 4] = [
     UrlOption {
-        value: QueueSort::Oldest,
+        value: QueueSort::Worst,
         in_url: "",
-        label: "Oldest item",
+        label: "Worst first",
     },
     UrlOption {
         value: QueueSort::Depth,
         in_url: "depth",
         label: "Most items",
+    },
+    UrlOption {
+        value: QueueSort::Oldest,
+        in_url: "oldest",
+        label: "Oldest item",
     },
     UrlOption {
         value: QueueSort::Path,

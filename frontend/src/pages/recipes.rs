@@ -9,7 +9,7 @@ use zooscope_protocol::request::RecipesRequest;
 use zooscope_protocol::{Declaration, Permission};
 
 use crate::api::ApiError;
-use crate::components::{dynamic, footnote, level_mark, prose, section, skeleton};
+use crate::components::{dynamic, footnote, level_mark, prose, skeleton};
 use crate::format::Level;
 use crate::pages::recipe_form::{RecipeForm, recipe_form};
 use crate::router::Router;
@@ -51,7 +51,7 @@ pub(crate) fn Recipes() -> impl IntoView {
     view! {
         <section class="page scrolls" aria-label="Recipes" data-testid="recipes-page">
             <header class="page-head"><h1>"Recipes"</h1></header>
-            <div class="body">
+            <div class="body panels">
                 <section class="section first">
                     <header class="section-head"><h2>"Declared recipes"</h2></header>
                     {dynamic(declared)}
@@ -61,7 +61,10 @@ pub(crate) fn Recipes() -> impl IntoView {
                     <p class="soft footnote">{text::DECLARE_BODY}</p>
                     {recipe_form(form, recipes)}
                 </section>
-                {section("Supported recipes", (), dynamic(built_in))}
+                <details class="section folded" data-testid="supported-recipes">
+                    <summary class="section-head"><h2>"Supported recipes"</h2></summary>
+                    {dynamic(built_in)}
+                </details>
             </div>
         </section>
     }

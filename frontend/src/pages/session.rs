@@ -161,7 +161,7 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
     let ephemerals = |session: &Session| format_number(u64::from(session.ephemerals));
 
     view! {
-        <dl class="figures">
+        <dl class="figures panel">
             {figure("Timeout", Some(text::TIMEOUT_HINT), session_timeout(session))}
             {figure("Total blocked", Some(text::TOTAL_BLOCKED_HINT), text_of(session, blocked_total))}
             {figure("Ephemerals", None, text_of(session, ephemerals))}

@@ -4,7 +4,9 @@ use leptos::prelude::*;
 use zooscope_protocol::view::SessionList;
 use zooscope_protocol::{Session, View, ZnodePath};
 
-use crate::components::{Icon, absence_state, dynamic, highlighted, path_text, text_of};
+use crate::components::{
+    Icon, absence_state, dynamic, harm_level, highlighted, level_mark, path_text, text_of,
+};
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
 use crate::pages::session::{data_sources, session_page, session_timeout};
@@ -38,6 +40,10 @@ impl Marker {
 }
 
 const COLUMNS: &[Column<Row<Session>>] = &[
+    Column::untitled("c-sev", "Problem", |session: Row<Session>| {
+        let harm = Memo::new(move |_| Some(session.read().as_ref()?.harm_level));
+        dynamic(move || harm.get().map(harm_level).map(level_mark)).into_any()
+    }),
     Column::untitled("c-marker", "State", |session| {
         let marker = move || Marker::of(session.read().as_ref());
 

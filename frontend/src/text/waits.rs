@@ -41,14 +41,13 @@ pub const DECLARE_THIS_HINT: &str = "The recipe is uncertain, so actions are dis
 pub const DEADLOCK_OR_ELECTION: &str = "If one of these elects a leader, there is no deadlock.";
 pub const ACTIONS_OFF_HELP: &str = "Refuses releases and changes at and below these directories.";
 pub const NOTE_HELP: &str = "Shown in plans, findings and alerts.";
-pub const DECLARE_BODY: &str = "For recipes that are not listed below. Matches are shown while you type. Nothing changes until you save.";
+pub const DECLARE_BODY: &str = "For a layout that the console does not know.";
 pub const DIRECTORIES_HELP: &str = "* matches within a segment, ** any number of segments.";
-pub const MEMBERS_HELP: &str = "Regular expression for the whole name. The group “sequence” defines the order; without it, the creation time does. Leave it empty to keep the detected recipe.";
+pub const MEMBERS_HELP: &str = "Regular expression. Ordered by its group “sequence”, or else by age. Empty keeps the detected recipe.";
 pub const MEMBERS_PRIORITY_HELP: &str =
     "Regular expression for the whole name, with the groups “priority” and “sequence”.";
-pub const UNIQUE_HELP: &str =
-    "For example, names that contain a UUID. Otherwise the directory is checked during a release.";
-pub const TRIAL_HINT: &str = "Enter a name, directories and member names to see what matches.";
+pub const UNIQUE_HELP: &str = "For example, names with a UUID.";
+pub const TRIAL_HINT: &str = "Matches appear here while you type.";
 pub const CONFIGURED_HINT: &str =
     "Edit the configuration file and restart the console to change it.";
 
@@ -77,13 +76,10 @@ pub fn waiting_and_blocked(waiter_count: u32, blocked_total: u32) -> String {
 }
 
 /// Has the placeholder `{age}`.
-pub fn deadlock_members(names: &[String]) -> String {
-    match names {
-        [one, two] => format!("{one} and {two} have been waiting for each other for {{age}}"),
-        _ => {
-            let count = names.len();
-            format!("{count} clients have been waiting for each other for {{age}}")
-        }
+pub fn deadlock_title(clients: usize) -> String {
+    match clients {
+        ..=2 => "Deadlock for {age}".to_owned(),
+        _ => format!("Deadlock of {clients} clients for {{age}}"),
     }
 }
 

@@ -384,7 +384,7 @@ impl ClusterGauges<'_> {
         let locks = revision.get(&LocksQuery {
             list: ListQuery {
                 paths,
-                ..ListQuery::first("", LockSort::Blocked, MAX_PATHS)
+                ..ListQuery::first("", LockSort::Worst, MAX_PATHS)
             },
             max_holders: 0,
             max_waiters: 0,

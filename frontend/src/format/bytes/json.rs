@@ -1,4 +1,4 @@
-//! Indented JSON.
+//! Indented JSON, and its tokens for colouring.
 
 use serde::de::IgnoredAny;
 
@@ -59,6 +59,87 @@ pub(in crate::format) fn indent(text: &str, max: usize) -> String {
     indented
 }
 
+/// The tokens of JSON that have a colour.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JsonToken {
+    Key,
+    String,
+    Number,
+    /// `true`, `false` or `null`.
+    Word,
+}
+
+/// Whether a text begins like an object or an array. It may be truncated.
+pub fn looks_like_json(text: &str) -> bool {
+    let Some(content) = text.trim_start().strip_prefix(['{', '[']) else {
+        return false;
+    };
+    content
+        .trim_start()
+        .starts_with(|next: char| "\"{[-".contains(next) || next.is_ascii_digit())
+}
+
+/// Splits any part of JSON, such as one line, without losing a character. After `max` parts, the rest is one part.
+pub fn json_tokens(text: &str, max: usize) -> Vec<(Option<JsonToken>, &str)> {
+    let mut parts = Vec::new();
+    let mut rest = text;
+
+    while !rest.is_empty() {
+        let (token, length) = if parts.len() < max {
+            first_token(rest)
+        } else {
+            (None, rest.len())
+        };
+
+        let (part, after) = rest.split_at(length);
+        parts.push((token, part));
+        rest = after;
+    }
+
+    parts
+}
+
+/// The length is in bytes, and not 0.
+fn first_token(text: &str) -> (Option<JsonToken>, usize) {
+    let is_literal = |character: char| character.is_alphanumeric() || "+-.".contains(character);
+
+    if text.starts_with('"') {
+        let length = string_length(text);
+        let is_key = text[length..].trim_start().starts_with(':');
+        let token = if is_key {
+            JsonToken::Key
+        } else {
+            JsonToken::String
+        };
+        return (Some(token), length);
+    }
+
+    if !text.starts_with(is_literal) {
+        let end = text.find(|next| next == '"' || is_literal(next));
+        return (None, end.unwrap_or(text.len()));
+    }
+
+    let length = text.find(|next| !is_literal(next)).unwrap_or(text.len());
+    let token = match &text.as_bytes()[..length] {
+        b"true" | b"false" | b"null" => Some(JsonToken::Word),
+        [b'-' | b'0'..=b'9', ..] => Some(JsonToken::Number),
+        _ => None,
+    };
+    (token, length)
+}
+
+/// With both quotes, or up to the end of a truncated text.
+fn string_length(text: &str) -> usize {
+    let mut escaped = false;
+    for (index, byte) in text.bytes().enumerate().skip(1) {
+        if byte == b'"' && !escaped {
+            return index + 1;
+        }
+        escaped = byte == b'\\' && !escaped;
+    }
+    text.len()
+}
+
 fn start_line(text: &mut String, depth: usize) {
     text.push('\n');
     text.extend(std::iter::repeat_n("  ", depth));
@@ -78,6 +159,25 @@ mod tests {
         );
         assert_eq!(indent(stored, usize::MAX), expected);
         assert_eq!(indent("[{}]", usize::MAX), "[\n  {}\n]");
+    }
+
+    #[test]
+    fn tokens_cover_truncated_json() {
+        let text = r#"{"a\":" : "é\\", "b":[-1.5e3,null,x],"c":"cu"#;
+        let parts = json_tokens(text, usize::MAX);
+        assert_eq!(parts.iter().map(|part| part.1).collect::<String>(), text);
+
+        let of = |token| {
+            let matching = parts.iter().filter(|part| part.0 == Some(token));
+            matching.map(|part| part.1).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(of(JsonToken::Key), r#""a\":" "b" "c""#);
+        assert_eq!(of(JsonToken::String), r#""é\\" "cu"#);
+        assert_eq!(of(JsonToken::Number), "-1.5e3");
+        assert_eq!(of(JsonToken::Word), "null");
+
+        assert_eq!(json_tokens("[1,2]", 2)[2], (None, ",2]"));
+        assert!(looks_like_json(text) && !looks_like_json("[section]"));
     }
 
     #[test]

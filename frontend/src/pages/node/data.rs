@@ -4,7 +4,9 @@ use leptos::prelude::*;
 use zooscope_protocol::Node;
 use zooscope_protocol::request::{NodeDataRequest, NodeRequest};
 
-use crate::components::{CopyButton, dynamic, footnote, section, segmented_control};
+use crate::components::{
+    CopyButton, dynamic, footnote, live_data_text, section, segmented_control,
+};
 use crate::format::{DataFormat, ZnodeData};
 use crate::pages::node::{FetchedNode, data_size};
 use crate::router::Router;
@@ -227,7 +229,7 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
                 {dynamic(move || has_charsets.get().then(|| charset_select(state.charset)))}
                 <CopyButton value=text what="data"/>
             </div>
-            <pre class="data" tabindex="0" aria-label="Data">{dynamic(move || text.get())}</pre>
+            <pre class="data" tabindex="0" aria-label="Data">{live_data_text(text)}</pre>
             {dynamic(move || layers_note(state))}
             {dynamic(move || rest_note(state, load_rest))}
         }

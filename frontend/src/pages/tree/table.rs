@@ -6,7 +6,8 @@ use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
 
 use super::sort_order;
 use crate::components::{
-    ListHandle, dynamic, elapsed, highlighted, latest, name_text, rows_box, section, text_of, when,
+    ListHandle, dynamic, elapsed, highlighted, latest, live_data_text, name_text, rows_box,
+    section, text_of, when,
 };
 use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, visible_name};
 use crate::lists::join_path;
@@ -24,7 +25,7 @@ const COLUMNS: &[Column<Row<Child>>] = &[
         dynamic(move || name.get().map(|name| name_text(&name))).into_any()
     }),
     Column::new("c-value fill mono soft", "Value", |child| {
-        text_of(child, value).into_any()
+        live_data_text(text_of(child, value))
     }),
     Column::new("c-size right num", "Subtree size", |child: Row<Child>| {
         text_of(child, |child| {
@@ -40,11 +41,12 @@ const COLUMNS: &[Column<Row<Child>>] = &[
     })
     .narrow_prefix("version "),
     Column::new("c-changed right", "Changed", |child: Row<Child>| {
+        // ZooKeeper's own znodes have no time.
         let changed = move || {
             child
                 .read()
                 .as_ref()
-                .filter(|child| child.has_stat())
+                .filter(|child| child.has_stat() && child.modified.0 > 0)
                 .map(|child| child.modified)
         };
 

@@ -22,6 +22,7 @@ mod recipe_trial;
 mod remedies;
 mod sessions;
 mod statistics;
+mod stuck;
 mod walk;
 mod znodes;
 
@@ -95,7 +96,9 @@ impl Query for DeadlocksQuery {
 }
 
 pub fn waits(revision: &Revision) -> WaitGraph {
-    revision.wait_analysis().graph(revision, revision.waits())
+    let mut graph = revision.wait_analysis().graph(revision, revision.waits());
+    stuck::mark_chains(revision, &mut graph);
+    graph
 }
 
 pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {

@@ -10,6 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
 use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
 
@@ -228,6 +229,7 @@ impl Waits {
                 blocked_total: blocked,
                 root: !waits(*index) && blocked > 0,
                 deadlocked: deadlocked.contains(index),
+                harm_level: HarmLevel::None,
             }
         });
 

@@ -173,10 +173,9 @@ pub enum MemberState {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockSort {
-    /// By harm: those with the worst problem first, then those that block the most contenders. Of equal problems the longest hold
-    /// comes first.
+    /// Those with a problem first, the worst first, then all others by path. A lock keeps its place when it changes hands.
     #[default]
-    Blocked,
+    Worst,
     /// Those that have been held longest first.
     Held,
     /// Those with the longest wait first.
@@ -242,12 +241,7 @@ impl Lock {
         let waiter_count = -i64::from(self.waiter_count);
 
         match sort {
-            // A healthy lock keeps its place when it changes hands.
-            LockSort::Blocked if self.harm_level == HarmLevel::None => {
-                let is_idle = i64::from(self.held_since.is_none());
-                [-self.harm().as_number(), waiter_count, is_idle]
-            }
-            LockSort::Blocked => [-self.harm().as_number(), waiter_count, held],
+            LockSort::Worst => [self.harm_level.rank(), -i64::from(self.deadlocked), 0],
             LockSort::Held => [held, blocked_total, waiter_count],
             LockSort::Waiting => [waiting, blocked_total, waiter_count],
             LockSort::Path => [0; 3],

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
+use crate::finding::HarmLevel;
 use crate::kind::QueueKind;
 use crate::path_pattern::DEAD_LETTER_SUFFIX;
 use crate::protection::Protection;
@@ -129,8 +130,10 @@ pub struct DeadLetterOrigin {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueSort {
-    /// The one with the oldest item first.
+    /// Those with a problem first, the worst first, then all others by path.
     #[default]
+    Worst,
+    /// The one with the oldest item first.
     Oldest,
     /// The deepest first.
     Depth,
@@ -191,6 +194,10 @@ impl Queue {
     /// The ascending sort key. Queues with equal keys are sorted by path.
     pub fn sort_key(&self, sort: QueueSort) -> [i64; 3] {
         match sort {
+            QueueSort::Worst => {
+                let worst = self.findings.iter().map(HarmLevel::of).max();
+                [worst.unwrap_or_default().rank(), 0, 0]
+            }
             QueueSort::Oldest => [self.oldest.map_or(i64::MAX, |time| time.0), 0, 0],
             QueueSort::Depth => [-i64::from(self.depth), 0, 0],
             QueueSort::Path => [0; 3],

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use serde::{Deserialize, Serialize};
 
 use crate::fact::{Statement, Verbatim, fact};
+use crate::finding::HarmLevel;
 use crate::redact::{Reader, Redact};
 use crate::{SessionId, Timestamp, ZnodePath};
 
@@ -24,6 +25,8 @@ pub struct Session {
     pub ephemerals: u32,
     /// The number of contenders that wait for it, directly or through other sessions.
     pub blocked_total: u32,
+    /// The worst problem of the stuck locks that it holds.
+    pub harm_level: HarmLevel,
     /// When the oldest of its ephemeral znodes was created.
     pub since: Timestamp,
 }
@@ -188,18 +191,9 @@ pub enum SourceKind {
 }
 
 impl Session {
-    /// The order of two sessions in a list: those that block the most first, then those that wait, then by age.
+    /// The order of two sessions in a list: holders of stuck locks first, the worst first, then all others by id.
     pub fn order(&self, other: &Self) -> Ordering {
-        let key = |session: &Self| {
-            let behind = session.blocked_total;
-            let waits = session.waits.len();
-            (
-                std::cmp::Reverse(behind),
-                std::cmp::Reverse(waits),
-                session.since,
-                session.session,
-            )
-        };
+        let key = |session: &Self| (session.harm_level.rank(), session.session);
         key(self).cmp(&key(other))
     }
 }

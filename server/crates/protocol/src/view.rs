@@ -73,7 +73,7 @@ pub enum View {
     },
     /// A range of the children of a znode.
     Children(ChildRange),
-    /// The sessions with ephemeral znodes, those that block the most first.
+    /// The sessions with ephemeral znodes, the holders of stuck locks first.
     Sessions {
         /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
         query: String,

@@ -7,6 +7,7 @@ use proptest::sample::select;
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::codec::{Codec, Envelope, Message};
 use zooscope_protocol::delta::Row;
+use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::queue::QueueSort;
@@ -120,6 +121,7 @@ prop_compose! {
             waits,
             ephemerals: 1,
             blocked_total,
+            harm_level: if blocked_total > 1 { HarmLevel::Warn } else { HarmLevel::None },
             since,
         }
     }
@@ -189,7 +191,7 @@ fn rows<T: Row + std::fmt::Debug>(
 
 fn lock_list() -> impl Strategy<Value = LockList> {
     select(&[
-        LockSort::Blocked,
+        LockSort::Worst,
         LockSort::Held,
         LockSort::Waiting,
         LockSort::Path,
@@ -213,7 +215,13 @@ prop_compose! {
 }
 
 fn queue_list() -> impl Strategy<Value = QueueList> {
-    select(&[QueueSort::Oldest, QueueSort::Depth, QueueSort::Path]).prop_flat_map(|sort| {
+    select(&[
+        QueueSort::Worst,
+        QueueSort::Oldest,
+        QueueSort::Depth,
+        QueueSort::Path,
+    ])
+    .prop_flat_map(|sort| {
         let rows = rows(queue(), move |a, b| a.order(b, sort));
         (rows, 0..20_u32).prop_map(move |(rows, total)| QueueList { sort, total, rows })
     })

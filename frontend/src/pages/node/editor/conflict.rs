@@ -159,7 +159,7 @@ fn merge_row(class: &'static str, versions: [&[String]; 3], numbers: &mut LineNu
 
         let line = |text: &String| {
             numbers[index] += 1;
-            diff_line(class, numbers[index] - 1, sign, text)
+            diff_line(class, numbers[index] - 1, sign, text.clone().into_any())
         };
         let lines = versions[index].iter().map(line).collect_view();
         view! { <div data-version=VERSIONS[index]>{lines}</div> }

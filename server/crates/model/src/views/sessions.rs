@@ -1,7 +1,8 @@
 //! The views of sessions, with their clients, the locks that they hold and await, and their ephemeral znodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
@@ -10,7 +11,7 @@ use zooscope_protocol::{
     Member, MemberState, Session, SessionId, SessionSource, Timestamp, ZnodePath,
 };
 
-use super::Query;
+use super::{Query, stuck};
 use crate::revision::Revision;
 use crate::saturating_u32;
 
@@ -38,16 +39,17 @@ impl Query for SourcesQuery {
     }
 }
 
-/// The sessions with ephemeral znodes, the worst blockers first. The query matches the id, client, identity or a lock path, ignoring
+/// The sessions with ephemeral znodes, the holders of stuck locks first. The query matches the id, client, identity or a lock path, ignoring
 /// case.
 pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let query = query.to_lowercase();
+    let stuck = stuck::holders(revision);
     let sessions = revision
         .catalog
         .ephemerals
         .sessions()
         .filter(|id| !revision.hides_session(*id))
-        .map(|id| summary(revision, id));
+        .map(|id| summary(revision, id, &stuck));
 
     // Looking up a session's locks is expensive. Without a query, only the visible rows need them.
     let mut rows: Vec<Session> = if query.is_empty() {
@@ -99,8 +101,9 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
         matching.take(MAX_LISTED).cloned().collect()
     };
 
+    let summary = summary(revision, id, &stuck::holders(revision));
     SessionDetail {
-        session: Some(Box::new(with_locks(revision, summary(revision, id)))),
+        session: Some(Box::new(with_locks(revision, summary))),
         holds: in_state(&[MemberState::Holding]),
         waits: in_state(&[MemberState::Waiting, MemberState::Pending]),
         ephemerals: revision
@@ -112,8 +115,8 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     }
 }
 
-/// Fills in only the sort fields.
-fn summary(revision: &Revision, id: SessionId) -> Session {
+/// Leaves out the identity and the held locks.
+fn summary(revision: &Revision, id: SessionId, stuck: &BTreeMap<SessionId, HarmLevel>) -> Session {
     let waits = revision.waits();
 
     Session {
@@ -129,6 +132,7 @@ fn summary(revision: &Revision, id: SessionId) -> Session {
         waits: waits.locks_awaited_by(id),
         ephemerals: revision.ephemeral_count(id),
         blocked_total: waits.blocked_by_session(id),
+        harm_level: stuck.get(&id).copied().unwrap_or_default(),
         since: revision
             .ephemerals(id)
             .next()

@@ -6,11 +6,12 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::{CureKind, HarmLevel};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::problem::{Cause, CausesQuery};
+use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 
-use crate::support::{at, findings, lock_at, overview};
-use crate::test_tree::TestTree;
+use crate::support::{after_seconds, at, findings, lock_at, overview};
+use crate::test_tree::{TestTree, hex};
 
 /// Deadlocks are confirmed only after an earlier revision has had them.
 fn after(zk: &TestTree, seconds: i64) -> Revision {
@@ -68,12 +69,63 @@ fn problems_locks_and_overview_are_ranked_by_harm() {
     );
 
     let order = ["/d/x", "/d/y", "/c/behind", "/b/billing", "/a/standby"].map(at);
-    assert_eq!(views::lock_paths(&revision, "", LockSort::Blocked), order);
+    assert_eq!(views::lock_paths(&revision, "", LockSort::Worst), order);
     let top = overview(&revision).top_locks.into_iter();
     assert_eq!(top.map(|lock| lock.path).collect::<Vec<_>>(), order);
 
     let deadlocked = lock_at(&revision, "/d/x");
     assert!(deadlocked.deadlocked && !lock_at(&revision, "/c/behind").deadlocked);
+}
+
+#[test]
+fn rows_keep_their_places_while_locks_change_hands() {
+    let mut zk = TestTree::default();
+    zk.go("/z/stuck", &[91, 92]);
+    zk.advance(700);
+    zk.go("/a", &[1, 2]);
+    zk.go("/b", &[3, 4, 5, 6]);
+    zk.go("/c", &[7, 8, 9]);
+
+    let mut revision = zk.revision();
+    let hand_overs = [("/a", 1), ("/b", 3), ("/c", 7), ("/a", 2)];
+    for (number, (lock, session)) in (10..).zip(hand_overs) {
+        zk.delete(&zk.nth_child(lock, 0));
+        zk.ephemeral(
+            &format!("{lock}/_c_{}-lock-{number:010}", hex(number)),
+            session,
+        );
+        revision = zk.after(&revision);
+
+        let locks = views::lock_paths(&revision, "", LockSort::default());
+        assert_eq!(locks, ["/z/stuck", "/a", "/b", "/c"].map(at));
+        let sessions = views::sessions(&revision, "", 5).rows;
+        let sessions: Vec<_> = sessions.iter().map(|row| row.session.0).collect();
+        assert_eq!(sessions, [91, 1, 2, 3, 4]);
+    }
+
+    let graph = views::waits(&revision);
+    let nodes = graph.sessions.iter();
+    let stuck: Vec<_> = nodes
+        .map(|node| node.harm_level != HarmLevel::None)
+        .collect();
+    assert_eq!(stuck[..3], [true, true, false]);
+    assert_eq!(graph.edges[0].lock, at("/z/stuck"));
+}
+
+#[test]
+fn queues_with_a_problem_come_before_the_others() {
+    let mut zk = TestTree::default();
+    zk.create("/z/entry-100-0000000000", 0, b"stuck");
+    let stalled = after_seconds(zk.revision(), 310);
+
+    zk.advance(310);
+    zk.create("/b/entry-100-0000000000", 0, b"older");
+    zk.advance(1);
+    zk.create("/a/entry-100-0000000000", 0, b"newer");
+    let revision = zk.after(&stalled);
+
+    let queues = views::queue_paths(&revision, "", QueueSort::default());
+    assert_eq!(queues, ["/z", "/a", "/b"].map(at));
 }
 
 #[test]

@@ -269,7 +269,7 @@ pub(crate) fn views(path: &ZnodePath) -> Vec<View> {
         View::Overview,
         View::Locks {
             query: query(),
-            sort: LockSort::Blocked,
+            sort: LockSort::Worst,
             limit: 50,
         },
         View::Queues {

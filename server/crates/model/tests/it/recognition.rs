@@ -833,7 +833,7 @@ fn idle_lock_and_empty_queue_stay_visible() {
                     (0, 0, None)
                 );
                 assert_eq!(
-                    views::lock_paths(&idle, "", LockSort::Blocked),
+                    views::lock_paths(&idle, "", LockSort::Worst),
                     std::slice::from_ref(&path)
                 );
             }

@@ -60,7 +60,7 @@ pub(crate) fn assert_same_views(live: &Revision, znodes: &Znodes, label: &str) {
     let mut all = vec![
         View::Locks {
             query: query(),
-            sort: LockSort::Blocked,
+            sort: LockSort::Worst,
             limit: 1_000,
         },
         View::Waits,

@@ -480,8 +480,6 @@ fn blocked_contenders_are_counted_transitively() {
         [5, 4, 3, 2, 1, 0]
     );
 
-    let order = views::lock_paths(&revision, "", LockSort::Blocked);
-    assert_eq!(order, ["/l/a", "/l/b", "/l/c", "/l/d"].map(at));
     let graph = views::waits(&revision);
     assert_eq!(
         graph.sessions[0].session,
@@ -598,7 +596,7 @@ fn session_shows_locks_client_and_ephemerals() {
             .collect::<Vec<_>>()
     };
 
-    assert_eq!(ids(""), [1, 2, 3], "those that block the most first");
+    assert_eq!(ids(""), [1, 2, 3], "sorted by id");
     assert_eq!(
         (ids("10.0.0.9"), ids("/L/B"), ids("0x0000000000000003")),
         (vec![2], vec![2, 3], vec![3])

@@ -29,14 +29,12 @@ pub enum HarmLevel {
     EnsembleDown,
 }
 
-impl Harm {
-    /// Has the same order, for the cursors of lists.
-    pub(crate) fn as_number(self) -> i64 {
-        ((self.level as i64) << u32::BITS) + i64::from(self.blocked)
-    }
-}
-
 impl HarmLevel {
+    /// The ascending key of lists with the worst first. `Info` comes and goes under load, so it counts as healthy.
+    pub fn rank(self) -> i64 {
+        if self < Self::Warn { 0 } else { -(self as i64) }
+    }
+
     /// The level of a problem that a finding causes.
     pub fn of(finding: &Finding) -> Self {
         Self::at_severity(finding, finding.severity)

@@ -8,7 +8,7 @@ use crate::redact::already_restricted;
 use crate::view::WaitGraph;
 use crate::{SessionId, SessionSource, Timestamp};
 
-/// The sessions that own an ephemeral znode, those that block the most first.
+/// The sessions that own an ephemeral znode, the holders of stuck locks first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

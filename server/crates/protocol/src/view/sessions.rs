@@ -6,7 +6,7 @@ use crate::redact::{Reader, Redact};
 use crate::session::{Session, SessionSource};
 use crate::{LockKind, Member, SessionId, ZnodePath};
 
-/// The sessions with ephemeral znodes, those that block the most first.
+/// The sessions with ephemeral znodes, the holders of stuck locks first.
 #[derive(Debug, Clone, Copy)]
 pub struct SessionsQuery<'a> {
     /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.

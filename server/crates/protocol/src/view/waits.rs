@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
-use crate::finding::DeadlockAdvice;
+use crate::finding::{DeadlockAdvice, HarmLevel};
 use crate::redact::{Reader, Redact};
 use crate::{SessionId, ZnodePath};
 
@@ -19,7 +19,7 @@ pub struct DeadlocksQuery;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WaitGraph {
-    /// The sessions that hold contended locks or wait for them, those that block the most first.
+    /// The sessions that hold contended locks or wait for them: those at stuck locks first, then those that block the most.
     pub sessions: Vec<WaitNode>,
     /// A contender behind others has one edge, to its predecessor.
     pub edges: Vec<WaitEdge>,
@@ -52,6 +52,8 @@ pub struct WaitNode {
     pub root: bool,
     /// Whether it is part of a deadlock.
     pub deadlocked: bool,
+    /// The worst problem of the stuck locks that it holds or waits for.
+    pub harm_level: HarmLevel,
 }
 
 /// One session that waits for another.
