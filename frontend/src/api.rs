@@ -15,6 +15,7 @@ use zooscope_protocol::operation::{
 };
 use zooscope_protocol::problem::DismissRequest;
 use zooscope_protocol::recipe::RecipeTrial;
+use zooscope_protocol::request::SelectionExport;
 use zooscope_protocol::request::{
     AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
 };
@@ -62,6 +63,12 @@ impl ApiError {
             self.code(),
             None | Some(RefusalCode::NotLive | RefusalCode::Unreachable | RefusalCode::Overloaded)
         )
+    }
+}
+
+impl From<JsValue> for ApiError {
+    fn from(error: JsValue) -> Self {
+        Self::Unreachable(js_error_message(&error))
     }
 }
 
@@ -113,6 +120,34 @@ pub(crate) fn link(cluster: &str, request: &impl Request<Answer = Download>) -> 
 /// The `href` of all entries that match. The request needs a format.
 pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
     site_url(&format!("{API}{}", request.export_url()))
+}
+
+/// A download whose request does not fit into a URL.
+pub(crate) struct DownloadedFile {
+    pub(crate) name: String,
+    pub(crate) content: web_sys::Blob,
+}
+
+pub(crate) async fn export_selection(
+    cluster: &str,
+    body: &SelectionExport,
+) -> Result<DownloadedFile> {
+    let url = format!("{}/export", cluster_url(cluster));
+    let body = Body {
+        content: to_json(body)?.into(),
+        media_type: "application/json",
+    };
+    let response = successful_response("POST", &url, Some(body), "*/*").await?;
+
+    let disposition = response
+        .headers()
+        .get("content-disposition")?
+        .unwrap_or_default();
+    let name = disposition.split('"').nth(1).unwrap_or("export.jsonl.gz");
+    Ok(DownloadedFile {
+        name: name.to_owned(),
+        content: JsFuture::from(response.blob()?).await?.unchecked_into(),
+    })
 }
 
 pub(crate) async fn clusters() -> Result<Vec<String>> {
@@ -347,15 +382,23 @@ struct Response {
     text: String,
 }
 
-/// Fails unless the status is 2xx. Redirects to the sign-in page if the session has ended.
 async fn request(method: &str, url: &str, body: Option<Body>, accept: &str) -> Result<Response> {
-    let response = fetch(method, url, body, accept).await;
-    let response = response.map_err(|error| ApiError::Unreachable(js_error_message(&error)))?;
-    if (200..300).contains(&response.status) {
+    read_text(successful_response(method, url, body, accept).await?).await
+}
+
+/// Fails unless the status is 2xx. Redirects to the sign-in page if the session has ended.
+async fn successful_response(
+    method: &str,
+    url: &str,
+    body: Option<Body>,
+    accept: &str,
+) -> Result<web_sys::Response> {
+    let response = fetch(method, url, body, accept).await?;
+    if response.ok() {
         return Ok(response);
     }
 
-    let error = parse_error(&response);
+    let error = parse_error(&read_text(response).await?);
     if error.code() == Some(RefusalCode::NotSignedIn) {
         redirect_to_sign_in();
     }
@@ -378,7 +421,7 @@ async fn fetch(
     url: &str,
     body: Option<Body>,
     accept: &str,
-) -> Result<Response, JsValue> {
+) -> Result<web_sys::Response, JsValue> {
     let options = web_sys::RequestInit::new();
     let headers = web_sys::Headers::new()?;
     headers.set("accept", accept)?;
@@ -396,7 +439,10 @@ async fn fetch(
 
     let request = web_sys::Request::new_with_str_and_init(&site_url(url), &options)?;
     let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;
-    let response: web_sys::Response = response.dyn_into()?;
+    response.dyn_into()
+}
+
+async fn read_text(response: web_sys::Response) -> Result<Response> {
     let text = JsFuture::from(response.text()?).await?;
 
     Ok(Response {

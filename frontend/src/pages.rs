@@ -26,6 +26,7 @@ mod recipe_form;
 pub(crate) mod recipes;
 mod remedies;
 pub(crate) mod search;
+mod selection;
 mod session;
 pub(crate) mod sessions;
 pub(crate) mod sign_in;

@@ -504,7 +504,7 @@ fn approval_detail(attempt: &Attempt) -> Option<Statement<AuditDetail>> {
 
 fn znodes_to_reread(action: &Action) -> Reread<'_> {
     match action {
-        Action::DeleteTree(target) => Reread::Subtree(&target.path),
+        Action::DeleteTree(target) => Reread::subtree(&target.path),
         // Their comparison reads both sides.
         Action::Import(_) | Action::Copy(_) | Action::Move(_) => Reread::Nothing,
         action => action.path().map_or(Reread::Nothing, Reread::Znode),

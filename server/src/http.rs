@@ -139,6 +139,12 @@ fn slow_routes() -> Routes {
             "Upload an export",
         )
         .accepts_file()
+        .post(
+            request::ExportRequest::PATH,
+            export::export_selection,
+            "Export several subtrees",
+        )
+        .returns_media(StatusCode::OK, &["application/gzip"])
         .read::<request::CompareRequest>("Compare a subtree or an upload with a subtree")
         .get(
             request::SavedZnodesRequest::PATH,

@@ -28,6 +28,8 @@ pub struct TreeFile {
     pub cluster: Option<String>,
     pub exported_at: Option<Timestamp>,
     pub has_acls: bool,
+    /// Whether it has only selected subtrees below its top.
+    pub is_partial: bool,
     /// Set if it was exported from a data directory.
     pub certainty: Option<Certainty>,
     /// Whether its format shows ephemeral znodes as persistent.

@@ -14,6 +14,7 @@ mod masked_plans;
 mod moves;
 mod plans;
 mod policy;
+mod selections;
 mod transfers;
 mod undo;
 mod znode_actions;

@@ -33,6 +33,7 @@ mod release;
 mod remedies;
 mod search;
 mod secrets;
+mod selection;
 mod sessions;
 mod sign_in;
 mod transfer;

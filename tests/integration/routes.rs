@@ -101,6 +101,10 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
             ("POST", "/api/v1/clusters/{cluster}/uploads"),
             (operator, json!({})),
         ),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/export"),
+            (viewer, json!({"trees": ["/nowhere"]})),
+        ),
         // An unknown plan is reported before missing permissions.
         (
             ("POST", "/api/v1/clusters/{cluster}/plans/{id}/execute"),

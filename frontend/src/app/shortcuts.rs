@@ -114,7 +114,7 @@ fn main_action() -> Option<Element> {
 }
 
 /// The keys and their effect. The shortcuts that open a page are in `PAGES`.
-const SHORTCUTS: [(&str, &str); 14] = [
+const SHORTCUTS: [(&str, &str); 16] = [
     ("/", "Filter (Enter: go to the first row)"),
     ("j  k", "Next and previous row"),
     ("Enter", "Open row"),
@@ -122,11 +122,13 @@ const SHORTCUTS: [(&str, &str); 14] = [
     ("e", "Edit the data of a znode"),
     ("Shift F10", "All actions on a znode"),
     ("n", "New znode"),
-    ("x", "Select an item (Shift: a range)"),
+    ("x", "Select an item or a znode (Shift: a range)"),
+    ("Delete", "Delete the selected znodes"),
+    ("Shift E", "Export the selected znodes"),
     ("Space", "Pause or resume events"),
     ("[  ]", "Previous and next change in the past"),
     ("L", "Return to the present"),
-    ("Esc", "Close"),
+    ("Esc", "Close, or clear the selection"),
     ("t", "Change theme"),
     ("?", "Show shortcuts"),
 ];

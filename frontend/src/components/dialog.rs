@@ -38,7 +38,34 @@ pub(crate) fn popup_menu(
     close: impl Fn() + Copy + 'static,
     choices: AnyView,
 ) -> AnyView {
-    let inset = menu_inset().unwrap_or_default();
+    popup_menu_at(None, label, testid, close, choices)
+}
+
+/// A position in the window, in pixels.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Point {
+    x: f64,
+    y: f64,
+}
+
+impl Point {
+    pub(crate) fn of(event: &web_sys::MouseEvent) -> Self {
+        Self {
+            x: event.client_x().into(),
+            y: event.client_y().into(),
+        }
+    }
+}
+
+/// Like [`popup_menu`], but opens at `pointer` if there is one.
+pub(crate) fn popup_menu_at(
+    pointer: Option<Point>,
+    label: &'static str,
+    testid: &str,
+    close: impl Fn() + Copy + 'static,
+    choices: AnyView,
+) -> AnyView {
+    let inset = menu_inset(pointer).unwrap_or_default();
     let kind = DialogKind {
         class: "menu",
         label,
@@ -48,22 +75,26 @@ pub(crate) fn popup_menu(
 }
 
 /// The value of the CSS property. The menu opens towards the larger part of the window.
-fn menu_inset() -> Option<String> {
+fn menu_inset(pointer: Option<Point>) -> Option<String> {
     /// As in the style sheet, with a margin.
     const MENU_WIDTH: f64 = 288.0;
 
     let anchor = document().active_element()?.get_bounding_client_rect();
     let width = window().inner_width().ok()?.as_f64()?;
     let height = window().inner_height().ok()?.as_f64()?;
-    let right = (width - anchor.right().max(MENU_WIDTH)).max(0.0) as u32;
+    let (anchor_top, anchor_right, anchor_bottom) = match pointer {
+        Some(Point { x, y }) => (y, x + MENU_WIDTH, y),
+        None => (anchor.top(), anchor.right(), anchor.bottom()),
+    };
+    let right = (width - anchor_right.max(MENU_WIDTH)).max(0.0) as u32;
 
     // A large element, such as the page, must not push the menu out of the window.
     let middle = height / 2.0;
-    Some(if anchor.top() < middle {
-        let top = anchor.bottom().min(middle + 32.0) as u32;
+    Some(if anchor_top < middle {
+        let top = anchor_bottom.min(middle + 32.0) as u32;
         format!("{top}px {right}px auto auto")
     } else {
-        let bottom = (height - anchor.top()) as u32;
+        let bottom = (height - anchor_top) as u32;
         format!("auto {right}px {bottom}px auto")
     })
 }

@@ -1,5 +1,6 @@
 //! The search for znodes by name, data and other properties.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use leptos::prelude::*;
@@ -11,6 +12,7 @@ use crate::components::{
 };
 use crate::format::format_size;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
+use crate::pages::selection::{SelectableRows, ZnodeSelection};
 use crate::router::{Page, Router};
 use crate::state::ZnodeSearch;
 use crate::text;
@@ -62,6 +64,22 @@ enum State {
     Rows,
 }
 
+impl SelectableRows for ZnodeSearch {
+    fn position(&self, path: &str) -> Option<usize> {
+        let found = self.found.read_untracked();
+        found
+            .items
+            .iter()
+            .position(|found| found.path.as_str() == path)
+    }
+
+    fn paths(&self, range: Range<usize>) -> Vec<String> {
+        let found = self.found.read_untracked();
+        let matches = found.items.get(range).unwrap_or_default();
+        matches.iter().map(|found| found.path.to_string()).collect()
+    }
+}
+
 #[component]
 pub(crate) fn Search() -> impl IntoView {
     let router = expect_context::<Router>();
@@ -69,6 +87,14 @@ pub(crate) fn Search() -> impl IntoView {
     let found = search.found;
     let handle = ListHandle::new();
     let count = Memo::new(move |_| found.with(|found| found.items.len()));
+
+    // Another query would hide selected rows.
+    let selection = ZnodeSelection::new();
+    let query = Memo::new(move |_| router.query("q"));
+    Effect::new(move || {
+        query.track();
+        selection.clear();
+    });
 
     let state = Memo::new(move |_| match count.get() {
         0 if search.is_running() => State::Searching,
@@ -92,6 +118,7 @@ pub(crate) fn Search() -> impl IntoView {
                 one_line: false,
             };
             let slice = move |range| found.with(|found| slice_rows(&found.items, range));
+            let row = move |found, index| row(search, selection, found, index);
             virtual_rows(handle, kind, column_titles(COLUMNS), count, slice, row).into_any()
         }
     };
@@ -131,6 +158,7 @@ pub(crate) fn Search() -> impl IntoView {
             </header>
             {dynamic(error)}
             {dynamic(list)}
+            {selection.bar()}
             {dynamic(move || has_large_znodes().then(|| large_znodes_note(truncated.get())))}
         </section>
     }
@@ -181,13 +209,22 @@ fn terms() -> AnyView {
     .into_any()
 }
 
-fn row(found: SearchMatch, index: Signal<usize>) -> AnyView {
+fn row(
+    search: ZnodeSearch,
+    selection: ZnodeSelection,
+    found: SearchMatch,
+    index: Signal<usize>,
+) -> AnyView {
     let router = expect_context::<Router>();
     let path = StoredValue::new(found.path.to_string());
     let open = move || router.open_page(Page::Tree(Some(path.get_value())));
+    let handle_key = move |event| {
+        selection.handle_key(&event, &path.get_value(), &search);
+    };
 
     view! {
-        <div class="row" {..row_attributes("search-row", index, open)} data-path=path.get_value()>
+        <div class="row" {..row_attributes("search-row", index, open)} data-path=path.get_value() on:keydown=handle_key>
+            <span class="c-mark" role="gridcell">{selection.check_box(path.get_value(), search)}</span>
             {cells(COLUMNS, Arc::new(found))}
         </div>
     }

@@ -6,6 +6,8 @@ mod menu;
 mod row;
 mod table;
 
+use std::ops::Range;
+
 use leptos::prelude::*;
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{ActionKind, ZnodePath};
@@ -16,11 +18,12 @@ use self::menu::{menu_button, menu_dialog};
 use self::row::{focus_row, tree_row};
 use self::table::children_table;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, dynamic, empty_state, icon, loading_state_of,
-    virtual_rows,
+    FilterField, Icon, ListHandle, ListKind, Point, dynamic, empty_state, icon, loading_state_of,
+    popup_menu_at, virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::pages::node::{export_dialog, node_panel};
+use crate::pages::selection::{SelectableRows, ZnodeSelection};
 use crate::pages::transfer::{TransferDraft, transfer_dialog};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, capabilities};
@@ -61,8 +64,10 @@ const ORDERS: [UrlOption<ChildSort>; 6] = [
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum TreeDialog {
-    /// The actions on the znode at a path.
-    Menu(String),
+    /// The actions on the znode at a path. A right click opens it at the pointer.
+    Menu(String, Option<Point>),
+    /// The actions on the selected znodes.
+    SelectionMenu(Option<Point>),
     /// A new znode in the directory at a path.
     Create(String),
     Export(ZnodePath),
@@ -84,6 +89,22 @@ struct TreeState {
     /// The path of the row to focus as soon as it is loaded.
     focus: RwSignal<Option<String>>,
     dialogs: TreeDialogs,
+    /// The rows whose box is checked.
+    selection: ZnodeSelection,
+}
+
+impl SelectableRows for Memo<TreeRows> {
+    fn position(&self, path: &str) -> Option<usize> {
+        self.read_untracked().position(path)
+    }
+
+    fn paths(&self, range: Range<usize>) -> Vec<String> {
+        self.read_untracked()
+            .rows(range)
+            .iter()
+            .filter_map(Row::path)
+            .collect()
+    }
 }
 
 #[component]
@@ -121,7 +142,10 @@ pub(crate) fn Tree() -> impl IntoView {
         tab_stop,
         focus: RwSignal::new(None),
         dialogs,
+        selection: ZnodeSelection::new(),
     };
+
+    provide_context(tree.selection);
 
     directories.open("/");
     Effect::new(move || {
@@ -143,7 +167,7 @@ pub(crate) fn Tree() -> impl IntoView {
 
     let panel = move || match selected.get() {
         Some(path) => {
-            let menu = TreeDialog::Menu(path.clone());
+            let menu = TreeDialog::Menu(path.clone(), None);
             let menu_button = menu_button("0", move || dialogs.set(Some(menu.clone())));
             untrack(|| node_panel(path, menu_button, children_table))
         }
@@ -161,6 +185,7 @@ pub(crate) fn Tree() -> impl IntoView {
                 {head(dialogs, filtered)}
                 {dynamic(move || listing_note(directories, &listing.read()))}
                 {dynamic(list)}
+                {tree.selection.bar()}
             </section>
             <section class="page scrolls" aria-label="Znode">{dynamic(panel)}</section>
         </div>
@@ -172,7 +197,11 @@ pub(crate) fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
     let close = move || dialogs.set(None);
 
     match dialog {
-        TreeDialog::Menu(path) => menu_dialog(dialogs, path),
+        TreeDialog::Menu(path, pointer) => menu_dialog(dialogs, path, pointer),
+        TreeDialog::SelectionMenu(pointer) => {
+            let choices = expect_context::<ZnodeSelection>().menu_choices(close);
+            popup_menu_at(pointer, "Actions", "selection-menu", close, choices)
+        }
         TreeDialog::Create(parent) => create_dialog(dialogs, parent),
         TreeDialog::Transfer(draft) => transfer_dialog(draft, close),
         TreeDialog::Export(path) => export_dialog(&path, close),

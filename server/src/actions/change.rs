@@ -27,6 +27,8 @@ pub(super) struct Change {
     pub(super) source: Option<Box<Source>>,
     /// Set if a move or its undo destroys data here. The change is skipped unless the copy exists.
     pub(super) copy: Option<Box<MovedTo>>,
+    /// Set for the deletion of a left-over directory. It is skipped if a client has created a child since the plan.
+    pub(super) must_be_unused: bool,
 }
 
 /// The znode from which a change has its data or its ACL, as it was when the change was planned.
@@ -125,6 +127,7 @@ impl Change {
             kind,
             source: None,
             copy: None,
+            must_be_unused: false,
         }
     }
 

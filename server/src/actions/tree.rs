@@ -10,6 +10,7 @@ mod preflight;
 mod promise;
 mod review;
 mod runner;
+mod selection;
 mod subtree;
 mod transfer;
 mod undo;

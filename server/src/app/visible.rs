@@ -81,11 +81,20 @@ impl VisibleCluster {
         &self,
         subtree: &ZnodePath,
     ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
+        self.current_revision_of(std::slice::from_ref(subtree))
+            .await
+    }
+
+    /// Like [`Self::current_revision`], for several subtrees.
+    pub async fn current_revision_of(
+        &self,
+        subtrees: &[ZnodePath],
+    ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
         // Otherwise the time that it takes would show whether a hidden znode exists.
-        let reread = match self.visibility.can_see(subtree) {
-            true => Reread::Subtree(subtree),
-            false => Reread::Nothing,
-        };
+        let mut visible = subtrees.to_vec();
+        visible.retain(|top| self.visibility.can_see(top));
+
+        let reread = Reread::Subtrees(&visible);
         if !self.cluster.unredacted.mirror().refresh(reread).await {
             return Err(ReadRefusal::MirrorOutdated);
         }

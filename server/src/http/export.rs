@@ -2,6 +2,7 @@
 //!
 //! The znodes come from one revision of the mirror. Only long data and ACLs are read from ZooKeeper.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use axum::BoxError;
@@ -15,12 +16,13 @@ use zooscope_model::Znode;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::request::ExportRequest;
+use zooscope_protocol::bulk::SelectedTrees;
+use zooscope_protocol::request::{ExportRequest, SelectionExport};
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::HttpError;
 use super::download::file_headers;
-use super::extractors::Query;
+use super::extractors::{Body as JsonBody, MAX_LONG_BODY_BYTES, Query};
 use crate::access::visibility::VisibleRevision;
 use crate::app::{ClusterContext, VisibleCluster, missing_znode};
 use crate::compare::MAX_DEFAULT_ACLS;
@@ -34,6 +36,11 @@ const CHUNK_BYTES: usize = 64 * 1024;
 struct Export {
     cluster: VisibleCluster,
     revision: Arc<VisibleRevision>,
+    /// The parents of a selection that are not written yet. They have no data in the file.
+    parents: BTreeSet<ZnodePath>,
+    /// The tops of the subtrees that are not started yet.
+    pending: VecDeque<StoredZnode>,
+    /// The top of the subtree that `next` is in.
     top: ZnodePath,
     next: Option<StoredZnode>,
     with_acls: bool,
@@ -49,35 +56,62 @@ pub(super) async fn export(
 ) -> Result<Response, HttpError> {
     check_same_site(&headers)?;
 
-    let path = query.path;
     let permit = acquire_permit(&context)?;
-
     let cluster = context.visible().at(query.at, query.zxid).await?;
-    let revision = cluster.current_revision(&path).await?;
-    let top = revision
-        .get(&StoredQuery(&path))
-        .ok_or_else(|| missing_znode(&path))?;
-    let tree = revision.get(&TreeQuery);
-    check_complete(&tree, &path)?;
+    export_trees(&context, cluster, &[query.path], query.acl, permit).await
+}
 
-    let znodes = top.descendants + 1;
+/// Like [`export`], for several subtrees.
+pub(super) async fn export_selection(
+    context: ClusterContext,
+    JsonBody(request): JsonBody<SelectionExport, MAX_LONG_BODY_BYTES>,
+) -> Result<Response, HttpError> {
+    let permit = acquire_permit(&context)?;
+    let tops = SelectedTrees::tops(&request.trees)?;
+
+    let cluster = context.visible().at(request.at, None).await?;
+    export_trees(&context, cluster, &tops, request.acl, permit).await
+}
+
+/// No path of `tops` is below another one.
+async fn export_trees(
+    context: &ClusterContext,
+    cluster: VisibleCluster,
+    tops: &[ZnodePath],
+    with_acls: Option<bool>,
+    permit: SharedPermit,
+) -> Result<Response, HttpError> {
+    let revision = cluster.current_revision_of(tops).await?;
+    let tree = revision.get(&TreeQuery);
+
+    let mut pending = VecDeque::new();
+    for path in tops {
+        let top = revision.get(&StoredQuery(path));
+        pending.push_back(top.ok_or_else(|| missing_znode(path))?);
+        check_complete(&tree, path)?;
+    }
+
+    let znodes = pending.iter().map(|top| top.descendants + 1).sum();
     let header = Header {
         cluster: context.name().to_owned(),
-        path: path.clone(),
+        path: SelectedTrees::common_ancestor(tops),
         revision: Some(revision.id()),
         at: cluster.now(),
-        acl: query.acl.unwrap_or(znodes <= MAX_DEFAULT_ACLS),
+        acl: with_acls.unwrap_or(znodes <= MAX_DEFAULT_ACLS),
+        partial: tops.len() > 1,
         zxid: cluster.shown_zxid(),
         certainty: cluster.certainty(),
     };
-    let lacks_data = tree.get(&path).is_some_and(lacks_data);
-    let file = start_file(&context, &header, znodes).await?;
+    let lacks_data = tops.iter().any(|top| tree.get(top).is_some_and(lacks_data));
+    let file = start_file(context, &header, znodes).await?;
 
     let export = Export {
         cluster,
         revision,
-        next: Some(top),
-        top: path,
+        parents: parents_within(&header.path, tops),
+        pending,
+        top: header.path.clone(),
+        next: None,
         with_acls: header.acl,
         file,
         _permit: permit,
@@ -85,6 +119,16 @@ pub(super) async fn export(
 
     let body = Body::from_stream(chunks(export));
     Ok(download(&header, lacks_data, body))
+}
+
+/// The znodes between `ancestor` and the selected subtrees. In the order of paths, parents come first.
+fn parents_within(ancestor: &ZnodePath, tops: &[ZnodePath]) -> BTreeSet<ZnodePath> {
+    let parents = tops
+        .iter()
+        .flat_map(|top| std::iter::successors(top.parent(), ZnodePath::parent));
+    parents
+        .filter(|parent| parent.is_within(ancestor))
+        .collect()
 }
 
 /// Whether a persistent znode of a subtree is masked or unreadable.
@@ -161,7 +205,12 @@ impl Export {
         tokio::task::yield_now().await;
         let mut size = 0;
         while size < CHUNK_BYTES {
-            let Some(znode) = self.next.take() else {
+            if let Some(parent) = self.parents.pop_first() {
+                size += self.file.write(&ZnodeLine::placeholder(parent))?;
+                continue;
+            }
+
+            let Some(znode) = self.next.take().or_else(|| self.start_subtree()) else {
                 return Ok((self.file.finish()?, None));
             };
 
@@ -174,6 +223,12 @@ impl Export {
         }
 
         Ok((self.file.take_output(), Some(self)))
+    }
+
+    fn start_subtree(&mut self) -> Option<StoredZnode> {
+        let top = self.pending.pop_front()?;
+        self.top = top.path.clone();
+        Some(top)
     }
 
     async fn read_line(&self, znode: StoredZnode) -> Result<ZnodeLine, Error> {

@@ -56,6 +56,7 @@ pub(super) async fn saved(
         revision: None,
         at: first.at,
         acl: true,
+        partial: false,
         zxid: None,
         certainty: None,
     };

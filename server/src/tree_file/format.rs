@@ -26,6 +26,9 @@ pub struct Header {
     pub revision: Option<RevisionId>,
     pub at: Timestamp,
     pub acl: bool,
+    /// Whether the file has only selected subtrees below `path`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
     /// The last transaction in an export from a data directory. A running cluster has no single one: its mirror shows all writes that
     /// were confirmed before the export began, and may show later ones.
     #[serde(skip_serializing_if = "Option::is_none")]

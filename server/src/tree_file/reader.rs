@@ -132,6 +132,7 @@ fn read_lines(
     builder.file.cluster = Some(header.cluster.chars().take(MAX_CLUSTER_CHARS).collect());
     builder.file.exported_at = Some(header.at);
     builder.file.has_acls = header.acl;
+    builder.file.is_partial = header.partial;
     builder.file.certainty = header.certainty;
 
     let mut hash = Sha256::new();

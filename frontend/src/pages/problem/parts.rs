@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::finding::{CureKind, HarmLevel};
 use zooscope_protocol::problem::{ProblemRow, ProblemState};
 use zooscope_protocol::request::ProblemRequest;
-use zooscope_protocol::{FindingScope, Permission, ZnodePath};
+use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
 use crate::components::{
     Icon, age, cure_button, dynamic, finding_note, guarded_button, icon, level_class, level_mark,
@@ -13,6 +13,7 @@ use crate::components::{
 };
 use crate::format::{Level, UNKNOWN, format_duration, identity_name};
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
+use crate::pages::selection::left_over_button;
 use crate::router::{Page, Router};
 use crate::state::{OpenProblems, Permissions, Toasts};
 use crate::{api, text};
@@ -189,7 +190,23 @@ pub(crate) fn cure(problem: ProblemMemo) -> AnyView {
     let marks = problem_part(problem, elections, |(locks, label)| {
         election_buttons(&locks, label).into_any()
     });
-    (marks, cure_action(problem)).into_any()
+    (marks, cure_action(problem), left_over_action(problem)).into_any()
+}
+
+fn left_over_action(problem: ProblemMemo) -> AnyView {
+    let parent = |problem: &ProblemRow| {
+        let is_left_over = problem.finding.code() == FindingCode::LeftOverDirectories;
+        problem
+            .finding
+            .about
+            .path()
+            .filter(|_| is_left_over)
+            .cloned()
+    };
+
+    problem_part(problem, parent, |parent| {
+        parent.map(left_over_button).into_any()
+    })
 }
 
 fn cure_action(problem: ProblemMemo) -> AnyView {

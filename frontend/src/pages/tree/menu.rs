@@ -8,8 +8,8 @@ use zooscope_protocol::{Action, ActionKind, Node, Permission, Target, View, Znod
 use super::{TreeDialog, TreeDialogs};
 use crate::browser::{after_dialog_closes, focus_clicked_button};
 use crate::components::{
-    Icon, card_dialog, dynamic, icon, is_too_long, menu_choice, popup_menu, too_long_state,
-    write_clipboard,
+    Icon, Point, card_dialog, dynamic, icon, is_too_long, menu_choice, popup_menu_at,
+    too_long_state, write_clipboard,
 };
 use crate::pages::transfer::TransferDraft;
 use crate::router::{Page, Router};
@@ -37,7 +37,7 @@ pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> 
     .into_any()
 }
 
-pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
+pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Point>) -> AnyView {
     let reviews = expect_context::<Reviews>();
     let cluster = expect_context::<ClusterState>();
     let close = move || dialogs.set(None);
@@ -137,7 +137,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String) -> AnyView {
         <div class="destructive live-only">{dynamic(delete)}</div>
     };
 
-    popup_menu("Actions", "znode-menu", close, choices.into_any())
+    popup_menu_at(pointer, "Actions", "znode-menu", close, choices.into_any())
 }
 
 fn transfer_choices(

@@ -8,7 +8,7 @@ use super::menu::menu_button;
 use super::{TreeDialog, TreeState};
 use crate::browser::{set_focus, sibling};
 use crate::components::{
-    Icon, dynamic, highlight_class, icon, is_too_long, latest, locked_chip, system_chip,
+    Icon, Point, dynamic, highlight_class, icon, is_too_long, latest, locked_chip, system_chip,
 };
 use crate::format::{format_size, recipe_title, short_session, visible_name};
 use crate::lists::{ancestors, parent_path};
@@ -59,15 +59,36 @@ impl TreeRow {
             .open_beside(Page::Tree(Some(self.path.get_value())));
     }
 
-    fn open_menu(self) {
+    fn open_menu(self, pointer: Option<Point>) {
         let path = self.path.get_value();
 
         // The focus returns to the row.
         focus_row(&path);
-        self.tree.dialogs.set(Some(TreeDialog::Menu(path)));
+        self.tree.dialogs.set(Some(TreeDialog::Menu(path, pointer)));
+    }
+
+    /// The menu of a row that is selected with others is about all of them.
+    fn open_context_menu(self, pointer: Option<Point>) {
+        let path = self.path.get_value();
+        let selection = self.tree.selection;
+        if !untrack(|| selection.count() > 1 && selection.contains(&path)) {
+            return self.open_menu(pointer);
+        }
+
+        focus_row(&path);
+        self.tree
+            .dialogs
+            .set(Some(TreeDialog::SelectionMenu(pointer)));
     }
 
     fn handle_key(self, event: &web_sys::KeyboardEvent) {
+        let TreeState {
+            selection, rows, ..
+        } = self.tree;
+        if selection.handle_key(event, &self.path.get_value(), &rows) {
+            return;
+        }
+
         let is_open = self.is_open.get_untracked();
         let parent = || parent_path(&self.path.read_value()).map(str::to_owned);
 
@@ -80,8 +101,8 @@ impl TreeRow {
             "ArrowLeft" => self.tree.focus.set(parent()),
             "Home" => self.tree.focus.set(Some("/".to_owned())),
             "Enter" | " " => self.choose(),
-            "ContextMenu" => self.open_menu(),
-            "F10" if event.shift_key() => self.open_menu(),
+            "ContextMenu" => self.open_context_menu(None),
+            "F10" if event.shift_key() => self.open_context_menu(None),
             _ => return,
         }
 
@@ -165,6 +186,12 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         }
     };
 
+    let open_context_menu = move |event: web_sys::MouseEvent| {
+        event.prevent_default();
+        row.open_context_menu(Some(Point::of(&event)));
+    };
+    let check_box = (depth > 0).then(|| tree.selection.check_box(key.clone(), tree.rows));
+
     view! {
         <div
             class="row"
@@ -182,7 +209,9 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             aria-selected=move || is_chosen.get().to_string()
             on:click=move |_| row.choose()
             on:keydown=move |event| row.handle_key(&event)
+            on:contextmenu=open_context_menu
         >
+            <span class="c-mark">{check_box}</span>
             <span class="indent" style:width=format!("{}px", depth * 18)></span>
             <span class="twist" class:open=is_open aria-hidden="true" on:click=press_arrow>
                 {dynamic(move || has_children.get().then(|| icon(Icon::CHEVRON)))}
@@ -191,7 +220,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             {dynamic(move || child.read().as_ref().map(chips))}
             <span class="spacer"></span>
             {dynamic(move || child.read().as_ref().map(sizes))}
-            {menu_button("-1", move || row.open_menu())}
+            {menu_button("-1", move || row.open_menu(None))}
         </div>
     }
     .into_any()

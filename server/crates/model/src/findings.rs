@@ -9,12 +9,11 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
 
-use zooscope_protocol::{
-    Finding, FindingScope, LockKind, Rollback, Severity, Timestamp, ZnodePath,
-};
+use zooscope_protocol::{Finding, FindingScope, LockKind, Rollback, Severity, ZnodePath};
 
 use crate::catalog::is_left_over;
 use crate::state::ClusterState;
+use crate::tree::Znode;
 use crate::wait_graph::WaitAnalysis;
 
 mod leaders;
@@ -185,10 +184,8 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let is_old =
-            |created: Timestamp| state.seconds_since(created) >= state.thresholds.left_over;
         let mut children = directory.children().take(MAX_SCANNED);
-        let old = children.find(|(_, child)| is_left_over(child) && is_old(child.stat().ctime));
+        let old = children.find(|(_, child)| is_old_left_over(state, child));
         let Some((name, first)) = old.filter(|_| has_lock(state, path)) else {
             continue;
         };
@@ -205,6 +202,25 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
         let scope = FindingScope::Directory(path.clone());
         found.push(Finding::new(fact, Severity::Info, scope, vec![example]));
     }
+}
+
+/// The children of `parent` that are empty directories of unused locks, and old enough to be reported.
+pub fn left_over_locks(state: &ClusterState, parent: &ZnodePath) -> Vec<ZnodePath> {
+    let Some(directory) = state.tree.get(parent).filter(|_| has_lock(state, parent)) else {
+        return Vec::new();
+    };
+
+    let children = directory.children();
+    let old = children.filter(|(_, child)| is_old_left_over(state, child));
+    let paths = old.filter_map(|(name, _)| parent.child(name).ok());
+    // An empty queue looks the same.
+    paths
+        .filter(|path| !state.catalog.queues.contains_key(path))
+        .collect()
+}
+
+fn is_old_left_over(state: &ClusterState, znode: &Znode) -> bool {
+    is_left_over(znode) && state.seconds_since(znode.stat().ctime) >= state.thresholds.left_over
 }
 
 /// Whether a child of the directory is or was a lock. Otherwise its empty children are not considered unused locks.

@@ -26,6 +26,7 @@ mod watch_analysis;
 
 pub use catalog::Catalog;
 pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
+pub use findings::left_over_locks;
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, check_change, check_reserved, deletable_tree,

@@ -17,7 +17,8 @@ use crate::redact::nothing_to_redact;
 use crate::{AclEntry, Permission, RevisionId, SessionId, Target, ZnodePath};
 
 pub use bulk::{
-    BulkAction, BulkRequest, QueueFilter, SelectedItems, SelectedJob, SelectedTree, Selection,
+    BulkAction, BulkRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
+    SelectedTrees, Selection,
 };
 pub use confirmation::{Confirmation, Prompt, PromptCode};
 pub use items::{

@@ -8,8 +8,8 @@ use crate::fact::{Statement, fact};
 use crate::{Refusal, RefusalCode, Timestamp, ZnodePath};
 
 pub use crate::action::{
-    Batches, BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob,
-    SelectedTree, Selection, TransferPlan,
+    Batches, BulkAction, BulkPlan, BulkRequest, LeftOverFilter, QueueFilter, SelectedItems,
+    SelectedJob, SelectedTree, SelectedTrees, Selection, TransferPlan,
 };
 
 /// A page of the changes of a job on trees, in the order of their execution.

@@ -10,8 +10,8 @@ use zooscope_protocol::action::{
     Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, SavedContent, Warning, WarningCode,
 };
 use zooscope_protocol::bulk::{
-    Batches, BulkAction, BulkPlan, BulkRequest, QueueFilter, SelectedItems, SelectedJob,
-    SelectedTree, Selection,
+    Batches, BulkAction, BulkPlan, BulkRequest, LeftOverFilter, QueueFilter, SelectedItems,
+    SelectedJob, SelectedTree, SelectedTrees, Selection,
 };
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
@@ -63,6 +63,12 @@ impl ActionContext {
             {
                 return self.plan_job_undo(job).await;
             }
+            (Selection::Trees(SelectedTrees { trees }), Some(Action::Delete(_))) => {
+                return self.plan_selected_trees(trees).await;
+            }
+            (Selection::LeftOver(LeftOverFilter { left_over_in }), Some(Action::Delete(_))) => {
+                return self.plan_left_over(left_over_in).await;
+            }
             (Selection::Tree(_), Some(sample @ (Action::Delete(_) | Action::SetAcl(_)))) => sample,
             (Selection::Items(_) | Selection::Queue(_), Some(sample))
                 if !matches!(sample, Action::SetAcl(_)) =>
@@ -79,9 +85,12 @@ impl ActionContext {
         self.check_selection(&sample.permissions(), &request.select)?;
 
         let reread = match &request.select {
-            Selection::Queue(filter) => Reread::Subtree(&filter.queue),
-            Selection::Tree(SelectedTree { tree }) => Reread::Subtree(&tree.path),
-            Selection::Items(_) | Selection::Job(_) => Reread::Nothing,
+            Selection::Queue(filter) => Reread::subtree(&filter.queue),
+            Selection::Tree(SelectedTree { tree }) => Reread::subtree(&tree.path),
+            Selection::Items(_)
+            | Selection::Trees(_)
+            | Selection::LeftOver(_)
+            | Selection::Job(_) => Reread::Nothing,
         };
         self.catch_up(reread).await?;
 
@@ -243,7 +252,7 @@ impl ActionContext {
         match selection {
             Selection::Queue(filter) => check(&filter.queue),
             Selection::Tree(SelectedTree { tree }) => check(&tree.path),
-            Selection::Job(_) => Ok(()),
+            Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => Ok(()),
             Selection::Items(SelectedItems { targets }) => {
                 let mut checked = targets.iter().map(|target| check(&target.path));
                 let first = checked.next().unwrap_or(Ok(()));
@@ -309,7 +318,9 @@ fn select_targets(
                 .map(Target::from)
                 .collect()
         }
-        Selection::Tree(_) | Selection::Job(_) => Vec::new(),
+        Selection::Tree(_) | Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => {
+            Vec::new()
+        }
     };
 
     if targets.len() > max_items {

@@ -123,7 +123,10 @@ impl ActionContext {
         }
 
         let count = draft.job.item_paths().count();
-        let confirm = match draft.scope.is_root() {
+        // The scope of a selection is not deleted, so its name would mislead.
+        let is_selection = draft.action == (BulkAction::Delete {})
+            && draft.job.item_paths().last() != Some(&draft.scope);
+        let confirm = match draft.scope.is_root() || is_selection {
             true => Confirmation::by_count(Prompt::ZnodeCount, count),
             false => Confirmation::by_name(Prompt::ZnodeName, draft.scope.name()),
         };

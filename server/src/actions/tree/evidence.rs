@@ -14,8 +14,8 @@ use crate::actions::transaction::{COUNTER_CHILD, ZnodeRead, read_in_chunks};
 pub(super) struct Evidence {
     /// The sources of new data, and the copies of moved znodes.
     others: HashMap<ZnodePath, ZnodeRead>,
-    /// The moved znodes whose copies were read.
-    moved: HashMap<ZnodePath, ZnodeRead>,
+    /// The moved znodes whose copies were read, and the directories that must be unused.
+    own: HashMap<ZnodePath, ZnodeRead>,
     is_within_cluster: bool,
 }
 
@@ -32,7 +32,7 @@ impl Evidence {
     ) -> Result<Self, Error> {
         let mut written = HashSet::new();
         let mut others = Vec::new();
-        let mut moved = Vec::new();
+        let mut deleted = Vec::new();
 
         for change in batch {
             if let Some(Source { path, stat, .. }) = change.source.as_deref() {
@@ -46,13 +46,16 @@ impl Evidence {
                 && !written.contains(&copy.path)
             {
                 others.push((copy.path.clone(), stat.data_length));
-                moved.push((change.path.clone(), stat.data_length));
+                deleted.push((change.path.clone(), stat.data_length));
+            }
+            if let Some(stat) = change.expected().filter(|_| change.must_be_unused) {
+                deleted.push((change.path.clone(), stat.data_length));
             }
         }
 
         Ok(Self {
             others: read_current(other, &others).await?,
-            moved: read_current(own, &moved).await?,
+            own: read_current(own, &deleted).await?,
             is_within_cluster,
         })
     }
@@ -61,6 +64,7 @@ impl Evidence {
     pub(super) fn objections(&self, batch: &[&Change]) -> Skipped {
         let objection = |change: &Change| match change.source.as_deref() {
             Some(source) => self.check_source(source),
+            None if change.must_be_unused => self.check_unused(change),
             None => self.check_copy(change, change.moved_to()?),
         };
 
@@ -81,8 +85,17 @@ impl Evidence {
         }
     }
 
+    /// A transaction cannot check for children that came and went. It does fail if there is one now.
+    fn check_unused(&self, deletion: &Change) -> Option<Refusal> {
+        let (_, stat) = self.own.get(&deletion.path)?.as_ref().ok()?;
+        let is_used = stat.children_created() != deletion.expected()?.children_created();
+
+        let path = (&deletion.path).into();
+        is_used.then(|| TreeRefusal::DirectoryUsed { path }.into())
+    }
+
     fn check_copy(&self, deletion: &Change, copy: &MovedTo) -> Option<Refusal> {
-        let read = self.moved.get(&deletion.path)?;
+        let read = self.own.get(&deletion.path)?;
 
         // The transaction finds out whether it has other children.
         let stat = read.as_ref().map(|(_, stat)| stat);
@@ -107,7 +120,7 @@ impl Evidence {
         let mut steps = Steps::default();
         for change in batch {
             if let Some(copy) = change.moved_to().filter(|_| self.is_within_cluster)
-                && self.moved.contains_key(&change.path)
+                && self.own.contains_key(&change.path)
                 && let Some((_, stat)) = other(&copy.path)
             {
                 steps.steps.push(Step::Check {

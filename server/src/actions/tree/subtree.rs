@@ -1,7 +1,7 @@
 //! Plans the jobs that delete a subtree or replace its ACLs.
 
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
-use zooscope_model::{Revision, Tree, TreeLimit, Znode, acl_tree, deletable_tree};
+use zooscope_model::{CheckedTree, Revision, Tree, TreeLimit, Znode, acl_tree, deletable_tree};
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Batch, Effect, SavedContent, Warning};
 use zooscope_protocol::bulk::BulkAction;
@@ -49,12 +49,37 @@ impl ActionContext {
             _ => (deletable_tree(revision, target, TreeLimit::JOB)?, None),
         };
 
-        let (permission, saved) = match new_acl {
-            Some(_) => (Permission::SetAcl, SavedContent::Acls),
-            None => (Permission::Delete, SavedContent::Znodes),
+        let permission = match new_acl {
+            Some(_) => Permission::SetAcl,
+            None => Permission::Delete,
         };
         let paths = tree.znodes.iter().map(|(path, _)| path);
         self.check_protected(permission, paths, &tree.warnings)?;
+
+        let mut draft = TreeDraft::new(action, target.path.clone());
+        let part = self
+            .plan_changes(revision, tree, new_acl, &mut draft)
+            .await?;
+        draft.job.parts.push(part);
+        draft
+            .regions
+            .push(Region::written(self.name(), &target.path));
+
+        self.finish_tree_job(draft)
+    }
+
+    /// Deletes the znodes, or gives them `new_acl`. Adds the statements about this to the draft.
+    pub(super) async fn plan_changes(
+        &self,
+        revision: &Revision,
+        tree: CheckedTree<'_>,
+        new_acl: Option<Acl>,
+        draft: &mut TreeDraft,
+    ) -> Result<Part, Refusal> {
+        let saved = match new_acl {
+            Some(_) => SavedContent::Acls,
+            None => SavedContent::Znodes,
+        };
 
         let mut preflight = Preflight::open(self).await?;
         let mut changes = Vec::with_capacity(tree.znodes.len());
@@ -74,7 +99,6 @@ impl ActionContext {
         // Children come before their parents.
         changes.reverse();
 
-        let mut draft = TreeDraft::new(action, target.path.clone());
         draft.warnings = tree.warnings;
         draft.effects = tree.effects;
 
@@ -99,13 +123,8 @@ impl ActionContext {
         let action = Action::Batch(Batch {
             actions: Vec::new(),
         });
-        let part = Part::new(self.name(), action, &target.path, preflight.limit());
-        draft.job.parts.push(part.with_changes(changes));
-        draft
-            .regions
-            .push(Region::written(self.name(), &target.path));
-
-        self.finish_tree_job(draft)
+        let part = Part::new(self.name(), action, &draft.scope, preflight.limit());
+        Ok(part.with_changes(changes))
     }
 }
 

@@ -467,6 +467,15 @@ impl<'a> TransferPlanner<'a> {
         if self.request.surplus == SurplusZnodes::Keep {
             return Ok(());
         }
+        if self
+            .compared
+            .source
+            .file
+            .as_ref()
+            .is_some_and(|file| file.is_partial)
+        {
+            return Err(TreeRefusal::PartialFileDeletesSurplus.into());
+        }
 
         let differences = self.compared.differences.iter();
         let surplus = differences.filter(|item| item.kind == DifferenceKind::OnlyInTarget);

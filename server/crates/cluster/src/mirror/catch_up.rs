@@ -27,7 +27,13 @@ pub enum Reread<'a> {
     Nothing,
     /// A znode and its parent, if the server has no recursive watch.
     Znode(&'a ZnodePath),
-    Subtree(&'a ZnodePath),
+    Subtrees(&'a [ZnodePath]),
+}
+
+impl<'a> Reread<'a> {
+    pub fn subtree(top: &'a ZnodePath) -> Self {
+        Self::Subtrees(std::slice::from_ref(top))
+    }
 }
 
 impl Mirror {
@@ -94,9 +100,13 @@ impl Mirror {
                 let paths = path.parent().into_iter().chain([path.clone()]);
                 self.verify(&poller, paths.collect()).await?;
             }
-            Reread::Subtree(top) => {
-                self.read_if_missing(&poller.reader, top).await?;
-                let mut pending = self.paths_to_verify(top, &poller);
+            Reread::Subtrees(tops) => {
+                let mut pending = Vec::new();
+                for top in tops {
+                    self.read_if_missing(&poller.reader, top).await?;
+                    pending.extend(self.paths_to_verify(top, &poller));
+                }
+
                 while !pending.is_empty() {
                     pending = self.verify(&poller, pending).await?;
                 }

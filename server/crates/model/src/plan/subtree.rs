@@ -1,12 +1,12 @@
 //! Deletion of znodes that are not items of a queue: one, or a subtree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{
     Confirmation, Effect, EphemeralOwner, Guard, IrreversibleChange, Prompt, SubtreeChange, Warning,
 };
-use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::fact::{Fact as _, FactPath};
 use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Refusal, SessionId, Step, Target, ZnodePath};
 
@@ -42,6 +42,46 @@ impl TreeLimit {
     pub const TRANSACTION: Self = Self { znodes: 1_000 };
     /// The largest subtree that a job deletes.
     pub const JOB: Self = Self { znodes: 2_000_000 };
+}
+
+impl CheckedTree<'_> {
+    /// Joins results of [`deletable_tree`] that do not overlap. The counts in the statements are those of all subtrees.
+    pub fn join(state: &ClusterState, trees: Vec<Self>) -> Self {
+        let mut znodes = Vec::new();
+        let mut warnings = Vec::<Warning>::new();
+        let mut size = 0;
+
+        for tree in trees {
+            size += tree
+                .znodes
+                .first()
+                .map_or(0, |(_, top)| top.subtree_bytes());
+            znodes.extend(tree.znodes);
+
+            for warning in tree.warnings {
+                let similar = warnings
+                    .iter()
+                    .filter(|known| known.code() == warning.code());
+                if similar.count() < MAX_NAMED && !warnings.contains(&warning) {
+                    warnings.push(warning);
+                }
+            }
+        }
+
+        warnings.retain(|warning| !matches!(warning, Warning::ContainsEphemerals { .. }));
+        warnings.extend(ephemerals_warning(&znodes));
+
+        let count = saturating_u32(znodes.len());
+        let paths: BTreeSet<_> = znodes.iter().map(|(path, _)| path).collect();
+        let mut effects = vec![Effect::ZnodesDeleted { count, size }];
+        effects.extend(watchers_effect(state, |path| paths.contains(path)));
+
+        Self {
+            znodes,
+            warnings,
+            effects,
+        }
+    }
 }
 
 /// Deletes a znode that has no children.
@@ -107,12 +147,7 @@ pub fn deletable_tree<'a>(
     warnings.extend(check_unused(state, znodes)?);
     warnings.extend(recipe_warnings(state, znodes, SubtreeChange::Delete));
 
-    let mut owners = BTreeMap::<SessionId, usize>::new();
-    for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
-        *owners.entry(owner).or_default() += 1;
-    }
-
-    warnings.extend(ephemerals_warning(&owners));
+    warnings.extend(ephemerals_warning(znodes));
     Ok(tree)
 }
 
@@ -289,8 +324,13 @@ fn protection_warnings(protections: Vec<Protection>) -> Vec<Warning> {
         .collect()
 }
 
-fn ephemerals_warning(counts: &BTreeMap<SessionId, usize>) -> Option<Warning> {
+fn ephemerals_warning(znodes: &[(ZnodePath, &Znode)]) -> Option<Warning> {
     const MAX_SESSIONS: usize = 5;
+
+    let mut counts = BTreeMap::<SessionId, usize>::new();
+    for owner in znodes.iter().filter_map(|(_, znode)| znode.stat().owner()) {
+        *counts.entry(owner).or_default() += 1;
+    }
 
     let owner = |(session, count): (&SessionId, &usize)| EphemeralOwner {
         session: *session,

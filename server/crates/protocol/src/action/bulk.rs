@@ -71,6 +71,10 @@ pub enum Selection {
     Queue(QueueFilter),
     /// A subtree. Only for `delete` and `set_acl`.
     Tree(SelectedTree),
+    /// Several subtrees. Only for `delete`.
+    Trees(SelectedTrees),
+    /// The directories of unused locks. Only for `delete`.
+    LeftOver(LeftOverFilter),
     /// An earlier job. Only for `restore`.
     Job(SelectedJob),
 }
@@ -106,6 +110,24 @@ pub struct SelectedTree {
     pub tree: Target,
 }
 
+/// Znodes that were selected one by one, each with everything below it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SelectedTrees {
+    /// At most 1,000 paths. A path below another one counts once.
+    pub trees: Vec<ZnodePath>,
+}
+
+/// The empty directories of unused locks that are older than `thresholds.left_over_s`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LeftOverFilter {
+    /// Their parent.
+    pub left_over_in: ZnodePath,
+}
+
 /// The transactions of an earlier job, the last one first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -113,6 +135,49 @@ pub struct SelectedTree {
 pub struct SelectedJob {
     /// The digest of the job.
     pub job: String,
+}
+
+impl SelectedTrees {
+    /// The limit of one selection.
+    pub const MAX_PATHS: usize = 1_000;
+
+    /// The paths that are not below another selected one, each once.
+    ///
+    /// # Errors
+    /// If there are none, or more than [`Self::MAX_PATHS`].
+    #[cfg(feature = "facts")]
+    pub fn tops(paths: &[ZnodePath]) -> Result<Vec<ZnodePath>, crate::Refusal> {
+        use std::collections::BTreeSet;
+
+        use crate::action::refusal::{OperationRefusal, TreeRefusal};
+
+        if paths.is_empty() {
+            return Err(OperationRefusal::EmptySelection.into());
+        }
+        if paths.len() > Self::MAX_PATHS {
+            let max = Self::MAX_PATHS as u32;
+            return Err(TreeRefusal::TooManySelected { max }.into());
+        }
+
+        let paths: BTreeSet<_> = paths.iter().collect();
+        let is_top = |path: &&ZnodePath| {
+            !paths
+                .iter()
+                .any(|other| other != path && path.is_within(other))
+        };
+        Ok(paths.iter().copied().filter(is_top).cloned().collect())
+    }
+
+    /// The deepest znode that contains all paths.
+    pub fn common_ancestor(paths: &[ZnodePath]) -> ZnodePath {
+        let mut ancestor = paths.first().cloned().unwrap_or_else(ZnodePath::root);
+        for path in paths {
+            while !path.is_within(&ancestor) {
+                ancestor = ancestor.parent().unwrap_or_else(ZnodePath::root);
+            }
+        }
+        ancestor
+    }
 }
 
 impl BulkAction {
@@ -176,6 +241,8 @@ mod tests {
             r#"{"action":{"type":"delete"},"select":{"queue":"/q"}}"#,
             r#"{"action":{"type":"delete"},"select":{"tree":{"path":"/a","czxid":"7","version":0,"session":null}}}"#,
             r#"{"action":{"type":"set_acl","acl_version":1,"acl":[]},"select":{"tree":{"path":"/a","czxid":"7","version":0,"session":null}}}"#,
+            r#"{"action":{"type":"delete"},"select":{"trees":["/a","/b"]}}"#,
+            r#"{"action":{"type":"delete"},"select":{"left_over_in":"/locks"}}"#,
             r#"{"action":{"type":"restore"},"select":{"job":"00ff"}}"#,
         ] {
             let request: BulkRequest = serde_json::from_str(text).unwrap();

@@ -126,6 +126,19 @@ pub struct ExportRequest {
     pub zxid: Option<Zxid>,
 }
 
+/// The body of a `POST` to the path of [`ExportRequest`]. A long selection does not fit into a URL.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SelectionExport {
+    /// At most 1,000 paths. A path below another one counts once.
+    pub trees: Vec<ZnodePath>,
+    /// Whether to include ACLs. By default for up to 10,000 znodes.
+    pub acl: Option<bool>,
+    /// A time in the past, if the source has the capability `past_tree`.
+    pub at: Option<Timestamp>,
+}
+
 impl Request for ExportRequest {
     const PATH: &str = "/clusters/{cluster}/export";
     type Answer = Download;

@@ -11,6 +11,11 @@ reasons!(
         SourceIsSubtree => BadRequest,
         SourceOverlapsTarget => NotAllowed,
         MoveDeletesSurplus => BadRequest,
+        PartialFileDeletesSurplus => BadRequest,
+        TooManySelected { max: u32 } => BadRequest,
+        SelectionTooLarge { max_znodes: u32 } => DataTooLarge,
+        /// A client has created a child since the plan.
+        DirectoryUsed { path: FactPath } => Changed,
         PathsTooLong => DataTooLarge,
         /// The target keeps `different` and `surplus` znodes.
         NothingToWrite { different: u64, surplus: u64 } => SameData,

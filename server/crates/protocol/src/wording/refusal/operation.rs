@@ -68,7 +68,7 @@ impl Wording for OperationRefusal {
                 "too many requests for approval are open; try again when some were executed or have expired"
             }
             Self::UnsupportedSelection => {
-                "`set_acl` needs a `tree`, and `restore` a `job`; of the other actions, only `delete` accepts a `tree`"
+                "`set_acl` needs a `tree`, and `restore` a `job`; of the other actions, only `delete` accepts a `tree`, `trees` or `left_over_in`"
             }
             Self::EmptySelection => "no items are selected; select some, or change the filter",
             Self::TargetSelectedTwice => "`targets` contains the same path twice",

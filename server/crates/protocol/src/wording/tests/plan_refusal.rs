@@ -347,6 +347,12 @@ fn tree_refusals() {
         },
         LastCopy { path: config() },
         MoveDeletesSurplus,
+        PartialFileDeletesSurplus,
+        TooManySelected { max: 1_000 },
+        SelectionTooLarge {
+            max_znodes: 2_000_000,
+        },
+        DirectoryUsed { path: config() },
         PathsTooLong,
         TargetDiffers { path: config() },
         SchemeUnknown {
