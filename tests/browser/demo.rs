@@ -132,6 +132,22 @@ async fn hints_commands_and_completion_guide_the_user() {
         )
         .await;
 
+    run_command(&browser, "events", "Events\nPage").await;
+    browser.find("[data-testid=event-row]").await;
+    browser.fill("filter", "type:created path:/jobs/we").await;
+    browser
+        .wait_for_exact_text("#filter-paths", "webhooks")
+        .await;
+    assert_eq!(browser.accessibility_problems().await, Vec::<String>::new());
+    browser.press_key(Key::Down).await;
+    browser.press_key(Key::Tab).await;
+    browser
+        .wait_for_script(
+            "return new URLSearchParams(location.search).get('q')",
+            "type:created path:/jobs/webhooks".into(),
+        )
+        .await;
+
     run_command(&browser, "ensemble", "Ensemble\nPage").await;
     browser.wait_for_count(".servers tbody tr", 3).await;
     run_command(&browser, "theme dark", "Use the dark theme").await;

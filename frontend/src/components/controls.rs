@@ -9,6 +9,7 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::request::NodeRequest;
 
 use crate::browser::{closest_target, open_dialog, set_focus};
+use crate::components::path_field::{PathCompletion, PathSyntax};
 use crate::components::{Icon, dynamic, icon};
 use crate::router::{Router, UrlOption};
 use crate::{api, text};
@@ -26,15 +27,29 @@ pub(crate) fn FilterField(
     /// Whether it gets the focus when the page opens.
     #[prop(optional)]
     focused: bool,
+    /// Whether it has terms such as `path:/a/b`, which it completes.
+    #[prop(optional)]
+    path_terms: bool,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
     let input = NodeRef::<leptos::html::Input>::new();
     Effect::new(move || set_focus(input.get().filter(|_| focused)));
 
     let value = Memo::new(move |_| router.query(key));
+    let completion = path_terms.then(|| {
+        let set_text = Callback::new(move |text: String| router.set_query(key, &text));
+        PathCompletion::new(testid, PathSyntax::FilterTerm, None, value.into(), set_text)
+    });
+    let set_typing = move |is_typing| {
+        if let Some(completion) = completion {
+            completion.set_typing(is_typing);
+        }
+    };
+
     let handle_key = move |event: web_sys::KeyboardEvent| match event.key().as_str() {
         // An input method uses these keys while it composes a word.
         _ if event.is_composing() => {}
+        _ if completion.is_some_and(|completion| completion.handle_key(&event)) => {}
         "Escape" => {
             event.stop_propagation();
             router.set_query(key, "");
@@ -52,20 +67,30 @@ pub(crate) fn FilterField(
 
     view! {
         <label class="field">
-            {icon(Icon::SEARCH)} <span class="hidden-label">{label}</span>
+            {icon(Icon::SEARCH)}
             <input
                 node_ref=input
                 type="search"
+                aria-label=label
+                role=path_terms.then_some("combobox")
+                aria-expanded=move || Some(completion?.is_open().to_string())
+                aria-controls=completion.map(PathCompletion::list_id)
+                aria-activedescendant=move || completion?.selected_id()
                 placeholder=hint
                 autocomplete="off"
                 spellcheck="false"
                 data-key=main.then_some("/")
                 data-testid=testid
                 prop:value=value
-                on:input=move |event| router.set_query(key, &event_target_value(&event))
+                on:input=move |event| {
+                    router.set_query(key, &event_target_value(&event));
+                    set_typing(true);
+                }
+                on:blur=move |_| set_typing(false)
                 on:keydown=handle_key
             />
             {main.then(|| view! { <kbd title="Press / to filter">"/"</kbd> })}
+            {completion.map(PathCompletion::list)}
         </label>
     }
 }

@@ -1,4 +1,4 @@
-//! A field for a path, which suggests the children of the directory typed so far. The server leaves out hidden znodes.
+//! Completes paths in fields and filters with the children of the directory typed so far. The server leaves out hidden znodes.
 
 use leptos::html::Input;
 use leptos::prelude::*;
@@ -54,6 +54,14 @@ impl TypedPath {
         })
     }
 
+    fn parse_term(cluster: String, filter: &str) -> Option<Self> {
+        let path = filter.rsplit(' ').next()?.strip_prefix("path:")?;
+        let mut typed = Self::parse(cluster, None, path)?;
+
+        typed.head.insert_str(0, filter.strip_suffix(path)?);
+        Some(typed)
+    }
+
     async fn load_names(self) -> Result<(Self, ChildNames), ApiError> {
         let request = ChildrenRequest {
             path: self.directory.clone(),
@@ -85,7 +93,150 @@ impl TypedPath {
     }
 }
 
-/// No suggestion is selected at first, so Enter submits the form with the typed text.
+/// Where a field has its path.
+pub(super) enum PathSyntax {
+    /// The whole text, which may be relative to `base`.
+    Whole { base: Option<String> },
+    /// A last term `path:/a/b`.
+    FilterTerm,
+}
+
+/// The suggestions of a combobox. None is selected at first, so Enter keeps its meaning until an arrow key is pressed.
+#[derive(Clone, Copy)]
+pub(super) struct PathCompletion {
+    testid: &'static str,
+    is_typing: RwSignal<bool>,
+    /// Each is the new text of the field.
+    suggestions: Memo<Vec<String>>,
+    selected: RwSignal<Option<usize>>,
+    set_text: Callback<String>,
+}
+
+impl PathCompletion {
+    pub(super) fn new(
+        testid: &'static str,
+        syntax: PathSyntax,
+        cluster: Option<RwSignal<String>>,
+        text: Signal<String>,
+        set_text: Callback<String>,
+    ) -> Self {
+        let router = expect_context::<Router>();
+        let is_typing = RwSignal::new(false);
+
+        let typed = Memo::new(move |_| {
+            let cluster = cluster.map_or_else(|| router.cluster(), |cluster| cluster.get());
+            let typed = match &syntax {
+                PathSyntax::Whole { base } => {
+                    TypedPath::parse(cluster, base.as_deref(), &text.read())
+                }
+                PathSyntax::FilterTerm => TypedPath::parse_term(cluster, &text.read()),
+            };
+            typed.filter(|_| is_typing.get())
+        });
+        let names = use_fetch(move || typed.get(), TypedPath::load_names);
+
+        // The names of the same directory stay while the next ones load.
+        let suggestions = Memo::new(move |_| {
+            let suggestions = typed.get().and_then(|typed| {
+                names.last_value(|(asked, children)| {
+                    let is_same =
+                        asked.cluster == typed.cluster && asked.directory == typed.directory;
+                    is_same.then(|| typed.suggestions(children))
+                })?
+            });
+            suggestions.unwrap_or_default()
+        });
+
+        Self {
+            testid,
+            is_typing,
+            suggestions,
+            selected: RwSignal::new(None),
+            set_text,
+        }
+    }
+
+    /// A field also loses the focus when it is removed, after its signals.
+    pub(super) fn set_typing(self, is_typing: bool) {
+        self.is_typing.try_set(is_typing);
+        self.selected.try_set(None);
+    }
+
+    /// Reactive.
+    pub(super) fn is_open(self) -> bool {
+        !self.suggestions.read().is_empty()
+    }
+
+    pub(super) fn list_id(self) -> String {
+        format!("{}-paths", self.testid)
+    }
+
+    /// Reactive.
+    pub(super) fn selected_id(self) -> Option<String> {
+        let index = self.selected.get().filter(|_| self.is_open())?;
+        Some(self.option_id(index))
+    }
+
+    /// Returns whether the open list has used the key.
+    pub(super) fn handle_key(self, event: &web_sys::KeyboardEvent) -> bool {
+        let Some(last) = self.suggestions.read_untracked().len().checked_sub(1) else {
+            return false;
+        };
+
+        match (event.key().as_str(), self.selected.get_untracked()) {
+            _ if event.is_composing() => return false,
+            ("ArrowDown", None) => self.selected.set(Some(0)),
+            ("ArrowDown", Some(index)) => self.selected.set(Some(last.min(index + 1))),
+            ("ArrowUp", Some(index)) => self.selected.set(index.checked_sub(1)),
+            ("Enter" | "Tab", Some(index)) => self.accept(index),
+            ("Escape", _) => self.set_typing(false),
+            _ => return false,
+        }
+
+        event.prevent_default();
+        event.stop_propagation();
+        true
+    }
+
+    pub(super) fn list(self) -> AnyView {
+        let list = move || {
+            let texts = self.suggestions.get().into_iter().enumerate();
+            let options = texts
+                .map(|(index, text)| self.option(index, &text))
+                .collect_view();
+
+            self.is_open().then(|| {
+                view! { <ul class="found paths" id=self.list_id() role="listbox" aria-label="Suggestions">{options}</ul> }
+            })
+        };
+        dynamic(list).into_any()
+    }
+
+    fn option(self, index: usize, text: &str) -> impl IntoView + use<> {
+        // The list closes when the field loses the focus, before a click would arrive.
+        let press = move |event: web_sys::MouseEvent| {
+            event.prevent_default();
+            self.accept(index);
+        };
+        let is_selected = move || (self.selected.get() == Some(index)).to_string();
+        let name = text.rsplit('/').next().unwrap_or_default().to_owned();
+
+        view! { <li role="option" id=self.option_id(index) aria-selected=is_selected on:mousedown=press>{name}</li> }
+    }
+
+    fn option_id(self, index: usize) -> String {
+        format!("{}-path-{index}", self.testid)
+    }
+
+    fn accept(self, index: usize) {
+        let text = self.suggestions.read_untracked().get(index).cloned();
+        if let Some(text) = text {
+            self.set_text.run(text);
+        }
+        self.set_typing(false);
+    }
+}
+
 #[component]
 pub(crate) fn PathField(
     label: &'static str,
@@ -104,82 +255,14 @@ pub(crate) fn PathField(
     class: &'static str,
     #[prop(optional)] input: NodeRef<Input>,
 ) -> AnyView {
-    let router = expect_context::<Router>();
-    let is_typing = RwSignal::new(false);
-    let selected = RwSignal::new(None::<usize>);
-
-    let typed = Memo::new(move |_| {
-        let cluster = cluster.map_or_else(|| router.cluster(), |cluster| cluster.get());
-        TypedPath::parse(cluster, base.as_deref(), &value.read()).filter(|_| is_typing.get())
-    });
-    let names = use_fetch(move || typed.get(), TypedPath::load_names);
-
-    // The names of the same directory stay while the next ones load.
-    let suggestions = Memo::new(move |_| {
-        let suggestions = typed.get().and_then(|typed| {
-            names.last_value(|(asked, children)| {
-                let is_same = asked.cluster == typed.cluster && asked.directory == typed.directory;
-                is_same.then(|| typed.suggestions(children))
-            })?
-        });
-        suggestions.unwrap_or_default()
-    });
-    let is_open = move || !suggestions.read().is_empty();
-
-    let set_typing = move |typing: bool| {
-        is_typing.try_set(typing);
-        selected.try_set(None);
-    };
-
-    let accept = move |index: usize| {
-        let path = suggestions.read_untracked().get(index).cloned();
-        if let Some(path) = path {
-            value.set(path);
-        }
-        set_typing(false);
-    };
+    let syntax = PathSyntax::Whole { base };
+    let set_text = Callback::new(move |text| value.set(text));
+    let completion = PathCompletion::new(testid, syntax, cluster, value.into(), set_text);
 
     let handle_key = move |event: web_sys::KeyboardEvent| {
-        let last = suggestions.read_untracked().len().checked_sub(1);
-        match (event.key().as_str(), last, selected.get_untracked()) {
-            _ if event.is_composing() => return,
-            ("ArrowDown", None, _) => set_typing(true),
-            ("ArrowDown", Some(last), index) => {
-                selected.set(Some(index.map_or(0, |index| last.min(index + 1))));
-            }
-            ("ArrowUp", Some(_), Some(index)) => selected.set(index.checked_sub(1)),
-            ("Enter" | "Tab", Some(_), Some(index)) => accept(index),
-            ("Escape", Some(_), _) => set_typing(false),
-            _ => return,
+        if !completion.handle_key(&event) && event.key() == "ArrowDown" {
+            completion.set_typing(true);
         }
-
-        event.prevent_default();
-        event.stop_propagation();
-    };
-
-    let list_id = move || format!("{testid}-paths");
-    let option_id = move |index: usize| format!("{testid}-path-{index}");
-
-    let option = move |(index, path): (usize, String)| {
-        // The list closes when the field loses the focus, before a click would arrive.
-        let press = move |event: web_sys::MouseEvent| {
-            event.prevent_default();
-            accept(index);
-        };
-        let is_selected = move || (selected.get() == Some(index)).to_string();
-        let name = path.rsplit('/').next().unwrap_or_default().to_owned();
-
-        view! { <li role="option" id=option_id(index) aria-selected=is_selected on:mousedown=press>{name}</li> }
-    };
-
-    let list = move || {
-        let options = suggestions
-            .get()
-            .into_iter()
-            .enumerate()
-            .map(option)
-            .collect_view();
-        is_open().then(|| view! { <ul class="found" id=list_id() role="listbox" aria-label="Suggestions">{options}</ul> })
     };
 
     view! {
@@ -191,9 +274,9 @@ pub(crate) fn PathField(
                     class="mono"
                     role="combobox"
                     aria-autocomplete="list"
-                    aria-expanded=move || is_open().to_string()
-                    aria-controls=list_id()
-                    aria-activedescendant=move || selected.get().filter(|_| is_open()).map(option_id)
+                    aria-expanded=move || completion.is_open().to_string()
+                    aria-controls=completion.list_id()
+                    aria-activedescendant=move || completion.selected_id()
                     placeholder=hint
                     autocomplete="off"
                     autocapitalize="off"
@@ -202,14 +285,14 @@ pub(crate) fn PathField(
                     prop:value=move || value.get()
                     on:input=move |event| {
                         value.set(event_target_value(&event));
-                        set_typing(true);
+                        completion.set_typing(true);
                     }
-                    on:blur=move |_| set_typing(false)
+                    on:blur=move |_| completion.set_typing(false)
                     on:keydown=handle_key
                 />
                 {help.map(|help| view! { <span class="help">{help}</span> })}
             </label>
-            {dynamic(list)}
+            {completion.list()}
         </div>
     }
     .into_any()

@@ -131,7 +131,7 @@ pub(crate) fn Events() -> impl IntoView {
                 <span class="num strong" data-testid="new-events" role="status">{dynamic(new_events)}</span>
                 <span class="spacer"></span>
                 {kind_control(router)}
-                <FilterField hint="path:/jobs/** type:deleted" label="Filter events"/>
+                <FilterField hint="path:/jobs/** type:deleted" label="Filter events" path_terms=true/>
             </header>
             {dynamic(move || filter.with(invalid_terms_note))}
             {dynamic(list)}

@@ -151,7 +151,7 @@ pub(crate) fn Search() -> impl IntoView {
         >
             <header class="page-head search-head">
                 <h1>"Search"</h1>
-                <FilterField hint="Names and data" label="Search names and data of all znodes" focused=true/>
+                <FilterField hint="Names and data" label="Search names and data of all znodes" focused=true path_terms=true/>
                 <span class="soft num" role="status" data-testid="search-progress">{dynamic(progress)}</span>
                 {when(move || search.can_continue.get(), continue_button)}
                 {when(has_large_znodes, move || all_data_button(search, truncated))}
