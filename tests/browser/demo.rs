@@ -106,7 +106,7 @@ async fn hints_commands_and_completion_guide_the_user() {
         .click_selector(&format!("{HINTS} a[href*=compare]"))
         .await;
     browser
-        .wait_for_texts("main", &["rate-limit", "recommendations"])
+        .wait_for_texts("main", &["rate-limit", "one-click"])
         .await;
 
     // Enter accepts a selected suggestion, and otherwise submits the typed path.
@@ -131,6 +131,13 @@ async fn hints_commands_and_completion_guide_the_user() {
             "/app/config/staging/bil".into(),
         )
         .await;
+
+    // The console has answered that this source does not exist.
+    browser.wait_for_text("main", "Could not compare").await;
+    browser.clear_console_errors().await;
+
+    run_command(&browser, "/app/mem", "members").await;
+    browser.find("[data-testid=tree-row][data-path='/app/members']").await;
 
     run_command(&browser, "events", "Events\nPage").await;
     browser.find("[data-testid=event-row]").await;

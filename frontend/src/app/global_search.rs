@@ -9,7 +9,7 @@ use zooscope_protocol::{Session, View, ZnodePath};
 
 use crate::app::commands::{Command, Commands, Offer};
 use crate::browser::set_focus;
-use crate::components::{Icon, dynamic, icon, path_text, when};
+use crate::components::{PathSyntax, follow_suggestions, Icon, dynamic, icon, path_text, when};
 use crate::pages::search::excerpt;
 use crate::pages::tree::dialog_view;
 use crate::router::{Page, Router};
@@ -262,6 +262,10 @@ fn follow_results(
         limit: MAX_RESULTS_PER_KIND,
     });
 
+    // The search for znodes finds only whole paths.
+    let partial_path = Signal::derive(move || Some(query.get()).filter(|text| !text.ends_with('/')));
+    let completions = follow_suggestions(PathSyntax::Whole { base: None }, None, partial_path);
+
     Memo::new(move |_| {
         let text = query.read().trim().to_lowercase();
         let mut results = Vec::new();
@@ -287,6 +291,10 @@ fn follow_results(
             let found = list.rows.iter().map(SearchResult::of_session);
             results.extend(found.filter(|result| result.contains(&text)));
         });
+
+        let paths = completions.read();
+        let paths = paths.iter().filter_map(|path| ZnodePath::parse(path).ok());
+        results.extend(paths.map(|path| SearchResult::of_path(|path| Page::Tree(Some(path)), &path)));
 
         let found = znodes.found.read();
         results.extend(found.items.iter().map(SearchResult::of_znode));
@@ -350,7 +358,7 @@ fn result_row(finder: Finder, index: usize, result: &SearchResult) -> impl IntoV
             aria-selected=move || (finder.selected.get() == index).to_string()
             on:mousedown=press
         >
-            {label} {data} <span class="quiet">{result.kind()}</span>
+            {label} <span class="quiet">{result.kind()}</span> {data}
         </li>
     }
 }

@@ -94,11 +94,38 @@ impl TypedPath {
 }
 
 /// Where a field has its path.
-pub(super) enum PathSyntax {
+pub(crate) enum PathSyntax {
     /// The whole text, which may be relative to `base`.
     Whole { base: Option<String> },
     /// A last term `path:/a/b`.
     FilterTerm,
+}
+
+/// The completed texts, from `cluster` or else from the cluster of the page.
+pub(crate) fn follow_suggestions(syntax: PathSyntax, cluster: Option<RwSignal<String>>, text: Signal<Option<String>>) -> Memo<Vec<String>> {
+    let router = expect_context::<Router>();
+    let typed = Memo::new(move |_| {
+        let text = text.get()?;
+        let cluster = cluster.map_or_else(|| router.cluster(), |cluster| cluster.get());
+
+        match &syntax {
+            PathSyntax::Whole { base } => TypedPath::parse(cluster, base.as_deref(), &text),
+            PathSyntax::FilterTerm => TypedPath::parse_term(cluster, &text),
+        }
+    });
+        let names = use_fetch(move || typed.get(), TypedPath::load_names);
+
+        // The names of the same directory stay while the next ones load.
+        Memo::new(move |_| {
+            let suggestions = typed.get().and_then(|typed| {
+                names.last_value(|(asked, children)| {
+                    let is_same =
+                        asked.cluster == typed.cluster && asked.directory == typed.directory;
+                    is_same.then(|| typed.suggestions(children))
+                })?
+            });
+            suggestions.unwrap_or_default()
+        })
 }
 
 /// The suggestions of a combobox. None is selected at first, so Enter keeps its meaning until an arrow key is pressed.
@@ -120,32 +147,9 @@ impl PathCompletion {
         text: Signal<String>,
         set_text: Callback<String>,
     ) -> Self {
-        let router = expect_context::<Router>();
         let is_typing = RwSignal::new(false);
-
-        let typed = Memo::new(move |_| {
-            let cluster = cluster.map_or_else(|| router.cluster(), |cluster| cluster.get());
-            let typed = match &syntax {
-                PathSyntax::Whole { base } => {
-                    TypedPath::parse(cluster, base.as_deref(), &text.read())
-                }
-                PathSyntax::FilterTerm => TypedPath::parse_term(cluster, &text.read()),
-            };
-            typed.filter(|_| is_typing.get())
-        });
-        let names = use_fetch(move || typed.get(), TypedPath::load_names);
-
-        // The names of the same directory stay while the next ones load.
-        let suggestions = Memo::new(move |_| {
-            let suggestions = typed.get().and_then(|typed| {
-                names.last_value(|(asked, children)| {
-                    let is_same =
-                        asked.cluster == typed.cluster && asked.directory == typed.directory;
-                    is_same.then(|| typed.suggestions(children))
-                })?
-            });
-            suggestions.unwrap_or_default()
-        });
+        let typed = Signal::derive(move || is_typing.get().then(|| text.get()));
+        let suggestions = follow_suggestions(syntax, cluster, typed);
 
         Self {
             testid,
