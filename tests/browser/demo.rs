@@ -137,7 +137,9 @@ async fn hints_commands_and_completion_guide_the_user() {
     browser.clear_console_errors().await;
 
     run_command(&browser, "/app/mem", "members").await;
-    browser.find("[data-testid=tree-row][data-path='/app/members']").await;
+    browser
+        .find("[data-testid=tree-row][data-path='/app/members']")
+        .await;
 
     run_command(&browser, "events", "Events\nPage").await;
     browser.find("[data-testid=event-row]").await;

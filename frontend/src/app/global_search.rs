@@ -9,7 +9,7 @@ use zooscope_protocol::{Session, View, ZnodePath};
 
 use crate::app::commands::{Command, Commands, Offer};
 use crate::browser::set_focus;
-use crate::components::{PathSyntax, follow_suggestions, Icon, dynamic, icon, path_text, when};
+use crate::components::{Icon, PathSyntax, dynamic, follow_suggestions, icon, path_text, when};
 use crate::pages::search::excerpt;
 use crate::pages::tree::dialog_view;
 use crate::router::{Page, Router};
@@ -263,7 +263,8 @@ fn follow_results(
     });
 
     // The search for znodes finds only whole paths.
-    let partial_path = Signal::derive(move || Some(query.get()).filter(|text| !text.ends_with('/')));
+    let partial_path =
+        Signal::derive(move || Some(query.get()).filter(|text| !text.ends_with('/')));
     let completions = follow_suggestions(PathSyntax::Whole { base: None }, None, partial_path);
 
     Memo::new(move |_| {
@@ -294,7 +295,8 @@ fn follow_results(
 
         let paths = completions.read();
         let paths = paths.iter().filter_map(|path| ZnodePath::parse(path).ok());
-        results.extend(paths.map(|path| SearchResult::of_path(|path| Page::Tree(Some(path)), &path)));
+        results
+            .extend(paths.map(|path| SearchResult::of_path(|path| Page::Tree(Some(path)), &path)));
 
         let found = znodes.found.read();
         results.extend(found.items.iter().map(SearchResult::of_znode));

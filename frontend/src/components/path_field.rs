@@ -2,15 +2,13 @@
 
 use leptos::html::Input;
 use leptos::prelude::*;
-use serde::Deserialize;
-use zooscope_protocol::ZnodePath;
-use zooscope_protocol::request::ChildrenRequest;
+use zooscope_protocol::view::{ChildList, ChildRange};
+use zooscope_protocol::{View, ZnodePath};
 
-use crate::api::{self, ApiError};
 use crate::components::dynamic;
 use crate::lists::join_path;
 use crate::router::Router;
-use crate::state::use_fetch;
+use crate::state::use_cluster_view;
 
 /// The server also returns names that have the text in their middle.
 const MAX_NAMES: u32 = 200;
@@ -22,16 +20,6 @@ struct TypedPath {
     directory: ZnodePath,
     /// The text up to the last slash, including it.
     head: String,
-    name: String,
-}
-
-#[derive(Deserialize)]
-struct ChildNames {
-    items: Vec<ChildName>,
-}
-
-#[derive(Deserialize)]
-struct ChildName {
     name: String,
 }
 
@@ -62,24 +50,17 @@ impl TypedPath {
         Some(typed)
     }
 
-    async fn load_names(self) -> Result<(Self, ChildNames), ApiError> {
-        let request = ChildrenRequest {
-            path: self.directory.clone(),
-            q: self.name.clone(),
-            sort: Default::default(),
-            values: false,
-            after: None,
-            limit: Some(MAX_NAMES),
-            at: None,
+    fn children_view(self) -> (String, View) {
+        let range = ChildRange {
+            query: self.name,
+            ..ChildRange::first(self.directory, MAX_NAMES)
         };
-        let names = api::read_part(&self.cluster, &request).await?;
-
-        Ok((self, names))
+        (self.cluster, View::Children(range))
     }
 
     /// Empty for the name of an existing znode, so that the list does not cover the form after a whole path.
-    fn suggestions(&self, children: &ChildNames) -> Vec<String> {
-        let names = children.items.iter().map(|child| &child.name);
+    fn suggestions(&self, children: &ChildList) -> Vec<String> {
+        let names = children.rows.iter().map(|child| &child.name);
         if names.clone().any(|name| *name == self.name) {
             return Vec::new();
         }
@@ -102,7 +83,11 @@ pub(crate) enum PathSyntax {
 }
 
 /// The completed texts, from `cluster` or else from the cluster of the page.
-pub(crate) fn follow_suggestions(syntax: PathSyntax, cluster: Option<RwSignal<String>>, text: Signal<Option<String>>) -> Memo<Vec<String>> {
+pub(crate) fn follow_suggestions(
+    syntax: PathSyntax,
+    cluster: Option<RwSignal<String>>,
+    text: Signal<Option<String>>,
+) -> Memo<Vec<String>> {
     let router = expect_context::<Router>();
     let typed = Memo::new(move |_| {
         let text = text.get()?;
@@ -113,19 +98,21 @@ pub(crate) fn follow_suggestions(syntax: PathSyntax, cluster: Option<RwSignal<St
             PathSyntax::FilterTerm => TypedPath::parse_term(cluster, &text),
         }
     });
-        let names = use_fetch(move || typed.get(), TypedPath::load_names);
+    let children = use_cluster_view(move || typed.get().map(TypedPath::children_view));
 
-        // The names of the same directory stay while the next ones load.
-        Memo::new(move |_| {
-            let suggestions = typed.get().and_then(|typed| {
-                names.last_value(|(asked, children)| {
-                    let is_same =
-                        asked.cluster == typed.cluster && asked.directory == typed.directory;
-                    is_same.then(|| typed.suggestions(children))
-                })?
-            });
-            suggestions.unwrap_or_default()
-        })
+    // The children of the same directory stay while the next ones load.
+    let suggestions = move || {
+        let typed = typed.get()?;
+        let (cluster, View::Children(range)) = children.source()? else {
+            return None;
+        };
+
+        let is_same = cluster == typed.cluster && range.path == typed.directory;
+        children
+            .read(|list| typed.suggestions(list))
+            .filter(|_| is_same)
+    };
+    Memo::new(move |_| suggestions().unwrap_or_default())
 }
 
 /// The suggestions of a combobox. None is selected at first, so Enter keeps its meaning until an arrow key is pressed.
