@@ -2,6 +2,7 @@
 
 mod action;
 mod badge;
+mod chart;
 mod comparison;
 mod confirm_form;
 mod controls;
@@ -16,13 +17,14 @@ mod path;
 mod path_field;
 mod placeholder;
 mod plan;
+mod plot;
 mod reactive;
 mod review;
-mod time_chart;
 mod virtual_rows;
 
 pub(crate) use self::action::*;
 pub(crate) use self::badge::*;
+pub(crate) use self::chart::*;
 pub(crate) use self::comparison::*;
 pub(crate) use self::confirm_form::*;
 pub(crate) use self::controls::*;
@@ -37,7 +39,7 @@ pub(crate) use self::path::*;
 pub(crate) use self::path_field::*;
 pub(crate) use self::placeholder::*;
 pub(crate) use self::plan::*;
+pub(crate) use self::plot::*;
 pub(crate) use self::reactive::*;
 pub(crate) use self::review::*;
-pub(crate) use self::time_chart::*;
 pub(crate) use self::virtual_rows::*;

@@ -3,6 +3,7 @@
 pub(crate) mod approvals;
 pub(crate) mod audit;
 mod audit_entry;
+mod charts;
 pub(crate) mod compare;
 mod contention;
 mod deadlocks;
@@ -20,7 +21,6 @@ pub(crate) mod overview;
 mod problem;
 pub(crate) mod problems;
 mod queue;
-mod queue_charts;
 pub(crate) mod queues;
 mod recipe_form;
 pub(crate) mod recipes;

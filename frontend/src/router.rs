@@ -19,6 +19,8 @@ pub const SIGN_IN_PATH: &str = "/login";
 pub const MOMENT: &str = "at";
 /// The query parameter with the length of the time axis.
 pub const SPAN: &str = "span";
+/// The query parameter with the part of the time axis that the charts of a page are zoomed to.
+pub const ZOOM: &str = "zoom";
 /// The server rejects longer URLs.
 const MAX_BACK_LENGTH: usize = 1_000;
 
@@ -295,7 +297,7 @@ impl Route {
     /// The list beside which the selected object is shown.
     pub fn list(self) -> Self {
         let page = self.page.clone().list_page();
-        let object_keys = ["item", "session", "change", "view", "as"];
+        let object_keys = ["item", "session", "change", "view", "as", ZOOM];
         object_keys
             .into_iter()
             .fold(Self { page, ..self }, |route, key| route.with(key, ""))

@@ -6,6 +6,7 @@ mod actions;
 mod history;
 mod lock;
 mod problems;
+mod queue;
 mod transfer;
 mod users;
 mod waits;
@@ -20,6 +21,7 @@ pub use self::actions::*;
 pub use self::history::*;
 pub use self::lock::*;
 pub use self::problems::*;
+pub use self::queue::*;
 pub use self::transfer::*;
 pub use self::users::*;
 pub use self::waits::*;
@@ -233,7 +235,7 @@ pub fn shown_of(shown: usize, total: u32) -> String {
 
 pub fn trend(first: Option<u32>, last: Option<u32>) -> String {
     match (first, last) {
-        (Some(first), Some(last)) => format!("from {first} to {last} items"),
+        (Some(first), Some(last)) => format!("from {first} to {last}"),
         _ => "no data yet".to_owned(),
     }
 }

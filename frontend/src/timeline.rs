@@ -5,13 +5,13 @@
 mod contention;
 mod lock;
 mod marks;
-mod queue;
 mod range;
+mod series;
 mod shapes;
 
 pub use self::contention::*;
 pub use self::lock::*;
 pub use self::marks::*;
-pub use self::queue::*;
 pub use self::range::*;
+pub use self::series::*;
 pub use self::shapes::*;

@@ -170,14 +170,11 @@ async fn timeline_names_who_released_a_lock() {
         )
         .await;
     browser
-        .wait_for_text(
-            "[data-testid=release-marks]",
-            "Force-released from worker-1",
-        )
+        .wait_for_text("[data-testid=chart-mark]", "Force-released from worker-1")
         .await;
     assert!(
         browser
-            .count("[data-testid=timeline] .time-chart .mark-release")
+            .count("[data-testid=timeline] .plot-line.event")
             .await
             > 0
     );
@@ -230,7 +227,7 @@ async fn timeline_and_map_show_who_blocked() {
     browser.wait_for_script(rows, json!(["bob", "ann"])).await;
     check_appearance(&browser, "timeline-table").await;
 
-    open_screen(&browser, &fixture.console, "overview?span=hour").await;
+    open_screen(&browser, &fixture.console, "overview").await;
     let row = format!("[data-testid=contention-row][data-path='{LOCK}']");
     let chart = format!("{row} [data-testid=map-row]");
     browser.find(&format!("{chart} path")).await;
@@ -244,12 +241,25 @@ async fn timeline_and_map_show_who_blocked() {
     wait_for_focus(&browser, &chart).await;
     browser
         .wait_for("the arrow keys lead to the waits", async || {
-            let note = browser.text("[data-testid=cell-note]").await;
-            if note.contains("Clients were blocked for") {
+            browser.press_key(Key::Left).await;
+            let value = browser
+                .text(&format!("{row} [data-testid=plot-value]"))
+                .await;
+            let waiters = value
+                .strip_suffix(" waiting")
+                .and_then(|waiters| waiters.parse::<f64>().ok());
+            if waiters.is_some_and(|waiters| waiters > 0.0) {
                 return Ok(());
             }
-            browser.press_key(Key::Left).await;
-            Err(note)
+            if !value.ends_with("waiting")
+                || browser
+                    .attribute(&chart, "aria-valuenow")
+                    .await
+                    .is_some_and(|now| now.len() < 3)
+            {
+                browser.press_key(Key::End).await;
+            }
+            Err(value)
         })
         .await;
 

@@ -42,8 +42,10 @@ async fn overview_shows_problems_first() {
     kazoo.hold("bob/app/mail").await;
     kazoo.start_acquiring("ann/app/mail").await;
     zookeeper::wait_for_children(&observer, "/app/mail", 2).await;
+    let totals =
+        "return [...document.querySelectorAll('.total-value')].map(total => total.textContent)";
     browser
-        .wait_for_texts(SUMMARY, &["1 client waits", "2 locks"])
+        .wait_for_script(totals, json!(["1", "2", "0"]))
         .await;
     assert_eq!(
         browser.count(DEADLOCK).await,
@@ -116,14 +118,7 @@ async fn assert_numbers_are_labelled(browser: &Browser) {
     let headings = "return [...document.querySelectorAll('.o-locks th:not(.o-map)')].map(head => head.textContent)";
     assert_eq!(
         browser.script(headings).await,
-        json!([
-            "Lock",
-            "Blocked time",
-            "Held by",
-            "Held for",
-            "Waiting",
-            "Longest wait"
-        ])
+        json!(["Lock", "Blocked time", "Held by", "Held for", "Waiting"])
     );
 
     browser.set_width(390).await;

@@ -73,10 +73,10 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     wait_for_rows(browser, "item", &names).await;
 
     // A sample is taken every ten seconds, and the chart is loaded as often.
-    let peak = "return document.querySelector('[data-testid=queue-peak]')?.textContent";
+    let peak = "return document.querySelector('[data-testid=chart-peak]')?.textContent";
     eventually("the chart shows the depth", TIMEOUT * 2, async || {
         let text = browser.script(peak).await;
-        if text == "Highest value: 3" {
+        if text == "highest 3" {
             Ok(())
         } else {
             Err(text)
@@ -84,7 +84,7 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     })
     .await;
     browser
-        .find("[data-testid=queue-chart] path.series[d^=M]")
+        .find("[data-testid=chart-panel] path.line[d^=M]")
         .await;
 
     browser

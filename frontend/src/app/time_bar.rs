@@ -10,16 +10,14 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::scoped_timeout;
 use crate::components::{
-    Icon, dynamic, icon_button, latest, level_mark, local_and_utc, local_time, option_control,
-    problem_level, short_time, time_axis, time_chart,
+    Icon, dynamic, icon_button, latest, level_mark, local_and_utc, local_time, problem_level,
+    short_time, span_control, time_axis, time_shapes,
 };
 use crate::format::escape_invisible;
-use crate::router::{Page, Router, SPAN};
-use crate::state::{
-    CHART_SPANS, Clock, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes,
-};
+use crate::router::{Page, Router};
+use crate::state::{Clock, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes};
 use crate::text;
-use crate::timeline::{Shape, TimeRange, frame, gap_sides, total_shape};
+use crate::timeline::{Shape, Steps, TimeRange, frame, gap_sides, scale_top};
 
 /// The debounce delay of the scrubber.
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
@@ -32,7 +30,6 @@ const JUMPS: [Jump; 6] = [
     Jump { minutes: 5, label: "+5m", title: "Go forward 5 minutes" },
     Jump { minutes: 60, label: "+1h", title: "Go forward 1 hour" },
 ];
-const AXIS_LABELS: i64 = 9;
 
 /// A button that moves the shown moment.
 struct Jump {
@@ -148,7 +145,7 @@ fn time_bar() -> AnyView {
                 {icon_button("Next change (press ])", Icon::NEXT, Some("next-change"), next)}
             </div>
             {scrubber(rewind, dragged, shown)}
-            <div class="time-tools">{option_control("Time axis", SPAN, &CHART_SPANS)} {live_button()}</div>
+            <div class="time-tools">{span_control()} {live_button()}</div>
             {time_entry(rewind)}
             <p class="time-note">{dynamic(move || moment_note(rewind, at()))}</p>
         </section>
@@ -225,7 +222,7 @@ fn typed_moment(typed: &str, clock: Clock) -> Result<Timestamp, &'static str> {
     Ok(at)
 }
 
-/// The blocked time of all locks, with a slider over it.
+/// The waiters of all locks, with a slider over it.
 fn scrubber(
     rewind: Rewind,
     dragged: RwSignal<Option<Timestamp>>,
@@ -234,11 +231,18 @@ fn scrubber(
     let position = move || rewind.axis().position(shown.get().unwrap_or_default());
     let shapes = move || {
         let axis = rewind.axis();
-        let total = rewind.with_map(|map| total_shape(&map.total));
+        let waiters = rewind.with_map(|map| {
+            Steps::of_columns(map.from, map.column_ms, &rewind.waiters(&map.total))
+        });
+        let waiters = waiters.unwrap_or_default();
+        let paths = waiters.paths(axis, scale_top(waiters.highest().unwrap_or_default()));
         let incidents = rewind.with_incidents(|incidents| incident_frames(axis, incidents));
 
-        let mut shapes: Vec<Shape> = vec![("incident", incidents)];
-        shapes.extend(total);
+        let shapes: Vec<Shape> = vec![
+            ("incident", incidents),
+            ("area", paths.area),
+            ("line", paths.line),
+        ];
         shapes
     };
 
@@ -254,7 +258,7 @@ fn scrubber(
     view! {
         <div class="scrubber">
             <div class="scrubber-chart">
-                {time_chart(gaps, shapes, marks)}
+                {time_shapes(gaps, shapes, marks)}
                 <input
                     type="range"
                     min="0"
@@ -267,7 +271,7 @@ fn scrubber(
                     on:input=drag
                 />
             </div>
-            {time_axis(move || rewind.axis(), AXIS_LABELS)}
+            {time_axis(move || rewind.axis())}
         </div>
     }
     .into_any()

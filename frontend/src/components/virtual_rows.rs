@@ -22,9 +22,9 @@ const TWO_LINE_HEIGHT: f64 = 56.0;
 const SELECTED_ROW: &str = "[data-row][aria-selected=true]";
 
 /// In pixels.
-#[derive(Clone, Copy, PartialEq)]
-struct Size {
-    width: f64,
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Size {
+    pub(super) width: f64,
     height: f64,
 }
 
@@ -239,7 +239,7 @@ pub(crate) fn rows_box(
         .into_any()
 }
 
-fn observe_size(element: NodeRef<Div>, size: RwSignal<Size>) {
+pub(super) fn observe_size(element: NodeRef<Div>, size: RwSignal<Size>) {
     let observer = StoredValue::new_local(None::<(web_sys::ResizeObserver, Closure<dyn FnMut()>)>);
 
     Effect::new(move || {

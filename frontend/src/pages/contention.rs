@@ -1,97 +1,58 @@
 //! The contention map of the overview: when clients were blocked, and the state of each lock now.
 
-use leptos::html::Div;
+use std::sync::Arc;
+
 use leptos::prelude::*;
 use zooscope_protocol::history::{ContentionBy, ContentionRow};
 use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Lock, Timestamp, ZnodePath};
 
-use crate::browser::{set_focus, sibling};
 use crate::components::{
-    Dynamic, absence_note, dynamic, footnote, gap_legend, keyed_rows, latest, legend_entry,
-    level_mark, lock_level, mark_legend, option_control, path_text, pointer_position,
-    selection_note, time_axis, time_chart, when,
+    Dynamic, Plot, absence_note, dynamic, footnote, gap_legend, keyed_rows, latest, legend_entry,
+    level_mark, lock_level, mark_legend, option_control, path_text, time_axis, time_shapes,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
 use crate::pages::list::Row;
 use crate::pages::locks::{blocked_waiters, holder_names};
-use crate::pages::{longest_wait, time_held};
-use crate::router::{Page, Route, Router, SPAN};
-use crate::state::{CHART_SPANS, CONTENTION_ROWS, Rewind, Stream, Toasts, utc_offset_minutes};
-use crate::timeline::{
-    CHART_WIDTH, LEVEL_CLASSES, Shape, TimeRange, busiest_moment, frame, gap_sides, heat_shapes,
-    level_bounds, mark_shapes, problem_periods,
-};
+use crate::pages::time_held;
+use crate::router::{Page, Route, Router};
+use crate::state::{CONTENTION_ROWS, Rewind, Stream, Toasts};
+use crate::timeline::{HEAT_LEVELS, busiest_moment, gap_sides, heat_shapes, mark_shapes};
 use crate::{api, text};
 
 const MAX_ROWS: usize = 10;
-pub(super) const AXIS_LABELS: i64 = 9;
 /// The number of contenders to load for finding the busiest moment of a cell.
 const MAX_CONTENDERS: u32 = 1_000;
 /// A wait is counted when it is saved, up to this much later.
 const MAX_SAVE_DELAY_MS: i64 = 15_000;
-
-/// A row and a column of the map.
-#[derive(Clone, Debug, PartialEq)]
-struct Cell {
-    name: String,
-    /// Not the number of the column, because the map moves on with time.
-    start: Timestamp,
-}
 
 #[derive(Clone, Copy)]
 struct MapState {
     rewind: Rewind,
     router: Router,
     toasts: Toasts,
-    /// The cell under the pointer or the focus. It is described below the map.
-    cell: RwSignal<Option<Cell>>,
+    /// The most waiters of any row and column.
+    highest: Memo<f64>,
 }
 
 impl MapState {
-    fn select(self, name: &str, column: usize) {
-        let range = untrack(|| self.rewind.column(column));
-        let cell = range.map(|range| Cell {
-            name: name.to_owned(),
-            start: range.from,
-        });
-        self.cell
-            .maybe_update(|current| std::mem::replace(current, cell.clone()) != cell);
-    }
-
-    fn column_of(self, cell: &Cell) -> Option<usize> {
+    /// Reactive.
+    fn column_at(self, at: Timestamp) -> Option<usize> {
         self.rewind.with_map(|map| {
-            let is_inside = (map.from..map.to).contains(&cell.start);
-            let column = map
-                .from
-                .millis_until(cell.start)
-                .checked_div(map.column_ms)?;
-            is_inside.then_some(column as usize)
+            let column = map.from.millis_until(at).checked_div(map.column_ms)?;
+            Some((column as usize).min(map.total.len().checked_sub(1)?))
         })?
     }
 
-    /// Reactive.
-    fn column_count(self) -> usize {
-        self.rewind.with_map(|map| map.total.len()).unwrap_or(0)
-    }
-
-    /// Reactive.
-    fn last_column(self) -> usize {
-        self.column_count().saturating_sub(1)
-    }
-
-    /// Opens the moment of the selected cell in which the most clients waited.
-    fn open(self) {
-        let Some(cell) = self.cell.get_untracked() else {
-            return;
-        };
-        let Some(range) = untrack(|| self.rewind.column(self.column_of(&cell)?)) else {
+    /// Opens the moment of a cell in which the most clients waited.
+    fn open(self, name: &str, at: Timestamp) {
+        let Some(range) = untrack(|| self.rewind.column(self.column_at(at)?)) else {
             return;
         };
 
         let is_lock = self.rewind.by.get_untracked() == ContentionBy::Lock;
-        let lock = ZnodePath::parse(&cell.name).ok().filter(|_| is_lock);
+        let lock = ZnodePath::parse(name).ok().filter(|_| is_lock);
         let cluster = untrack(|| self.router.cluster());
 
         self.toasts.run(async move {
@@ -107,8 +68,7 @@ impl MapState {
             };
 
             let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
-            self.rewind
-                .open(busiest.unwrap_or_else(|| range.time_at(CHART_WIDTH / 2.0)));
+            self.rewind.open(busiest.unwrap_or(at));
             Ok(())
         });
     }
@@ -118,11 +78,22 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
 
+    let highest = Memo::new(move |_| {
+        let recorded = rewind.with_map(|map| {
+            let waiters = map.rows.iter().flat_map(|row| rewind.waiters(&row.columns));
+            waiters.flatten().fold(0.0, f64::max)
+        });
+        let current = summary.read().top_locks.iter().map(blocked_waiters).max();
+        recorded
+            .unwrap_or_default()
+            .max(current.unwrap_or_default() as f64)
+    });
+
     let map = MapState {
         rewind,
         router,
         toasts: expect_context(),
-        cell: RwSignal::new(None),
+        highest,
     };
 
     let rows = Memo::new(move |_| row_names(summary, rewind));
@@ -135,12 +106,6 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
             "summary o-locks"
         }
     };
-
-    // While the page shows the past, the time bar has this control.
-    let spans = when(
-        move || !router.is_rewound(),
-        || option_control("Time axis", SPAN, &CHART_SPANS),
-    );
 
     let empty_text = move || {
         let is_lock = rewind.by.get() == ContentionBy::Lock;
@@ -159,13 +124,12 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     };
 
     view! {
-        <section class="section contention" aria-label="Contention" data-testid="contention">
-            <header class="section-head bare">
+        <section class="panel contention" aria-label="Contention" data-testid="contention">
+            <header class="panel-head">
                 <h2>"Contention"</h2>
-                {dynamic(move || (!is_empty.get()).then(|| legend(rewind)))}
                 <span class="spacer"></span>
+                {dynamic(move || (!is_empty.get()).then(|| legend(rewind)))}
                 {option_control("Rows", "by", &CONTENTION_ROWS)}
-                {spans}
                 <a class="link" href=router.live_href(Page::Locks)>"All locks"</a>
             </header>
             <table class=class aria-label="Contention">
@@ -175,7 +139,6 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
             {dynamic(empty_text)}
             {dynamic(move || rewind.with_map(|map| mark_legend(&map.marks))?)}
             {start_note(rewind)}
-            {dynamic(move || cell_note(map))}
             {dynamic(error)}
         </section>
     }
@@ -208,27 +171,15 @@ fn row_names(summary: Memo<Summary>, rewind: Rewind) -> Vec<(ContentionBy, Strin
 
 fn legend(rewind: Rewind) -> Option<AnyView> {
     let column_ms = rewind.with_map(|map| map.column_ms)?;
-    let bounds = level_bounds(column_ms).map(|bound| format!("< {}", text::round_duration(bound)));
-    let labels = bounds.into_iter().chain(["more".to_owned()]);
-    let entry = |(class, label): (&str, String)| legend_entry(class, &label);
-    let entries = LEVEL_CLASSES
-        .into_iter()
-        .zip(labels)
-        .map(entry)
-        .collect_view();
+    let title = format!("Waiters, average of {}", text::round_duration(column_ms));
 
-    let title = format!(
-        "Time that clients were blocked, per {}",
-        text::round_duration(column_ms)
-    );
-    let has_colours = rewind.by.get() != ContentionBy::Client;
-    let problem = has_colours.then(|| legend_entry("worst", "during a problem"));
+    let levels = HEAT_LEVELS
+        .iter()
+        .map(|level| legend_entry(level.class, level.label));
+    let levels = levels.collect_view();
     let gaps = gap_legend(&gap_sides(rewind.axis(), &rewind.gaps()));
 
-    Some(
-        view! { <p class="legend quiet"><span>{title}</span> {entries} {problem} {gaps}</p> }
-            .into_any(),
-    )
+    Some(view! { <p class="legend quiet"><span>{title}</span> {levels} {gaps}</p> }.into_any())
 }
 
 /// Says why the time axis is shorter than the chosen span.
@@ -252,7 +203,7 @@ impl Heading {
     }
 }
 
-const LOCK_HEADINGS: [Heading; 4] = [
+const LOCK_HEADINGS: [Heading; 3] = [
     Heading {
         class: "o-who",
         title: "Held by",
@@ -264,10 +215,6 @@ const LOCK_HEADINGS: [Heading; 4] = [
     Heading {
         class: "o-count right",
         title: "Waiting",
-    },
-    Heading {
-        class: "o-time right",
-        title: "Longest wait",
     },
 ];
 
@@ -286,7 +233,7 @@ fn table_head(rewind: Rewind) -> AnyView {
             <th scope="col" class="o-path">{name}</th>
             <th scope="col" class="o-map">
                 <span class="hidden-label">"Contention over time"</span>
-                {time_axis(move || rewind.axis(), AXIS_LABELS)}
+                {time_axis(move || rewind.axis())}
             </th>
             <th scope="col" class="o-blocked right">"Blocked time"</th>
             {lock_headings}
@@ -315,7 +262,7 @@ fn map_row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String
     let lock = (by == ContentionBy::Lock).then(|| top_lock(summary, name.clone()));
     let mark = lock.map(lock_mark);
     let lock_cells = lock.map(lock_cells);
-    let chart = row_chart(map, name.clone(), recorded);
+    let chart = row_chart(map, name.clone(), recorded, lock);
 
     view! {
         <tr data-testid="contention-row" data-path=name.clone()>
@@ -369,175 +316,71 @@ fn lock_cells(lock: Row<Lock>) -> AnyView {
         <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
         <td class="right" data-label="Held for">{time_held(lock)}</td>
         <td class="right num" class:idle=is_idle data-label="Waiting">{text(waiter_count)}</td>
-        <td class="right" class:idle=is_idle data-label="Longest wait">{longest_wait(lock)}</td>
     }
     .into_any()
 }
 
-/// A slider whose positions are the columns of the map.
-fn row_chart(map: MapState, name: String, recorded: Memo<Option<ContentionRow>>) -> AnyView {
+fn row_chart(
+    map: MapState,
+    name: String,
+    recorded: Memo<Option<ContentionRow>>,
+    lock: Option<Row<Lock>>,
+) -> AnyView {
     let rewind = map.rewind;
-    let element = NodeRef::<Div>::new();
-    let label = format!("Blocked time of {name}");
-    let name = StoredValue::new(name);
 
-    let column = Memo::new(move |_| {
-        let cell = map.cell.read();
-        let cell = cell
+    // The recording is some seconds behind, so the running column has the waiters of now.
+    let current = Memo::new(move |_| {
+        let is_present = rewind.moment().is_none() && rewind.zoom.read().is_none();
+        let lock = lock.filter(|_| is_present)?;
+        lock.read()
             .as_ref()
-            .filter(|cell| cell.name == *name.read_value())?;
-        map.column_of(cell)
+            .map(blocked_waiters)
+            .filter(|waiters| *waiters > 0)
     });
 
-    let shapes = move || row_shapes(rewind, &name.read_value(), recorded);
-    let marks = move || row_marks(rewind, column.get());
+    let waiters = Memo::new(move |_| {
+        // A row that the map has left out is unknown.
+        let idle = rewind.with_map(|map| (vec![0; map.total.len()], map.left_out == 0));
+        let (idle, is_complete) = idle.unwrap_or_default();
+
+        let mut waiters = match recorded.read().as_ref() {
+            Some(row) => rewind.waiters(&row.columns),
+            None if is_complete => rewind.waiters(&idle),
+            None => vec![None; idle.len()],
+        };
+        if let Some((last, current)) = waiters.last_mut().zip(current.get()) {
+            *last = Some(current as f64);
+        }
+        waiters
+    });
+
+    let value = move |at: Timestamp| {
+        let waiters = map
+            .column_at(at)
+            .and_then(|column| *waiters.read().get(column)?);
+        or_unknown(waiters.map(|waiters| format!("{waiters:.1} waiting")))
+    };
+
+    let plot = Plot {
+        testid: "map-row",
+        label: format!("Waiters of {name}"),
+        range: Memo::new(move |_| rewind.axis()),
+        key_steps: Signal::derive(move || waiters.read().len()),
+        describe: Arc::new(value),
+        open: Callback::new(move |at| map.open(&name, at)),
+    };
+
     let gaps = move || gap_sides(rewind.axis(), &rewind.gaps());
-
-    let select_at_pointer = move |event: &web_sys::MouseEvent| {
-        let count = untrack(|| map.column_count());
-        if let Some(position) = pointer_position(element, event).filter(|_| count > 0) {
-            let column = (position / CHART_WIDTH * count as f64) as usize;
-            map.select(&name.read_value(), column.min(count - 1));
-        }
+    let shapes = move || heat_shapes(&waiters.read(), map.highest.get());
+    let marks = move || {
+        rewind
+            .with_map(|map| mark_shapes(rewind.axis(), &map.marks))
+            .unwrap_or_default()
     };
 
-    let handle_key = move |event: web_sys::KeyboardEvent| {
-        let last = untrack(|| map.last_column());
-        let current = column.get_untracked().unwrap_or(last);
-        let select = |column: usize| map.select(&name.read_value(), column.min(last));
-
-        match event.key().as_str() {
-            "ArrowLeft" => select(current.saturating_sub(1)),
-            "ArrowRight" => select(current + 1),
-            "Home" => select(0),
-            "End" => select(last),
-            "ArrowUp" => focus_row(element, false),
-            "ArrowDown" => focus_row(element, true),
-            "Enter" => map.open(),
-            _ => return,
-        }
-
-        event.prevent_default();
-        event.stop_propagation();
+    let content = view! {
+        {time_shapes(gaps, shapes, marks)}
+        <span class="plot-value num" data-testid="plot-value">{dynamic(move || rewind.pointed.get().map(value))}</span>
     };
-
-    let focus = move |_| {
-        let selected = untrack(|| map.column_of(&map.cell.get()?));
-        let column = selected.unwrap_or_else(|| untrack(|| map.last_column()));
-        map.select(&name.read_value(), column);
-    };
-
-    let value_text = move || {
-        let column = column.get()?;
-        let CellText { time, blocked } = cell_text(rewind, recorded.read().as_ref(), column)?;
-        Some(format!("{time}: {blocked}"))
-    };
-
-    view! {
-        <div
-            class="row-chart"
-            node_ref=element
-            role="slider"
-            tabindex="0"
-            aria-label=label
-            aria-description=text::MAP_KEYS
-            aria-valuemin="0"
-            aria-valuemax=move || map.last_column().to_string()
-            aria-valuenow=move || column.get().unwrap_or(0).to_string()
-            aria-valuetext=value_text
-            data-testid="map-row"
-            on:pointermove=move |event| select_at_pointer(&event)
-            on:click=move |event| {
-                select_at_pointer(&event);
-                map.open();
-            }
-            on:keydown=handle_key
-            on:focus=focus
-        >
-            {time_chart(gaps, shapes, marks)}
-        </div>
-    }
-    .into_any()
-}
-
-/// The cells of a row. Those during a problem have their own colour. Reactive.
-fn row_shapes(rewind: Rewind, name: &str, recorded: Memo<Option<ContentionRow>>) -> Vec<Shape> {
-    let column_ms = rewind.with_map(|map| map.column_ms).unwrap_or(1);
-    let by = rewind.by.get();
-    let problems = rewind.with_incidents(|all| problem_periods(all, by, name));
-
-    let start = rewind.axis().from.0;
-    let has_problem = |column: usize| {
-        let from = start + column as i64 * column_ms as i64;
-        let to = from + column_ms as i64;
-        let overlaps = |problem: &TimeRange| problem.from.0 < to && from < problem.to.0;
-        problems.iter().any(overlaps)
-    };
-
-    let shapes = |row: &ContentionRow| heat_shapes(&row.columns, column_ms, has_problem);
-    recorded.read().as_ref().map(shapes).unwrap_or_default()
-}
-
-/// Frames elections, outages, the selected column and the moment that the page shows. Reactive.
-fn row_marks(rewind: Rewind, column: Option<usize>) -> Vec<Shape> {
-    let axis = rewind.axis();
-
-    let cell = column.and_then(|column| rewind.column(column));
-    let cell = cell.map(|cell| (axis.position(cell.from), axis.position(cell.to)));
-    let cell = cell.map(|sides| ("cell", frame(sides)));
-
-    let moment = rewind.moment().map(|moment| axis.position(moment));
-    let moment = moment.map(|position| ("cursor", frame((position, position))));
-
-    let ensemble = rewind.with_map(|map| mark_shapes(axis, &map.marks));
-    let ensemble = ensemble.into_iter().flatten();
-
-    ensemble.chain(cell).chain(moment).collect()
-}
-
-/// The same column of the next or previous row.
-fn focus_row(element: NodeRef<Div>, forward: bool) {
-    let row = element
-        .get_untracked()
-        .and_then(|element| element.closest("tr").ok().flatten());
-    set_focus(row.and_then(|row| sibling(&row, forward)?.query_selector(".row-chart").ok()?));
-}
-
-struct CellText {
-    time: String,
-    /// How long clients were blocked, as a sentence.
-    blocked: String,
-}
-
-fn cell_text(rewind: Rewind, row: Option<&ContentionRow>, column: usize) -> Option<CellText> {
-    let range = rewind.column(column)?;
-    let time = text::time_range(range, utc_offset_minutes(range.from));
-
-    let blocked_ms = row
-        .and_then(|row| row.columns.get(column).copied())
-        .unwrap_or(0);
-    let is_gap = blocked_ms == 0 && rewind.gaps().iter().any(|gap| gap.contains(range.from));
-    let blocked = match is_gap {
-        true => "No data.".to_owned(),
-        false => text::blocked_time(blocked_ms),
-    };
-
-    Some(CellText { time, blocked })
-}
-
-fn cell_note(map: MapState) -> Option<AnyView> {
-    let cell = map.cell.get()?;
-    let row = map.rewind.row(&cell.name);
-    let column = map.column_of(&cell)?;
-
-    let CellText { time, blocked } = cell_text(map.rewind, row.as_ref(), column)?;
-    let description =
-        view! { <span class="mono cut">{cell.name}</span> <span class="grow">{blocked}</span> };
-
-    Some(selection_note(
-        "cell-note",
-        time,
-        description.into_any(),
-        move || map.open(),
-    ))
+    plot.view(content.into_any())
 }

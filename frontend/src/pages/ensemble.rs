@@ -1,4 +1,4 @@
-//! The health of ZooKeeper's servers: their page, and a line for the overview.
+//! The health of ZooKeeper's servers: their page, and a panel for the overview.
 
 use leptos::prelude::*;
 use zooscope_protocol::View;
@@ -69,21 +69,84 @@ pub(crate) fn ensemble_page() -> AnyView {
 }
 
 /// Empty while the page shows the past.
-pub(super) fn health_line() -> AnyView {
+pub(super) fn health_panel() -> AnyView {
     let router = expect_context::<Router>();
 
-    let line = move || {
+    let panel = move || {
         let health = Health::follow();
+        let servers = Memo::new(move |_| {
+            health.with(|ensemble| {
+                ensemble
+                    .servers
+                    .iter()
+                    .map(server_summary)
+                    .collect::<Vec<_>>()
+            })
+        });
+
+        let row = |ServerSummary {
+                       level,
+                       name,
+                       role,
+                       clients,
+                   }| {
+            view! {
+                <tr>
+                    <td class="o-path mono"><span class="o-mark">{level_mark(level)}</span> {name}</td>
+                    <td>{role}</td>
+                    <td class="right num" data-label="Clients">{clients}</td>
+                </tr>
+            }
+        };
 
         view! {
-            <p class="health" data-testid="health">
-                {dynamic(move || verdict(health))}
-                <a class="link" href=router.live_href(Page::Ensemble)>"Show servers"</a>
-            </p>
+            <section class="panel" aria-label="ZooKeeper" data-testid="health">
+                <header class="panel-head">
+                    <h2>"ZooKeeper"</h2>
+                    <span class="spacer"></span>
+                    <a class="link" href=router.live_href(Page::Ensemble)>"Show servers"</a>
+                </header>
+                <table class="summary" aria-label="Servers">
+                    <thead>
+                        <tr>
+                            <th scope="col" class="o-path">"Server"</th>
+                            <th scope="col" class="o-time">"Role"</th>
+                            <th scope="col" class="o-count right">"Clients"</th>
+                        </tr>
+                    </thead>
+                    <tbody>{dynamic(move || servers.get().into_iter().flatten().map(row).collect_view())}</tbody>
+                </table>
+                <p class="health">{dynamic(move || verdict(health))}</p>
+            </section>
         }
     };
 
-    when(move || !router.is_rewound(), line).into_any()
+    when(move || !router.is_rewound(), panel).into_any()
+}
+
+#[derive(Clone, PartialEq)]
+struct ServerSummary {
+    level: Level,
+    name: String,
+    role: &'static str,
+    clients: String,
+}
+
+fn server_summary(server: &EnsembleServer) -> ServerSummary {
+    ServerSummary {
+        level: server_level(server),
+        name: server.name.clone(),
+        role: server.role.label(),
+        clients: or_unknown(server.connections.map(format_number)),
+    }
+}
+
+fn server_level(server: &EnsembleServer) -> Level {
+    match server.role {
+        ServerRole::Unknown => Level::Info,
+        role if role.is_out() => Level::Warn,
+        _ => Level::Ok,
+    }
 }
 
 fn verdict(health: Health) -> AnyView {

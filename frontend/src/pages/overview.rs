@@ -4,22 +4,23 @@ use leptos::prelude::*;
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::view::Overview as Summary;
-use zooscope_protocol::{Queue, View, ZnodePath};
+use zooscope_protocol::{View, ZnodePath};
 
 use crate::components::{
     Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark,
-    loading_state, path_text, problem_level, text_of, time_axis, when, worst_level,
+    loading_state, path_text, problem_level, span_control, sparkline, text_of, time_axis, when,
+    worst_level,
 };
-use crate::format::{Level, format_number, format_rate};
-use crate::pages::contention::{AXIS_LABELS, Heading, contention_section};
+use crate::format::{Level, format_number, or_unknown};
+use crate::pages::charts::depth_strip;
+use crate::pages::contention::{Heading, contention_section};
 use crate::pages::deadlocks::{GraphLink, deadlock_list};
 use crate::pages::demo_hints::demo_hints;
-use crate::pages::ensemble::health_line;
+use crate::pages::ensemble::health_panel;
 use crate::pages::files::files_summary;
 use crate::pages::first_steps::first_steps;
 use crate::pages::problem::problem_banner;
-use crate::pages::queue_charts::depth_chart;
-use crate::pages::{events, oldest_item_age, out_rate};
+use crate::pages::{events, oldest_item_age};
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, OpenProblems, Rewind, capabilities, shows_files, use_view};
 use crate::text;
@@ -46,6 +47,7 @@ pub(crate) fn Overview() -> impl IntoView {
         is_worst.then_some(worst)
     });
 
+    let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
     let body = move || {
         if !ready.get() {
             return loading_state(view, 10);
@@ -56,22 +58,27 @@ pub(crate) fn Overview() -> impl IntoView {
                 <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, GraphLink::Shown)}</section>
             })}
             {is_files.then(files_summary)}
-            {has_servers.then(health_line)}
             {blind_spots()}
             {first_steps(summary)}
+            {when(is_used, move || totals(summary))}
             {contention_section(summary)}
-            {queue_section(summary)}
+            <div class="overview-pair">{queue_section(summary)} {has_servers.then(health_panel)}</div>
         }
         .into_any()
     };
 
-    let problems = move || ready.get().then(|| problem_summary(&summary.read()));
+    let problems = move || ready.get().then(|| verdict(deadlocks.read().is_empty()));
+
+    // While the page shows the past, the time bar has this control.
+    let router = expect_context::<Router>();
+    let spans = when(move || !router.is_rewound(), span_control);
 
     view! {
-        <section class="page scrolls" aria-label="Overview">
+        <section class="page scrolls overview" aria-label="Overview">
             <header class="page-head">
                 <h1>"Overview"</h1>
                 <div class="problem-strip" data-testid="strip">{problem_chips(open_problems)} {dynamic(problems)}</div>
+                {spans}
             </header>
             <div class="body">
                 {demo_hints()}
@@ -136,40 +143,84 @@ fn problem_chips(problems: OpenProblems) -> AnyView {
     dynamic(move || problems.current(chips)).into_any()
 }
 
-fn problem_summary(summary: &Summary) -> impl IntoView + use<> {
+fn verdict(has_no_deadlocks: bool) -> impl IntoView + use<> {
     let problems = expect_context::<OpenProblems>();
     let has_evidence = expect_context::<ClusterState>().has_evidence.get();
 
     // A deadlock has its banner before it is confirmed as a problem.
     let no_problems = problems.current(|list| list.open == 0 && !list.incomplete) == Some(true)
-        && summary.deadlocks.is_empty();
+        && has_no_deadlocks;
 
     let verdict = if has_evidence {
-        no_problems.then_some((Icon::CHECK, "No problems found"))
+        no_problems.then_some(("pill ok", Icon::CHECK, "No problems found"))
     } else {
-        Some((Icon::WARN, "Current problems are unknown"))
+        Some(("pill warn", Icon::WARN, "Current problems are unknown"))
     };
 
-    let counts = [
-        text::many(u64::from(summary.locks), "lock", "locks"),
-        text::clients_wait(summary.waiter_count),
-        text::many(u64::from(summary.queues), "queue", "queues"),
-        text::many(summary.items, "item", "items"),
-    ];
-
-    view! {
-        {verdict.map(|(symbol, label)| view! { <span class="soft no-problems">{icon(symbol)} {label}</span> })}
-        <span class="spacer"></span>
-        {has_evidence.then(|| view! {
-            <span class="dots quiet num">{counts.map(|label| view! { <span>{label}</span> })}</span>
-        })}
-    }
+    verdict.map(|(class, symbol, label)| view! { <span class=class>{icon(symbol)} {label}</span> })
 }
 
-const QUEUE_HEADINGS: [Heading; 5] = [
+/// The waiters, locks and items of the whole cluster.
+fn totals(summary: Memo<Summary>) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+
+    let total = move |name: &'static str,
+                      value: fn(&Summary) -> u64,
+                      note: fn(&Summary) -> String,
+                      trend| {
+        let value = Memo::new(move |_| {
+            or_unknown(
+                has_evidence
+                    .get()
+                    .then(|| format_number(value(&summary.read()))),
+            )
+        });
+        let note = Memo::new(move |_| {
+            has_evidence
+                .get()
+                .then(|| note(&summary.read()))
+                .unwrap_or_default()
+        });
+
+        view! {
+            <div class="total">
+                <dt>{name}</dt>
+                <dd><span class="num total-value">{value}</span> " " <span class="quiet">{note}</span> {trend}</dd>
+            </div>
+        }
+    };
+
+    let waiters = sparkline(move || {
+        let waiters = rewind.with_map(|map| rewind.waiters(&map.total));
+        let known = waiters.into_iter().flatten().flatten();
+        known.map(|waiters| waiters.round() as u32).collect()
+    });
+
+    view! {
+        <dl class="panel totals" data-testid="totals">
+            {total("Clients waiting", |summary| summary.waiter_count.into(), |_| String::new(), waiters.into_any())}
+            {total(
+                "Locks",
+                |summary| summary.locks.into(),
+                |summary| format!("{} with waiters", format_number(summary.contended.into())),
+                ().into_any(),
+            )}
+            {total(
+                "Items queued",
+                |summary| summary.items,
+                |summary| format!("in {}", text::many(summary.queues.into(), "queue", "queues")),
+                ().into_any(),
+            )}
+        </dl>
+    }
+    .into_any()
+}
+
+const QUEUE_HEADINGS: [Heading; 3] = [
     Heading {
         class: "o-who",
-        title: "Problem",
+        title: "State",
     },
     Heading {
         class: "o-count right",
@@ -177,15 +228,7 @@ const QUEUE_HEADINGS: [Heading; 5] = [
     },
     Heading {
         class: "o-time right",
-        title: "Oldest item",
-    },
-    Heading {
-        class: "o-rate right",
-        title: "In/s, 1 min",
-    },
-    Heading {
-        class: "o-rate right",
-        title: "Out/s, 1 min",
+        title: "Oldest",
     },
 ];
 
@@ -211,10 +254,11 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
     };
 
     view! {
-        <section class="section">
-            <header class="section-head bare">
+        <section class="panel">
+            <header class="panel-head">
                 <h2>"Queues"</h2>
-                <a class="more link" href=router.live_href(Page::Queues)>"All queues"</a>
+                <span class="spacer"></span>
+                <a class="link" href=router.live_href(Page::Queues)>"All queues"</a>
             </header>
             <table class=class aria-label="Queues">
                 <thead>
@@ -222,7 +266,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
                         <th scope="col" class="o-path">"Queue"</th>
                         <th scope="col" class="o-map">
                             <span class="hidden-label">"Depth over time"</span>
-                            {time_axis(move || rewind.axis(), AXIS_LABELS)}
+                            {time_axis(move || rewind.axis())}
                         </th>
                         {QUEUE_HEADINGS.into_iter().map(Heading::view).collect_view()}
                     </tr>
@@ -254,17 +298,7 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
             .map_or(Level::Ok, |queue| worst_level(&queue.findings))
     };
 
-    let worst = |queue: &Queue| {
-        let worst = queue.findings.iter().max_by_key(|finding| finding.severity);
-        worst
-            .map(|finding| text::short_finding(finding.code()).to_owned())
-            .unwrap_or_default()
-    };
-
-    let problem_class = move || {
-        let idle = if level() == Level::Ok { " idle" } else { "" };
-        format!("o-who cut {}{idle}", level_class(level()))
-    };
+    let problem_class = move || format!("o-who o-state {}", level_class(level()));
 
     view! {
         <tr data-testid="overview-queue" data-path=path.clone()>
@@ -272,14 +306,12 @@ fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
                 <span class="o-mark">{dynamic(move || level_mark(level()))}</span>
                 <a class="row-link" href=router.live_href(Page::Queue(path.clone()))>{path_text(&path)}</a>
             </td>
-            <td class="o-map">{depth_chart(path.clone())}</td>
-            <td class=problem_class>{text_of(queue, worst)}</td>
+            <td class=move || format!("o-map {}", level_class(level()))>{depth_strip(path.clone())}</td>
+            <td class=problem_class>{text_of(queue, text::queue_state)}</td>
             <td class="right num strong" data-label="Items">
                 {text_of(queue, |queue| format_number(u64::from(queue.depth)))}
             </td>
             <td class="right" data-label="Oldest item">{oldest_item_age(queue)}</td>
-            <td class="right num" data-label="In/s">{text_of(queue, |queue| format_rate(queue.in_rate))}</td>
-            <td class="right num" data-label="Out/s">{out_rate(queue)}</td>
         </tr>
     }
     .into_any()

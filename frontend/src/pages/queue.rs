@@ -7,25 +7,26 @@ mod menu;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
+use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{
     Action, DeadLetterOrigin, Finding, Item, Node, Queue, Target, Timestamp, View, ZnodePath,
 };
 
-use crate::browser::has_modifier;
+use crate::browser::{has_modifier, is_narrow};
 use crate::components::{
-    DEAD_LETTER, DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE,
+    ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE,
     absence_state, age, countdown, date_and_time, detection_note, dynamic, elapsed, empty_state,
-    error_state, figure, finding_list, icon, item_button, latest, level_mark, level_of,
-    live_data_text, loading_state, local_and_utc, lower_bound_sign, name_text, no_matches,
-    path_links, path_suffix, protection_note, recipe_disabled_reason, recipe_facts, system_chip,
-    text_of, when,
+    error_state, figure, finding_list, icon, item_button, latest, level_class, level_mark,
+    level_of, live_data_text, loading_state, local_and_utc, lower_bound_sign, name_text,
+    no_matches, path_links, path_suffix, problem_level, protection_note, recipe_disabled_reason,
+    recipe_facts, span_control, system_chip, text_of, when, worst_level,
 };
 use crate::format::{
-    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_rate, format_size,
-    or_unknown,
+    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size, or_unknown,
 };
+use crate::pages::charts::queue_chart;
 use crate::pages::deadlocks::session_link;
 use crate::pages::list::{
     FIRST_ROWS, MAX_ROWS, RowCount, Table, detail_head, grid, load_more_rows,
@@ -38,9 +39,8 @@ use crate::pages::queue::add_item::{put_button, put_dialog};
 use crate::pages::queue::bulk_bar::{FILTER_KEY, bulk_bar, filter_text, item_matches};
 use crate::pages::queue::context::{QueueContext, SelectionMode};
 use crate::pages::queue::menu::{item_menu, menu_button};
-use crate::pages::queue_charts::queue_charts;
 use crate::router::{MOMENT, Page, Router, queue_declaration_route};
-use crate::state::{Stream, use_fetch, use_view};
+use crate::state::{OpenProblems, Rewind, Stream, use_fetch, use_view};
 use crate::{api, text};
 
 pub(crate) fn queue_page(path: String) -> AnyView {
@@ -100,16 +100,15 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     let chart_path = path.clone();
     let charts = when(
         move || queue.read().is_some(),
-        move || queue_charts(chart_path.clone()),
+        move || queue_history(chart_path.clone()),
     );
 
     let title = view! { <h1 class="path-title">{path_links(&path)}</h1> };
 
     view! {
         <section class="page scrolls" class:unclaimed=is_unclaimed aria-label=path.clone() data-testid="queue-page">
-            {detail_head(title, (), dynamic(facts))}
+            {detail_head(title, when(move || !router.is_rewound() && !is_narrow(), span_control), dynamic(facts))}
             {when(move || queue.read().is_some(), move || queue_figures(queue))}
-            {charts}
             <div class="pad">
                 {dynamic(move || explanation.get().map(detection_note))}
                 {declaration_link(declare_href)}
@@ -117,6 +116,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
                 {dynamic(move || findings.with(|findings| finding_list(findings)))}
                 {queue_cure(context.path.get_value())}
             </div>
+            {charts}
             // Keep the tools while the number of rows changes, because they contain a text field.
             {when(move || queue.read().is_some(), move || item_tools(context))}
             {bulk_bar(context)}
@@ -237,21 +237,68 @@ fn empty_queue(is_dead_letter_queue: bool) -> AnyView {
     }
 }
 
+/// Phones start with the charts folded, to leave room for the items.
+fn queue_history(path: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let problems = expect_context::<OpenProblems>();
+    let queue = ZnodePath::parse(&path).ok();
+
+    let marks = Memo::new(move |_| {
+        let problem = problems.find(|problem| problem.finding.about.path() == queue.as_ref());
+        let mark = |problem: ProblemRow| {
+            Some(ChartMark {
+                at: problem.since?,
+                class: level_class(problem_level(&problem)),
+                label: problem.title,
+            })
+        };
+        Vec::from_iter(problem.and_then(mark))
+    });
+    let range = Signal::derive(move || rewind.recorded_range());
+
+    view! {
+        <details class="queue-charts" open=!is_narrow() data-testid="queue-charts">
+            <summary>"History"</summary>
+            {queue_chart(path, range, marks.into())}
+        </details>
+    }
+    .into_any()
+}
+
 fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
+    let level = Memo::new(move |_| {
+        queue
+            .read()
+            .as_ref()
+            .map(|queue| worst_level(&queue.findings))
+    });
+
     // The average of a minute hides that consumers have stopped.
     let stalled_since = move || queue.read().as_ref()?.stalled_since;
     let stall = move || figure("Nothing out for", None, elapsed(stalled_since));
 
+    // Most recipes show neither of these.
+    let optional = move |name: &'static str, count: fn(&Queue) -> Option<u32>| {
+        let count = move || queue.read().as_ref().and_then(count);
+        when(
+            move || count().is_some(),
+            move || figure(name, None, dynamic(move || format_optional_count(count()))),
+        )
+    };
+
     view! {
-        <dl class="figures">
-            {figure("Depth", None, text_of(queue, |queue| format_number(u64::from(queue.depth))))}
-            {figure("Oldest", None, oldest_item_age(queue))}
-            {figure("In/s, last minute", None, text_of(queue, |queue| format_rate(queue.in_rate)))}
-            {figure("Out/s, last minute", None, text_of(queue, |queue| format_rate(queue.out_rate)))}
-            {figure("In flight", None, text_of(queue, |queue| format_optional_count(queue.in_flight)))}
-            {figure("Consumers", None, text_of(queue, |queue| format_optional_count(queue.consumers)))}
-            {when(move || stalled_since().is_some(), stall)}
-        </dl>
+        <div class="queue-head">
+            <h2 data-testid="queue-state">
+                {dynamic(move || level.get().map(level_mark))} {text_of(queue, text::queue_state)}
+            </h2>
+            <dl class="figures">
+                {figure("Items", None, text_of(queue, |queue| format_number(u64::from(queue.depth))))}
+                {figure("Oldest", None, oldest_item_age(queue))}
+                {optional("In flight", |queue| queue.in_flight)}
+                {optional("Consumers", |queue| queue.consumers)}
+                {when(move || stalled_since().is_some(), stall)}
+            </dl>
+        </div>
     }
 }
 

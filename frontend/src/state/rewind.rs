@@ -12,32 +12,22 @@ use zooscope_protocol::request::{
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api::ApiError;
-use crate::router::{MOMENT, Page, Router, SPAN, UrlOption};
+use crate::router::{MOMENT, Page, Router, SPAN, UrlOption, ZOOM};
 use crate::state::{Clock, Fetch, Toasts, use_fetch};
-use crate::timeline::{DAY_MS, HOUR_MS, TimeRange};
+use crate::timeline::{DAY_MS, HOUR_MS, TimeRange, average_waiters};
 use crate::{api, text};
 
 /// How often the newest part of the chart is loaded.
-const REFRESH_INTERVAL_MS: i64 = 30_000;
+const REFRESH_INTERVAL_MS: i64 = 10_000;
 const MAX_ROWS: u32 = 50;
 const MAX_INCIDENTS: u32 = 200;
 
-pub(crate) static CHART_SPANS: [UrlOption<i64>; 3] = [
-    UrlOption {
-        value: HOUR_MS,
-        in_url: "hour",
-        label: "Hour",
-    },
-    UrlOption {
-        value: DAY_MS,
-        in_url: "",
-        label: "Day",
-    },
-    UrlOption {
-        value: 7 * DAY_MS,
-        in_url: "week",
-        label: "Week",
-    },
+#[rustfmt::skip]
+pub(crate) static CHART_SPANS: [UrlOption<i64>; 4] = [
+    UrlOption { value: HOUR_MS, in_url: "", label: "1h" },
+    UrlOption { value: 6 * HOUR_MS, in_url: "6h", label: "6h" },
+    UrlOption { value: DAY_MS, in_url: "24h", label: "24h" },
+    UrlOption { value: 7 * DAY_MS, in_url: "7d", label: "7d" },
 ];
 pub(crate) static CONTENTION_ROWS: [UrlOption<ContentionBy>; 3] = [
     UrlOption {
@@ -133,6 +123,12 @@ pub(crate) struct Rewind {
     clock: Clock,
     toasts: Toasts,
     range: Memo<TimeRange>,
+    /// The present, in steps at which charts are loaded again.
+    pub(crate) recent: Memo<Timestamp>,
+    /// The part of the time axis that the user has zoomed to.
+    pub(crate) zoom: Memo<Option<TimeRange>>,
+    /// The time under the pointer or the keyboard's cursor. All charts of the page show it.
+    pub(crate) pointed: RwSignal<Option<Timestamp>>,
     /// The grouping of the map's rows.
     pub(crate) by: Memo<ContentionBy>,
     chart: Fetch<Chart>,
@@ -154,19 +150,25 @@ impl Rewind {
             }
         });
 
-        let range = Memo::new(move |before: Option<&TimeRange>| {
-            // The present also jumps when the period of the files arrives.
-            tick.track();
+        let recent = Memo::new(move |_| {
+            // A memo that is only tracked is not computed again. The present also jumps when the period of the files arrives.
+            tick.get();
             clock.files();
+            untrack(|| clock.present())
+        });
 
-            let now = untrack(|| clock.present());
-            let at = clock.moment.get().unwrap_or(now);
-            TimeRange::following(before, at, span.get(), now)
+        let zoom = Memo::new(move |_| TimeRange::from_url(&router.query(ZOOM)));
+        let range = Memo::new(move |before: Option<&TimeRange>| {
+            let moment = clock.moment.get();
+            let now = recent.get().max(moment.unwrap_or_default());
+
+            let following = || TimeRange::following(before, moment.unwrap_or(now), span.get(), now);
+            zoom.get().unwrap_or_else(following)
         });
 
         let request = Memo::new(move |_| {
             let route = router.route()?;
-            let has_charts = matches!(route.page, Page::Overview | Page::Queue(_));
+            let has_charts = matches!(route.page, Page::Overview | Page::Queue(_) | Page::Problems);
             let is_shown = has_charts || clock.moment.get().is_some();
             is_shown.then(|| ChartRequest {
                 cluster: route.cluster,
@@ -189,6 +191,9 @@ impl Rewind {
             clock,
             toasts,
             range,
+            recent,
+            zoom,
+            pointed: RwSignal::new(None),
             by,
             chart,
             has_map,
@@ -238,6 +243,29 @@ impl Rewind {
             to: map.to,
         });
         loaded.unwrap_or_else(|| self.range.get())
+    }
+
+    /// The chosen span without the time before the recording. Unlike [`Self::axis`], it is not rounded to columns. Reactive.
+    pub(crate) fn recorded_range(self) -> TimeRange {
+        self.range.get().fitted(self.start())
+    }
+
+    /// The average number of waiters in each column of a row of the map. Reactive.
+    pub(crate) fn waiters(self, blocked: &[u64]) -> Vec<Option<f64>> {
+        let waiters = |chart: &Chart| {
+            let now = untrack(|| self.clock.present());
+            average_waiters(&chart.map, blocked, chart.start, now)
+        };
+        self.with_chart(waiters).unwrap_or_default()
+    }
+
+    /// Zooms all charts of the page. The range never ends in the future. `None` returns to the whole span.
+    pub(crate) fn zoom_to(self, range: Option<TimeRange>) {
+        let now = untrack(|| self.clock.present());
+        let range = range.map(|range| TimeRange::ending_at(range.to.min(now), range.span_ms()));
+
+        self.router
+            .set_query(ZOOM, &range.map(TimeRange::to_url).unwrap_or_default());
     }
 
     /// The gaps in the range of the chart. Reactive.

@@ -14,9 +14,9 @@ pub const NOTHING_RECORDED: &str = "The recording starts later.";
 pub const TIME_FORMATS: &str = "Enter a time such as 5m, 01:35 or 2026-01-31 01:35.";
 pub const ITEMS_NOT_RECORDED: &str = "The history has the length of each queue, but not its items.";
 pub const CLIENTS_RECORDED: &str = "Client addresses are recorded once a minute.";
-pub const MAP_KEYS: &str = "Use the arrow keys to move, and Enter to open a time.";
-pub const TIMELINE_KEYS: &str =
-    "Use the arrow keys to move, plus and minus to zoom, and Enter to open the selected time.";
+pub const CHART_KEYS: &str =
+    "Arrow keys move, plus and minus zoom, 0 ends the zoom, and Enter opens that time.";
+pub const CHART_HINT: &str = "Drag to zoom, click to rewind";
 pub const NO_CONTENDERS_BODY: &str = "No client held or awaited this lock in this time.";
 
 pub fn no_further_change(direction: Direction) -> &'static str {
@@ -62,16 +62,6 @@ pub fn round_duration(millis: u64) -> String {
         seconds if seconds >= 3_600 && seconds % 3_600 == 0 => format!("{} h", seconds / 3_600),
         seconds if seconds >= 60 && seconds % 60 == 0 => format!("{} min", seconds / 60),
         seconds => format!("{seconds} s"),
-    }
-}
-
-pub fn blocked_time(millis: u64) -> String {
-    match millis {
-        0 => "No client was blocked.".to_owned(),
-        _ => format!(
-            "Clients were blocked for {} in total.",
-            format_duration(millis)
-        ),
     }
 }
 

@@ -1,70 +1,73 @@
 //! The levels of the contention map.
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::{ContentionBy, Incident};
+use zooscope_protocol::history::ContentionMap;
 
-use crate::timeline::{Shape, TimeRange, columns};
+use crate::timeline::{Shape, columns};
 
-/// The classes of the levels in the legend, the lowest first.
-pub const LEVEL_CLASSES: [&str; 4] = ["heat-1", "heat-2", "heat-3", "heat-4"];
+/// Waits are saved up to ten seconds late, so the average of a shorter time would be much too low.
+const MIN_AVERAGED_MS: u64 = 30_000;
+/// The lowest scale, so that a single waiter does not fill a row.
+const MIN_TOP: f64 = 8.0;
+/// The share of a row that keeps short waits visible.
+const MIN_HEIGHT: f64 = 0.1;
 
-/// The lower bound of each level after the first: 0.5, 2 and 10 waiting clients on average.
-pub fn level_bounds(column_ms: u64) -> [u64; 3] {
-    [column_ms / 2, column_ms * 2, column_ms * 10]
+/// A colour of the map.
+#[derive(Debug)]
+pub struct HeatLevel {
+    pub class: &'static str,
+    pub label: &'static str,
+    /// The lowest average number of waiters.
+    from: f64,
 }
 
-/// The height shows the blocked time. Only columns with a problem have a colour: a busy lock may be healthy.
-pub fn heat_shapes(
+#[rustfmt::skip]
+pub const HEAT_LEVELS: [HeatLevel; 4] = [
+    HeatLevel { class: "heat-1", label: "up to 2", from: 0.0 },
+    HeatLevel { class: "heat-2", label: "3–7", from: 2.5 },
+    HeatLevel { class: "heat-3", label: "8–15", from: 7.5 },
+    HeatLevel { class: "heat-4", label: "16+", from: 15.5 },
+];
+
+/// The average number of waiters in each column of a row, within the time from `start` to `now` that was recorded.
+pub fn average_waiters(
+    map: &ContentionMap,
     blocked: &[u64],
-    column_ms: u64,
-    has_problem: impl Fn(usize) -> bool,
-) -> Vec<Shape> {
-    let bounds = level_bounds(column_ms);
-    let height = |blocked: u64| {
-        let level = 1 + bounds.iter().filter(|bound| blocked >= **bound).count();
-        level as f64 / LEVEL_CLASSES.len() as f64
+    start: Option<Timestamp>,
+    now: Timestamp,
+) -> Vec<Option<f64>> {
+    let average = |(column, blocked_ms): (usize, &u64)| {
+        let from = Timestamp(map.from.0 + column as i64 * map.column_ms as i64);
+        let to = Timestamp(from.0 + map.column_ms as i64);
+        let recorded_ms = start.unwrap_or(from).max(from).millis_until(to.min(now));
+
+        let is_gap = map.gaps.iter().any(|gap| gap.contains(from));
+        let is_known = *blocked_ms > 0 || (recorded_ms >= MIN_AVERAGED_MS && !is_gap);
+        is_known.then(|| *blocked_ms as f64 / recorded_ms.max(MIN_AVERAGED_MS) as f64)
     };
 
-    let shape = |(class, is_problem): (&'static str, bool)| {
-        let heights = blocked.iter().enumerate().map(|(column, blocked)| {
-            let is_shown = *blocked > 0 && has_problem(column) == is_problem;
-            if is_shown { height(*blocked) } else { 0.0 }
-        });
-        (class, columns(heights))
-    };
-
-    [("total", false), ("worst", true)]
-        .into_iter()
-        .map(shape)
-        .filter(|(_, path)| !path.is_empty())
-        .collect()
+    blocked.iter().enumerate().map(average).collect()
 }
 
-/// When a row of the map had a problem. Incidents do not record the hosts of clients.
-pub fn problem_periods(incidents: &[Incident], by: ContentionBy, name: &str) -> Vec<TimeRange> {
-    let concerns_row = |incident: &&Incident| match by {
-        ContentionBy::Lock => incident
-            .finding
-            .locks()
-            .iter()
-            .any(|lock| lock.as_str() == name),
-        ContentionBy::Session => name.parse().is_ok_and(|id| incident.sessions.contains(&id)),
-        ContentionBy::Client => false,
+/// Height and colour both show the waiters. `highest` is that of all rows, which share one linear scale.
+pub fn heat_shapes(waiters: &[Option<f64>], highest: f64) -> Vec<Shape> {
+    let class_of = |waiters: f64| {
+        let level = HEAT_LEVELS.iter().rfind(|level| waiters >= level.from);
+        level.map(|level| level.class)
     };
 
-    let period = |incident: &Incident| TimeRange {
-        from: incident.since,
-        to: incident.until.unwrap_or(Timestamp(i64::MAX)),
+    let shape = |level: &HeatLevel| {
+        let height = |waiters: &Option<f64>| match *waiters {
+            Some(waiters) if waiters > 0.0 && class_of(waiters) == Some(level.class) => {
+                (waiters / highest.max(MIN_TOP)).clamp(MIN_HEIGHT, 1.0)
+            }
+            _ => 0.0,
+        };
+        (level.class, columns(waiters.iter().map(height)))
     };
-    incidents.iter().filter(concerns_row).map(period).collect()
-}
 
-/// The blocked time of all locks. The square root keeps short waits visible.
-pub fn total_shape(blocked: &[u64]) -> Shape {
-    let highest = blocked.iter().copied().max().unwrap_or(0).max(1) as f64;
-    let height = |blocked: &u64| (*blocked as f64 / highest).sqrt();
-
-    ("total", columns(blocked.iter().map(height)))
+    let shapes = HEAT_LEVELS.iter().map(shape);
+    shapes.filter(|(_, path)| !path.is_empty()).collect()
 }
 
 #[cfg(test)]
@@ -72,31 +75,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn level_is_average_number_of_waiting_clients() {
-        let shapes = |blocked: u64| heat_shapes(&[blocked], 60_000, |_| false);
-        let grey = |height: f64| [("total", columns([height].into_iter()))];
-
-        assert!(shapes(0).is_empty());
-        assert_eq!(shapes(1), grey(0.25));
-        assert_eq!(shapes(30_000), grey(0.5));
-        assert_eq!(shapes(599_999), grey(0.75));
-        assert_eq!(shapes(600_000), grey(1.0));
-    }
-
-    #[test]
-    fn only_columns_with_a_problem_have_a_colour() {
+    fn nineteen_waiters_differ_from_three() {
         assert_eq!(
-            heat_shapes(&[600_000, 1], 60_000, |column| column == 1),
+            heat_shapes(&[Some(3.0), Some(19.0), Some(0.0), None], 19.0),
             [
-                ("total", columns([1.0, 0.0].into_iter())),
-                ("worst", columns([0.0, 0.25].into_iter()))
+                ("heat-2", columns([3.0 / 19.0, 0.0, 0.0, 0.0].into_iter())),
+                ("heat-4", columns([0.0, 1.0, 0.0, 0.0].into_iter()))
             ]
         );
     }
 
     #[test]
-    fn highest_total_fills_the_chart() {
-        assert_eq!(total_shape(&[0, 9]).1, "M500.0 0.0H925.0V20.0H500.0z");
-        assert_eq!(total_shape(&[0, 0]).1, "");
+    fn average_counts_only_recorded_time() {
+        let map = ContentionMap {
+            from: Timestamp(0),
+            to: Timestamp(180_000),
+            column_ms: 60_000,
+            total: vec![80_000, 120_000, 0],
+            rows: Vec::new(),
+            left_out: 0,
+            gaps: Vec::new(),
+            marks: Vec::new(),
+        };
+
+        assert_eq!(
+            average_waiters(
+                &map,
+                &map.total,
+                Some(Timestamp(20_000)),
+                Timestamp(125_000)
+            ),
+            [Some(2.0), Some(2.0), None]
+        );
     }
 }

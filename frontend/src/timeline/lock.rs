@@ -8,7 +8,7 @@ use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
 
 use crate::format::contender_name;
-use crate::timeline::{Span, TimeRange, without_gaps};
+use crate::timeline::{Span, Steps, TimeRange, without_gaps};
 
 /// The row of one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -150,6 +150,37 @@ pub fn holds(timeline: &LockTimeline, now: Timestamp) -> Vec<Span> {
         .collect();
     holds.sort_unstable();
     holds
+}
+
+/// The number of waiters until `now`. Contenders that the timeline leaves out are missing.
+pub fn waiter_steps(timeline: &LockTimeline, now: Timestamp) -> Steps {
+    let end = timeline.to.min(now);
+    let mut changes = BTreeMap::from([(timeline.from, 0)]);
+
+    for contender in &timeline.contenders {
+        let (joined, left) = wait(contender, now);
+        *changes.entry(joined).or_default() += 1;
+        *changes.entry(left).or_default() -= 1;
+    }
+    for gap in &timeline.gaps {
+        for edge in [gap.since, gap.until.unwrap_or(end)] {
+            changes.entry(edge).or_default();
+        }
+    }
+
+    let mut waiters = 0;
+    let mut steps = Vec::new();
+    for (at, change) in changes.into_iter().take_while(|(at, _)| *at < end) {
+        waiters += change;
+        let is_known = !timeline.gaps.iter().any(|gap| gap.contains(at));
+        if at >= timeline.from {
+            steps.push((at, is_known.then_some(f64::from(waiters))));
+        }
+    }
+
+    // The last value includes the end itself.
+    steps.push((Timestamp(end.0 + 1), None));
+    Steps(steps)
 }
 
 /// When a user of the console took the lock from a holder, with the holder's name. The oldest first.
@@ -391,6 +422,13 @@ mod tests {
         assert!(lanes[1].long_waits.is_empty());
         assert_eq!(lock_at(&timeline, Timestamp(450)), None);
         assert!(lock_at(&timeline, Timestamp(500)).is_some());
+    }
+
+    #[test]
+    fn waiters_are_counted_over_time() {
+        let steps = waiter_steps(&timeline(), NOW);
+        let counts = [150, 250, 350, 750, 1_000].map(|at| steps.value_at(Timestamp(at)));
+        assert_eq!(counts, [0.0, 1.0, 2.0, 1.0, 0.0].map(Some));
     }
 
     #[test]

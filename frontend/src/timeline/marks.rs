@@ -1,4 +1,4 @@
-//! Elections and outages of ZooKeeper on a time axis.
+//! Events on a time axis, such as elections and outages of ZooKeeper.
 
 use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
 
@@ -24,11 +24,33 @@ pub fn mark_shapes(range: TimeRange, marks: &[EnsembleMark]) -> Vec<Shape> {
     marks.iter().filter(is_visible).map(shape).collect()
 }
 
+/// The line of each label, or `None` if there is no room for it. Labels are given by their left and right edge; the first
+/// ones are placed first.
+pub fn label_lines(labels: &[(f64, f64)], line_count: usize) -> Vec<Option<usize>> {
+    let mut lines: Vec<Option<usize>> = Vec::new();
+
+    for (left, right) in labels {
+        let is_free = |line: &usize| {
+            let mut placed = lines.iter().zip(labels);
+            !placed.any(|(taken, (from, to))| *taken == Some(*line) && from < right && left < to)
+        };
+        lines.push((0..line_count).find(is_free));
+    }
+
+    lines
+}
+
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::Timestamp;
 
     use super::*;
+
+    #[test]
+    fn labels_never_overlap() {
+        let labels = [(0.0, 10.0), (5.0, 15.0), (8.0, 9.0), (10.0, 20.0)];
+        assert_eq!(label_lines(&labels, 2), [Some(0), Some(1), None, Some(0)]);
+    }
 
     #[test]
     fn marks_are_cut_to_the_range() {

@@ -47,6 +47,30 @@ impl TimeRange {
         }
     }
 
+    /// The time between two moments in any order, but at least two seconds.
+    pub fn between(one: Timestamp, other: Timestamp) -> Self {
+        let span = one.0.saturating_sub(other.0).saturating_abs();
+        Self::ending_at(one.max(other), span.clamp(MIN_SPAN_MS, MAX_SPAN_MS))
+    }
+
+    /// Reads `FROM-TO`, in milliseconds since 1970, as [`Self::to_url`] writes it.
+    pub fn from_url(text: &str) -> Option<Self> {
+        const YEAR_10000_MS: i64 = 253_402_300_800_000;
+
+        let moment = |text: &str| {
+            let millis = text.parse().ok()?;
+            (MAX_SPAN_MS..YEAR_10000_MS)
+                .contains(&millis)
+                .then_some(Timestamp(millis))
+        };
+        let (from, to) = text.split_once('-')?;
+        Some(Self::between(moment(from)?, moment(to)?))
+    }
+
+    pub fn to_url(self) -> String {
+        format!("{}-{}", self.from.0, self.to.0)
+    }
+
     /// Centres the range on `at` without extending it into the future.
     pub fn around(at: Timestamp, span_ms: i64, now: Timestamp) -> Self {
         Self::ending_at(Timestamp(at.0 + span_ms / 2).min(now), span_ms)
@@ -209,6 +233,16 @@ mod tests {
         assert_eq!(range.position(hours_ago(6)), zoomed.position(hours_ago(6)));
         assert_eq!(range.zoomed(1e9, NOW).span_ms(), MIN_SPAN_MS);
         assert_eq!(range.zoomed(1e-9, NOW).span_ms(), MAX_SPAN_MS);
+    }
+
+    #[test]
+    fn range_is_read_from_a_url() {
+        let range = TimeRange::ending_at(NOW, DAY_MS);
+        assert_eq!(TimeRange::from_url(&range.to_url()), Some(range));
+
+        for text in ["", "5", "a-b", "1--2", "0-9223372036854775807"] {
+            assert_eq!(TimeRange::from_url(text), None);
+        }
     }
 
     #[test]

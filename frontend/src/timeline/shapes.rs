@@ -75,7 +75,7 @@ pub fn columns(heights: impl ExactSizeIterator<Item = f64>) -> String {
         let left = index as f64 * width;
         add_rectangle(
             &mut path,
-            (left, left + width * 0.85),
+            (left, left + width),
             (HEIGHT * (1.0 - height), HEIGHT),
         );
     }
@@ -162,7 +162,7 @@ mod tests {
     fn empty_columns_are_not_drawn() {
         assert_eq!(
             columns([0.0, 0.5].into_iter()),
-            "M500.0 10.0H925.0V20.0H500.0z"
+            "M500.0 10.0H1000.0V20.0H500.0z"
         );
         assert_eq!(columns(std::iter::empty()), "");
     }

@@ -1,0 +1,265 @@
+//! A chart over time: panels that are stacked on one axis and share a cursor.
+
+use std::sync::Arc;
+
+use leptos::html::Div;
+use leptos::prelude::*;
+use zooscope_protocol::Timestamp;
+
+use crate::components::plot::{bar_names, measured_width, percent};
+use crate::components::{Plot, dynamic, legend_entry, short_time, time_axis, time_shapes};
+use crate::format::{format_duration, format_number, or_unknown};
+use crate::state::Rewind;
+use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, label_lines, scale_top};
+
+const KEY_STEPS: usize = 100;
+const MARK_LINES: usize = 3;
+const MARK_LINE_HEIGHT: usize = 22;
+/// A generous estimate, in pixels.
+const MARK_CHARACTER_WIDTH: f64 = 7.0;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Unit {
+    Count,
+    Seconds,
+}
+
+impl Unit {
+    fn format(self, value: f64) -> String {
+        match self {
+            Self::Count if value < 10.0 && value.fract() > 0.05 => format!("{value:.1}"),
+            Self::Count => format_number(value.round() as u64),
+            Self::Seconds => format_duration((value * 1_000.0) as u64),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq)]
+pub(crate) struct Series {
+    pub(crate) name: &'static str,
+    /// `series-1` to `series-4`.
+    pub(crate) class: &'static str,
+    pub(crate) steps: Steps,
+}
+
+/// Its series share one scale, which starts at zero. A single series is drawn as an area.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Panel {
+    pub(crate) unit: Unit,
+    pub(crate) series: Vec<Series>,
+    /// How the values were measured, such as the window of an average.
+    pub(crate) note: Option<String>,
+}
+
+/// A row of bars above the panels.
+#[derive(Clone, PartialEq)]
+pub(crate) struct BarLane {
+    pub(crate) name: &'static str,
+    pub(crate) shapes: Vec<Shape>,
+    /// The edges of the bars that are wide enough for a name.
+    pub(crate) names: Vec<((f64, f64), String)>,
+}
+
+/// A labelled line.
+#[derive(Clone, PartialEq)]
+pub(crate) struct ChartMark {
+    pub(crate) at: Timestamp,
+    /// The chart adds the time.
+    pub(crate) label: String,
+    /// `ok`, `warn`, `critical`, or empty.
+    pub(crate) class: &'static str,
+}
+
+#[derive(Clone, Default, PartialEq)]
+pub(crate) struct ChartData {
+    pub(crate) lane: Option<BarLane>,
+    pub(crate) panels: Vec<Panel>,
+    /// The edges of the times without data.
+    pub(crate) gaps: Vec<(f64, f64)>,
+    /// The most important first, because labels that have no room are left out.
+    pub(crate) marks: Vec<ChartMark>,
+}
+
+impl ChartData {
+    fn describe(&self, at: Timestamp) -> String {
+        let values = self.panels.iter().flat_map(|panel| {
+            let text = |series: &Series| panel.legend_text(series, Some(at));
+            panel.series.iter().map(text).collect::<Vec<_>>()
+        });
+        values.collect::<Vec<_>>().join(", ")
+    }
+}
+
+impl Panel {
+    fn legend_text(&self, series: &Series, at: Option<Timestamp>) -> String {
+        let Some(at) = at else {
+            return series.name.to_owned();
+        };
+
+        let value = series
+            .steps
+            .value_at(at)
+            .map(|value| self.unit.format(value));
+        format!("{} {}", series.name, or_unknown(value))
+    }
+}
+
+/// The legends show the values at the cursor, or else at the moment that the page shows.
+pub(crate) fn chart(label: String, range: Memo<TimeRange>, data: Memo<ChartData>) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    let plot = Plot {
+        testid: "chart",
+        label,
+        range,
+        key_steps: Signal::stored(KEY_STEPS),
+        describe: Arc::new(move |at| data.read().describe(at)),
+        open: Callback::new(move |at| rewind.open(at)),
+    };
+
+    let panels = move || {
+        let data = data.read();
+        let lane = data.lane.clone().map(|lane| lane_view(lane, &data.gaps));
+        let panel = |panel: &Panel| panel_view(panel.clone(), range.get(), &data.gaps);
+        (lane, data.panels.iter().map(panel).collect::<Vec<_>>())
+    };
+
+    let time = move || {
+        let at = rewind
+            .pointed
+            .get()
+            .filter(|at| range.get().contains(*at))?;
+        let left = percent(range.get().position(at).clamp(30.0, CHART_WIDTH - 30.0));
+        Some(
+            view! { <span class="chart-time num" style:left=left data-testid="chart-time">{short_time(at)}</span> },
+        )
+    };
+
+    let content = view! {
+        {mark_labels(range, data)}
+        {dynamic(panels)}
+        <div class="chart-axis">{time_axis(move || range.get())} {dynamic(time)}</div>
+    };
+    view! { <div class="chart">{plot.view(content.into_any())}</div> }.into_any()
+}
+
+fn still_shapes(gaps: &[(f64, f64)], shapes: Vec<Shape>) -> AnyView {
+    let gaps = gaps.to_vec();
+    time_shapes(move || gaps.clone(), move || shapes.clone(), Vec::new)
+}
+
+fn lane_view(lane: BarLane, gaps: &[(f64, f64)]) -> AnyView {
+    let BarLane {
+        name,
+        shapes,
+        names,
+    } = lane;
+
+    view! {
+        <div class="chart-lane">
+            <span class="chart-scale">{name}</span>
+            {still_shapes(gaps, shapes)}
+            {bar_names(move || names.clone())}
+        </div>
+    }
+    .into_any()
+}
+
+fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    let highest = panel
+        .series
+        .iter()
+        .filter_map(|series| series.steps.highest());
+    let highest = highest.reduce(f64::max);
+    let top = scale_top(highest.unwrap_or_default());
+    let scale =
+        [top, top / 2.0, 0.0].map(|value| view! { <span>{panel.unit.format(value)}</span> });
+
+    let mut shapes = Vec::new();
+    for series in &panel.series {
+        let paths = series.steps.paths(range, top);
+        let area = (panel.series.len() == 1).then(|| still_shapes(&[], vec![("area", paths.area)]));
+        let line = still_shapes(&[], vec![("line", paths.line)]);
+        shapes.push(view! { <div class=series.class>{area} {line}</div> });
+    }
+
+    let note = panel
+        .note
+        .clone()
+        .map(|note| view! { <span class="quiet">{note}</span> });
+    let peak = highest.map(|value| format!("highest {}", panel.unit.format(value)));
+    let legend = move || {
+        let at = rewind.pointed.get().or_else(|| rewind.moment());
+        let entry = |series: &Series| legend_entry(series.class, &panel.legend_text(series, at));
+        panel.series.iter().map(entry).collect_view()
+    };
+
+    view! {
+        <div class="chart-panel" data-testid="chart-panel">
+            <p class="legend num">
+                {dynamic(legend)} {note}
+                <span class="quiet chart-peak" data-testid="chart-peak">{peak}</span>
+            </p>
+            <div class="chart-area">
+                <span class="chart-scale num">{Vec::from(scale)}</span>
+                {still_shapes(gaps, Vec::new())}
+                {shapes}
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+/// Each mark has a line through all panels. Its label is above them.
+fn mark_labels(range: Memo<TimeRange>, data: Memo<ChartData>) -> AnyView {
+    let element = NodeRef::<Div>::new();
+    let width = measured_width(element);
+
+    let marks = move || {
+        let range = range.get();
+        let width = width.get();
+        let mut marks = data.read().marks.clone();
+        marks.retain(|mark| range.contains(mark.at));
+
+        let label = |mark: &ChartMark| format!("{} {}", short_time(mark.at), mark.label);
+        let edges = |mark: &ChartMark| {
+            let length =
+                (label(mark).chars().count() as f64 * MARK_CHARACTER_WIDTH + 12.0).min(width);
+            let middle = range.position(mark.at) / CHART_WIDTH * width;
+            let left = (middle - length / 2.0).min(width - length).max(0.0);
+            (left, left + length)
+        };
+
+        let edges: Vec<(f64, f64)> = marks.iter().map(edges).collect();
+        let lines = label_lines(&edges, MARK_LINES);
+        let line_count = lines.iter().flatten().max().map_or(0, |line| line + 1);
+
+        let mark = |((mark, (left, right)), line): ((&ChartMark, (f64, f64)), Option<usize>)| {
+            let top = format!("{}px", line.unwrap_or(line_count) * MARK_LINE_HEIGHT);
+            let label = line.map(|_| {
+                view! {
+                    <span
+                        class=format!("chart-mark {}", mark.class)
+                        style:left=format!("{left:.0}px")
+                        style:width=format!("{:.0}px", right - left)
+                        style:top=top.clone()
+                        data-testid="chart-mark"
+                    >
+                        {label(mark)}
+                    </span>
+                }
+            });
+
+            let left = percent(range.position(mark.at));
+            view! { <span class=format!("plot-line event {}", mark.class) style:left=left style:top=top></span> {label} }
+        };
+
+        let height = format!("{}px", line_count * MARK_LINE_HEIGHT);
+        let marks = marks.iter().zip(edges).zip(lines).map(mark).collect_view();
+        view! { <div style:height=height>{marks}</div> }
+    };
+
+    view! { <div node_ref=element>{dynamic(marks)}</div> }.into_any()
+}

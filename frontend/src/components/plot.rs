@@ -1,0 +1,327 @@
+//! The parts of charts over time: shapes, the axis, and the area that follows the pointer and the keyboard.
+
+use std::sync::Arc;
+
+use leptos::html::Div;
+use leptos::prelude::*;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::ensemble::EnsembleMark;
+
+use crate::browser::has_modifier;
+use crate::components::virtual_rows::{Size, observe_size};
+use crate::components::{dynamic, local_seconds, option_control, short_time, track_drag};
+use crate::format::format_duration;
+use crate::router::SPAN;
+use crate::state::{CHART_SPANS, Rewind, utc_offset_minutes};
+use crate::text;
+use crate::timeline::{CHART_WIDTH, Shape, TimeRange, mark_class};
+
+pub(crate) const ZOOM_FACTOR: f64 = 1.5;
+/// How far Page Up and Page Down move a chart, as a share of its width.
+pub(crate) const PAN_SHARE: f64 = 0.5;
+/// The pixels that a label of the axis needs.
+const AXIS_LABEL_WIDTH: f64 = 84.0;
+const HATCH: &str = "hatch";
+
+pub(super) fn percent(position: f64) -> String {
+    format!("{:.3}%", position / CHART_WIDTH * 100.0)
+}
+
+/// The SVG pattern for gaps in the recording. Include it once per page.
+pub(crate) fn hatch_pattern() -> AnyView {
+    view! {
+        <svg class="hatch-pattern" width="0" height="0" aria-hidden="true">
+            <pattern id=HATCH width="8" height="8" patternUnits="userSpaceOnUse">
+                <path class="hatch-line" d="M-2 2 2-2M0 8 8 0M6 10 10 6"></path>
+            </pattern>
+        </svg>
+    }
+    .into_any()
+}
+
+/// Times without data are hatched. `marks` are drawn above the other shapes.
+pub(crate) fn time_shapes(
+    gaps: impl Fn() -> Vec<(f64, f64)> + Send + 'static,
+    shapes: impl Fn() -> Vec<Shape> + Send + 'static,
+    marks: impl Fn() -> Vec<Shape> + Send + 'static,
+) -> AnyView {
+    let gap = |(left, right): (f64, f64)| {
+        view! { <rect x=percent(left) width=percent(right - left) height="100%" fill=format!("url(#{HATCH})")></rect> }
+    };
+
+    view! {
+        <svg class="time-chart" aria-hidden="true">
+            {dynamic(move || gaps().into_iter().map(gap).collect_view())}
+            <svg viewBox="0 0 1000 20" preserveAspectRatio="none" width="100%" height="100%">
+                {dynamic(move || paths(shapes()))}
+                {dynamic(move || paths(marks()))}
+            </svg>
+        </svg>
+    }
+    .into_any()
+}
+
+fn paths(shapes: Vec<Shape>) -> impl IntoView {
+    shapes
+        .into_iter()
+        .map(|(class, path)| view! { <path class=class d=path></path> })
+        .collect_view()
+}
+
+/// The position of the pointer in a chart, from 0 to [`CHART_WIDTH`].
+fn pointer_position(chart: NodeRef<Div>, event: &web_sys::MouseEvent) -> Option<f64> {
+    let bounds = chart.get_untracked()?.get_bounding_client_rect();
+    let share = (f64::from(event.client_x()) - bounds.left()) / bounds.width().max(1.0);
+    Some(share.clamp(0.0, 1.0) * CHART_WIDTH)
+}
+
+/// Names in the bars of a chart. They are cut off where their bar ends.
+pub(super) fn bar_names(names: impl Fn() -> Vec<((f64, f64), String)> + Send + 'static) -> AnyView {
+    let name = |((left, right), name): ((f64, f64), String)| {
+        view! { <svg x=percent(left) width=percent(right - left)><text x="6" y="18">{name}</text></svg> }
+    };
+    let names = move || names().into_iter().map(name).collect_view();
+    view! { <svg class="bar-names" aria-hidden="true">{dynamic(names)}</svg> }.into_any()
+}
+
+/// The width of an element in pixels. 0 until it is measured.
+pub(super) fn measured_width(element: NodeRef<Div>) -> Memo<f64> {
+    let size = RwSignal::new(Size::default());
+    observe_size(element, size);
+    Memo::new(move |_| size.read().width)
+}
+
+/// As many times as fit, above or below a chart.
+pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static) -> AnyView {
+    let element = NodeRef::<Div>::new();
+    let width = measured_width(element);
+
+    let label = |(position, label): (f64, String)| {
+        view! { <text x=percent(position) y="12" text-anchor="middle">{label}</text> }
+    };
+
+    let labels = move || {
+        let range = range();
+        let width = width.get().max(AXIS_LABEL_WIDTH);
+        let margin = AXIS_LABEL_WIDTH / 3.0 / width * CHART_WIDTH;
+
+        let count = (width / AXIS_LABEL_WIDTH) as i64;
+        let mut ticks = range.ticks(count, utc_offset_minutes(range.to));
+        ticks.retain(|(position, _)| (margin..CHART_WIDTH - margin).contains(position));
+        ticks.into_iter().map(label).collect_view()
+    };
+
+    view! { <div node_ref=element><svg class="time-axis" aria-hidden="true">{dynamic(labels)}</svg></div> }.into_any()
+}
+
+/// Chooses the span of the page's charts, or ends their zoom.
+pub(crate) fn span_control() -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let is_zoomed = Memo::new(move |_| rewind.zoom.read().is_some());
+
+    let control = move || match is_zoomed.get() {
+        true => reset_zoom_button(),
+        false => option_control("Time axis", SPAN, &CHART_SPANS),
+    };
+    dynamic(control).into_any()
+}
+
+pub(crate) fn reset_zoom_button() -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    view! {
+        <button type="button" class="button small" data-testid="reset-zoom" on:click=move |_| rewind.zoom_to(None)>
+            "Reset zoom"
+        </button>
+    }
+    .into_any()
+}
+
+/// The area of a chart that the user can point at, click and drag over. For the keyboard it is a slider.
+#[derive(Clone)]
+pub(crate) struct Plot {
+    pub(crate) testid: &'static str,
+    pub(crate) label: String,
+    pub(crate) range: Memo<TimeRange>,
+    /// How often an arrow key must be pressed to cross the chart.
+    pub(crate) key_steps: Signal<usize>,
+    /// The values at a time, for screen readers. Reactive.
+    pub(crate) describe: Arc<dyn Fn(Timestamp) -> String + Send + Sync>,
+    /// Rewinds the page.
+    pub(crate) open: Callback<Timestamp>,
+}
+
+impl Plot {
+    pub(crate) fn view(self, content: AnyView) -> AnyView {
+        let Self {
+            testid,
+            label,
+            range,
+            key_steps,
+            describe,
+            open,
+        } = self;
+        let rewind = expect_context::<Rewind>();
+        let pointed = rewind.pointed;
+        let element = NodeRef::<Div>::new();
+        on_cleanup(move || _ = pointed.try_set(None));
+
+        let time = move |event: &web_sys::MouseEvent| {
+            Some(
+                range
+                    .get_untracked()
+                    .time_at(pointer_position(element, event)?),
+            )
+        };
+
+        // A drag selects the time between its start and the cursor. The click that ends it zooms.
+        let anchor = RwSignal::new(None::<Timestamp>);
+        let dragged = StoredValue::new(false);
+        let start_drag = move |event: web_sys::PointerEvent| {
+            let start = time(&event);
+            anchor.set(None);
+            pointed.set(start);
+
+            if let Some(element) = element.get_untracked() {
+                let _ = element.set_pointer_capture(event.pointer_id());
+            }
+            track_drag(&event, dragged, move |_| _ = anchor.try_set(start));
+        };
+        let click = move |event: web_sys::MouseEvent| {
+            let Some(at) = time(&event) else { return };
+            match anchor.try_update(Option::take).flatten() {
+                Some(start) => rewind.zoom_to(Some(TimeRange::between(start, at))),
+                None => open.run(at),
+            }
+        };
+
+        let leave = move || {
+            anchor.set(None);
+            pointed.set(None);
+        };
+
+        let handle_key = move |event: web_sys::KeyboardEvent| {
+            let range = range.get_untracked();
+            let step = range.span_ms() / key_steps.get_untracked().max(1) as i64;
+            let first = Timestamp(range.from.0 + step / 2);
+            let last = Timestamp(range.to.0 - step / 2);
+
+            let current = untrack(|| pointed.get().or_else(|| rewind.moment()));
+            let current = current.unwrap_or(last).clamp(range.from, range.to);
+            let point = |at: Timestamp| pointed.set(Some(at.clamp(first, last)));
+
+            match event.key().as_str() {
+                _ if has_modifier(&event) => return,
+                "ArrowLeft" => point(Timestamp(current.0 - step)),
+                "ArrowRight" => point(Timestamp(current.0 + step)),
+                "Home" => point(first),
+                "End" => point(last),
+                "PageUp" => rewind.zoom_to(Some(range.panned(-PAN_SHARE))),
+                "PageDown" => rewind.zoom_to(Some(range.panned(PAN_SHARE))),
+                "+" | "=" => rewind.zoom_to(Some(range.zoomed(ZOOM_FACTOR, current))),
+                "-" => rewind.zoom_to(Some(range.zoomed(1.0 / ZOOM_FACTOR, current))),
+                "0" => rewind.zoom_to(None),
+                "Enter" => open.run(current),
+                _ => return,
+            }
+
+            event.prevent_default();
+            event.stop_propagation();
+        };
+
+        let position = move |at: Timestamp| range.get().position(at);
+        let selection = move || {
+            let edges = [position(anchor.get()?), position(pointed.get()?)];
+            let left = percent(edges[0].min(edges[1]));
+            let width = percent((edges[0] - edges[1]).abs());
+            Some(view! { <span class="plot-selection" style:left=left style:width=width></span> })
+        };
+
+        let value_now = move || format!("{:.0}", pointed.get().map_or(CHART_WIDTH, position));
+        let value_text = move || {
+            pointed
+                .get()
+                .map(|at| format!("{}: {}", short_time(at), describe(at)))
+        };
+
+        view! {
+            <div
+                class="plot"
+                node_ref=element
+                role="slider"
+                tabindex="0"
+                aria-label=label
+                aria-description=text::CHART_KEYS
+                aria-valuemin="0"
+                aria-valuemax="1000"
+                aria-valuenow=value_now
+                aria-valuetext=value_text
+                data-testid=testid
+                on:pointerdown=start_drag
+                on:pointermove=move |event| pointed.set(time(&event))
+                on:pointerleave=move |event| {
+                    // A finger leaves before its click.
+                    if event.pointer_type() == "mouse" {
+                        leave();
+                    }
+                }
+                on:pointercancel=move |_| leave()
+                on:blur=move |_| leave()
+                on:click=click
+                on:keydown=handle_key
+            >
+                {content}
+                {cursor_lines(range)}
+                {dynamic(selection)}
+            </div>
+        }
+        .into_any()
+    }
+}
+
+/// The cursor of the page's charts, and the moment that the page shows.
+pub(crate) fn cursor_lines(range: Memo<TimeRange>) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    let line = move |class: &'static str, at: Option<Timestamp>| {
+        let at = at.filter(|at| range.get().contains(*at))?;
+        Some(view! { <span class=class style:left=percent(range.get().position(at))></span> })
+    };
+
+    view! {
+        {dynamic(move || line("plot-line moment", rewind.moment()))}
+        {dynamic(move || line("plot-line", rewind.pointed.get()))}
+    }
+    .into_any()
+}
+
+pub(crate) fn legend_entry(class: &str, label: &str) -> impl IntoView + use<> {
+    view! { <span><span class=format!("swatch {class}") aria-hidden="true"></span> {label.to_owned()}</span> }
+}
+
+/// Names the latest elections and outages of a chart, the oldest first.
+pub(crate) fn mark_legend(marks: &[EnsembleMark]) -> Option<AnyView> {
+    const MAX_ENTRIES: usize = 6;
+
+    let entry = |mark: &EnsembleMark| {
+        let length = mark.since.millis_until(mark.until);
+        let length = (length > 0).then(|| format!(" ({})", format_duration(length)));
+        let time = local_seconds(mark.since);
+
+        let label = format!("{time} {}{}", mark.label(), length.unwrap_or_default());
+        legend_entry(mark_class(mark.kind), &label)
+    };
+
+    let earlier = marks.len().saturating_sub(MAX_ENTRIES);
+    let entries: Vec<_> = marks.iter().skip(earlier).map(entry).collect();
+    let earlier = (earlier > 0).then(|| format!("and {earlier} earlier"));
+
+    (!marks.is_empty()).then(|| {
+        view! { <p class="legend quiet marks" data-testid="ensemble-marks">{entries} {earlier}</p> }.into_any()
+    })
+}
+
+/// Explains the hatching, if a chart has any.
+pub(crate) fn gap_legend(gap_sides: &[(f64, f64)]) -> Option<AnyView> {
+    (!gap_sides.is_empty()).then(|| legend_entry("gap", "not recorded").into_any())
+}

@@ -1,0 +1,315 @@
+//! The charts of a lock and of a queue, from the recording. Each is loaded again when its range changes: let a range that
+//! follows the present end at [`Rewind::recent`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
+use zooscope_protocol::history::{LockTimeline, QueueHistory};
+use zooscope_protocol::request::{LockTimelineRequest, QueueHistoryRequest};
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use crate::browser::sleep;
+use crate::components::{
+    BarLane, ChartData, ChartMark, Panel, Plot, Series, Unit, chart, dynamic, reset_zoom_button,
+    sparkline, time_shapes, when,
+};
+use crate::format::{format_number, or_unknown};
+use crate::router::Router;
+use crate::state::{ClusterState, Fetch, Rewind, Stream, use_fetch, use_request};
+use crate::timeline::{
+    Steps, TimeRange, bars, gap_sides, hold_names, holds, scale_top, waiter_steps, worst_hold,
+};
+use crate::{api, text};
+
+const MAX_CONTENDERS: u32 = 1_000;
+/// The debounce delay for panning and zooming.
+const LOAD_DELAY: Duration = Duration::from_millis(150);
+const ROW_KEY_STEPS: usize = 60;
+
+pub(super) struct LockHistory {
+    pub(super) timeline: LockTimeline,
+    /// The bars of current contenders end at this time.
+    pub(super) received_at: Timestamp,
+}
+
+pub(super) fn use_lock_history(path: String, range: Memo<TimeRange>) -> Fetch<LockHistory> {
+    let router = expect_context::<Router>();
+    let clock = expect_context::<Stream>().clock;
+
+    // Only the cluster tells whether the present is the end of some files.
+    let info = expect_context::<ClusterState>().info;
+    let knows_present = move || info.read().is_some() || clock.files().is_some();
+
+    let request = move || {
+        let TimeRange { from, to } = range.get();
+        let request = LockTimelineRequest {
+            path: ZnodePath::parse(&path).ok()?,
+            from: Some(from),
+            to: Some(to),
+            limit: Some(MAX_CONTENDERS),
+        };
+        knows_present().then(|| (router.cluster(), request))
+    };
+
+    use_fetch(request, move |(cluster, request)| async move {
+        sleep(LOAD_DELAY).await;
+        let timeline = api::read(&cluster, &request).await?;
+        Ok(LockHistory {
+            timeline,
+            received_at: untrack(|| clock.present()),
+        })
+    })
+}
+
+/// The holders and the number of waiters. Elections and outages are added to `marks`.
+pub(super) fn lock_chart_data(
+    history: &LockHistory,
+    range: TimeRange,
+    mut marks: Vec<ChartMark>,
+) -> ChartData {
+    let LockHistory {
+        timeline,
+        received_at,
+    } = history;
+
+    let is_long = |millis: u64| {
+        timeline
+            .long_wait_ms
+            .is_some_and(|threshold| millis >= threshold)
+    };
+    let worst = worst_hold(timeline, *received_at).filter(|worst| is_long(worst.length_ms()));
+
+    let mut shapes = vec![("held", bars(range, &holds(timeline, *received_at)))];
+    shapes.extend(worst.map(|worst| ("worst", bars(range, &[worst.span]))));
+    let lane = BarLane {
+        name: "Holder",
+        shapes,
+        names: hold_names(timeline, range, *received_at),
+    };
+
+    let waiters = Panel {
+        unit: Unit::Count,
+        series: vec![Series {
+            name: "Waiting",
+            class: "series-1",
+            steps: waiter_steps(timeline, *received_at),
+        }],
+        note: (timeline.left_out > 0).then(|| "without the shortest waits".to_owned()),
+    };
+
+    marks.extend(timeline.marks.iter().rev().map(ensemble_mark));
+    ChartData {
+        lane: Some(lane),
+        panels: vec![waiters],
+        gaps: gap_sides(range, &timeline.gaps),
+        marks,
+    }
+}
+
+fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
+    ChartMark {
+        at: mark.since,
+        label: mark.label().to_string(),
+        class: match mark.kind {
+            MarkKind::Election => "",
+            MarkKind::ServerOutage => "warn",
+            MarkKind::Outage => "critical",
+        },
+    }
+}
+
+/// The user's zoom replaces `range`.
+pub(super) fn lock_chart(
+    path: String,
+    range: Signal<TimeRange>,
+    marks: Signal<Vec<ChartMark>>,
+) -> AnyView {
+    let range = zoomed(range);
+    let label = format!("Holders and waiters of {path}");
+    let history = use_lock_history(path, range);
+
+    let data = Memo::new(move |_| {
+        let data = history.last_value(|history| lock_chart_data(history, range.get(), marks.get()));
+        data.unwrap_or_default()
+    });
+    let error = move || history.last_error().map(|error| error.message());
+
+    view! { {chart(label, range, data)} {chart_note(error)} }.into_any()
+}
+
+fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
+    let rewind = expect_context::<Rewind>();
+    Memo::new(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
+}
+
+/// Says why the chart is missing or old, or else how to use it.
+fn chart_note(error: impl Fn() -> Option<String> + Send + 'static) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let note = move || match error() {
+        Some(error) => format!("The history is not available. {error}"),
+        None => text::CHART_HINT.to_owned(),
+    };
+
+    view! {
+        <p class="chart-note quiet">
+            {dynamic(note)}
+            {when(move || rewind.zoom.read().is_some(), reset_zoom_button)}
+        </p>
+    }
+    .into_any()
+}
+
+fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<QueueHistory> {
+    use_request(move || {
+        let TimeRange { from, to } = range.get();
+        Some(QueueHistoryRequest {
+            path: ZnodePath::parse(&path).ok()?,
+            from: Some(from),
+            to: Some(to),
+        })
+    })
+}
+
+fn queue_panels(history: &QueueHistory) -> Vec<Panel> {
+    let series = |name, class, values: &[Option<f64>], factor: f64| {
+        let values: Vec<_> = values
+            .iter()
+            .map(|value| value.map(|value| value * factor))
+            .collect();
+        let steps = Steps::of_columns(history.from, history.column_ms, &values);
+        Series { name, class, steps }
+    };
+    let panel = |unit, series| Panel {
+        unit,
+        series: vec![series],
+        note: None,
+    };
+
+    let rates = Panel {
+        unit: Unit::Count,
+        series: vec![
+            series("In", "series-2", &history.in_rate, 60.0),
+            series("Out", "series-3", &history.out_rate, 60.0),
+        ],
+        note: Some("a minute".to_owned()),
+    };
+
+    let mut panels = vec![
+        panel(
+            Unit::Count,
+            series("Depth", "series-1", &history.depth, 1.0),
+        ),
+        rates,
+        panel(
+            Unit::Seconds,
+            series("Oldest item", "series-4", &history.oldest_ms, 0.001),
+        ),
+    ];
+
+    // Most recipes do not show their consumers.
+    if history.consumers.iter().any(Option::is_some) {
+        panels.push(panel(
+            Unit::Count,
+            series("Consumers", "series-3", &history.consumers, 1.0),
+        ));
+    }
+
+    panels
+}
+
+/// The user's zoom replaces `range`.
+pub(super) fn queue_chart(
+    path: String,
+    range: Signal<TimeRange>,
+    marks: Signal<Vec<ChartMark>>,
+) -> AnyView {
+    let range = zoomed(range);
+    let label = format!("History of {path}");
+    let history = use_queue_history(path, range);
+
+    let data = Memo::new(move |_| {
+        let data = |history: &QueueHistory| ChartData {
+            lane: None,
+            panels: queue_panels(history),
+            gaps: gap_sides(range.get(), &history.gaps),
+            marks: marks.get(),
+        };
+
+        // Empty panels keep their place while the history loads.
+        history
+            .last_value(data)
+            .unwrap_or_else(|| data(&QueueHistory::default()))
+    });
+    let error = move || history.last_error().map(|error| error.message());
+
+    view! { {chart(label, range, data)} {chart_note(error)} }.into_any()
+}
+
+/// The depth of a queue in a row of a table, on the axis of the contention map.
+pub(super) fn depth_strip(path: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let range = Memo::new(move |_| rewind.axis());
+    let label = format!("Depth of {path}");
+
+    // The axis moves only once in each column of the map.
+    let requested = Memo::new(move |_| {
+        let axis = range.get();
+        TimeRange::between(axis.from, axis.to.min(rewind.recent.get()))
+    });
+    let history = use_queue_history(path, requested);
+
+    let depth = Memo::new(move |_| {
+        let steps = |history: &QueueHistory| {
+            Steps::of_columns(history.from, history.column_ms, &history.depth)
+        };
+        history.last_value(steps).unwrap_or_default()
+    });
+
+    let gaps = move || {
+        history
+            .last_value(|history| gap_sides(range.get(), &history.gaps))
+            .unwrap_or_default()
+    };
+    let shapes = move || {
+        let depth = depth.read();
+        let paths = depth.paths(range.get(), scale_top(depth.highest().unwrap_or_default()));
+        vec![("area", paths.area), ("line", paths.line)]
+    };
+
+    let value = move |at| {
+        or_unknown(
+            depth
+                .read()
+                .value_at(at)
+                .map(|depth| format_number(depth as u64)),
+        )
+    };
+    let plot = Plot {
+        testid: "depth-row",
+        label,
+        range,
+        key_steps: Signal::stored(ROW_KEY_STEPS),
+        describe: Arc::new(value),
+        open: Callback::new(move |at| rewind.open(at)),
+    };
+
+    let content = view! {
+        {time_shapes(gaps, shapes, Vec::new)}
+        <span class="plot-value num">{dynamic(move || rewind.pointed.get().map(value))}</span>
+    };
+    plot.view(content.into_any())
+}
+
+/// The waiters of a lock in the span of the page, on the Overview and on Problems.
+pub(super) fn waiter_sparkline(path: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    let values = move || {
+        let waiters = rewind.row(&path).map(|row| rewind.waiters(&row.columns));
+        let known = waiters.into_iter().flatten().flatten();
+        known.map(|waiters| waiters.ceil() as u32).collect()
+    };
+    sparkline(values).into_any()
+}

@@ -1,0 +1,45 @@
+//! The state of a queue in a few words.
+
+use zooscope_protocol::Queue;
+use zooscope_protocol::finding::FindingCode;
+
+use crate::format::format_number;
+use crate::text::short_finding;
+
+/// Its worst finding, or else only what was measured.
+pub fn queue_state(queue: &Queue) -> String {
+    let worst = queue.findings.iter().max_by_key(|finding| finding.severity);
+
+    if let Some(finding) = worst {
+        return capitalized(finding.code());
+    }
+
+    match (queue.in_rate, queue.out_rate) {
+        _ if queue.stalled_since.is_some() => "Nothing leaves".to_owned(),
+        (Some(added), Some(removed)) if added + removed > 0.0 => {
+            format!(
+                "{} in, {} out a minute",
+                per_minute(added * 60.0),
+                per_minute(removed * 60.0)
+            )
+        }
+        _ if queue.depth == 0 => "Empty".to_owned(),
+        (Some(_), Some(_)) => "No change in a minute".to_owned(),
+        _ => "Measuring its rates".to_owned(),
+    }
+}
+
+fn per_minute(rate: f64) -> String {
+    match rate {
+        0.05..0.95 => format!("{rate:.1}"),
+        _ => format_number(rate.round() as u64),
+    }
+}
+
+fn capitalized(code: FindingCode) -> String {
+    let mut text = short_finding(code).to_owned();
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    text
+}
