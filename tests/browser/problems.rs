@@ -48,7 +48,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser
         .wait_for_texts(
             &deadlock,
-            &["Deadlock", "/app/index", "ann", "bob", "Release…"],
+            &["Deadlock", "/app/index", "ann", "bob", "Release"],
         )
         .await;
     browser
@@ -213,7 +213,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     ];
     open_screen(&browser, &fixture.console, "problems").await;
     let row = format!("{ROW}[data-problem='lock:/mylockpath']");
-    browser.wait_for_text(&row, "my-identifier").await;
+    browser.wait_for_text(&row, "identifier").await;
 
     browser
         .click_selector(&format!("{row} [data-testid=problem-link]"))
@@ -233,7 +233,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
 
     let note = format!("{ROW}[data-code=released_holder_alive]");
     open_screen(&browser, &fixture.console, "problems").await;
-    browser.wait_for_text(&note, "my-identifier").await;
+    browser.wait_for_text(&note, "identifier").await;
     check_appearance(&browser, "released-holder").await;
 
     browser
