@@ -225,6 +225,9 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .wait_for_texts(STEPS, &["Force-released by local user", "the holder hangs"])
         .await;
+    browser
+        .wait_for_text("[data-testid=problem-timeline]", "Force-released")
+        .await;
     assert_is_copied(&browser, "report", &culprit).await;
 
     // kazoo does not tell the old holder, so it stays a problem of its own.

@@ -313,3 +313,18 @@ pub(super) fn waiter_sparkline(path: String) -> AnyView {
     };
     sparkline(values).into_any()
 }
+
+/// The depth of a queue in the same span.
+pub(super) fn depth_sparkline(path: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let history = use_queue_history(path, Memo::new(move |_| rewind.axis()));
+
+    let values = move || {
+        let depths = |history: &QueueHistory| {
+            let known = history.depth.iter().flatten();
+            known.map(|depth| *depth as u32).collect()
+        };
+        history.last_value(depths).unwrap_or_default()
+    };
+    sparkline(values).into_any()
+}

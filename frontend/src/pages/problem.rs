@@ -2,6 +2,7 @@
 
 mod mute;
 pub(super) mod parts;
+pub(super) mod timeline;
 
 use leptos::prelude::*;
 use zooscope_protocol::history::Incident;
@@ -142,6 +143,7 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
         <p class="answer" data-testid="problem-answer">{problem_summary(problem)}</p>
         {next_step(problem, detail)}
         {released_holders(problem)}
+        {timeline::timeline(problem, detail)}
         {figures(problem, detail)}
         <div class="problem-columns">
             <div class="problem-panels">{steps_panel(problem, detail)} {consequences(problem)} {occurrences(problem, detail)}</div>

@@ -14,6 +14,7 @@ use crate::pages::problem::parts::{
     problem_subject, state_pill,
 };
 use crate::pages::problem::problem_page;
+use crate::pages::problem::timeline::problem_trend;
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, ViewHandle, shows_files, use_view};
 use crate::text;
@@ -215,7 +216,7 @@ fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
                         <span role="columnheader">"Culprit"</span>
                         <span role="columnheader" class="p-blocked">"Blocked"</span>
                         <span role="columnheader" class="p-age">{age}</span>
-                        <span role="columnheader" class="p-trend">"Last 30 min"</span>
+                        <span role="columnheader" class="p-trend">"Trend"</span>
                         <span role="columnheader"><span class="hidden-label">"Action"</span></span>
                     </div>
                     {keyed_rows(move || keys.get(), row)}
@@ -257,7 +258,7 @@ fn problem_row(key: String, problem: ProblemMemo) -> AnyView {
             <span role="cell" class="p-culprit">{problem_culprit(problem)}</span>
             <span role="cell" class="p-blocked num">{blocked_count(problem)}</span>
             <span role="cell" class="p-age num">{problem_age(problem)}</span>
-            <span role="cell" class="p-trend"></span>
+            <span role="cell" class="p-trend">{problem_trend(problem)}</span>
             <span role="cell" class="p-action">{main_action(problem)}</span>
         </div>
     }
