@@ -176,12 +176,7 @@ fn totals(summary: Memo<Summary>) -> AnyView {
                     .then(|| format_number(value(&summary.read()))),
             )
         });
-        let note = Memo::new(move |_| {
-            has_evidence
-                .get()
-                .then(|| note(&summary.read()))
-                .unwrap_or_default()
-        });
+        let note = Memo::new(move |_| has_evidence.get().then(|| note(&summary.read())));
 
         view! {
             <div class="total">
