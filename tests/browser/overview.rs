@@ -8,7 +8,7 @@ use crate::helpers::open_screen;
 
 const SUMMARY: &str = "[data-testid=strip]";
 const HEALTH: &str = "[data-testid=health]";
-const DEADLOCK: &str = "[data-testid=deadlock]";
+const BANNER: &str = "[data-testid=problem-banner]";
 
 #[tokio::test]
 async fn overview_shows_problems_first() {
@@ -26,7 +26,7 @@ async fn overview_shows_problems_first() {
             &[&fixture.zookeeper.connect(), "Znodes", "Browse the tree"],
         )
         .await;
-    assert_eq!(browser.count(DEADLOCK).await, 0);
+    assert_eq!(browser.count(BANNER).await, 0);
     follow_link_to_servers(&browser, &fixture.zookeeper.connect()).await;
 
     for name in ["ann", "bob"] {
@@ -48,20 +48,16 @@ async fn overview_shows_problems_first() {
         .wait_for_script(totals, json!(["1", "2", "0"]))
         .await;
     assert_eq!(
-        browser.count(DEADLOCK).await,
+        browser.count(BANNER).await,
         0,
         "a single wait is not a deadlock"
     );
 
     kazoo.start_acquiring("bob/app/index").await;
     browser
-        .wait_for_texts(DEADLOCK, &["waits for", "ann", "bob", "index", "mail"])
+        .wait_for_texts(BANNER, &["Deadlock", "ann", "bob"])
         .await;
-    let banner = browser
-        .wait_for_text(&format!("{DEADLOCK}[data-confirmed=true]"), "Deadlock")
-        .await;
-    assert!(banner.split_whitespace().count() <= 25, "{banner}");
-    browser.wait_for_text(SUMMARY, "1 deadlock").await;
+    assert_eq!(browser.count(&format!("{SUMMARY} .pill")).await, 0);
     browser.wait_for_texts(".rail", &["Locks", "2"]).await;
     browser.wait_for_text(".rail", "znodes").await;
 
@@ -84,20 +80,16 @@ async fn overview_shows_problems_first() {
         .wait_until_text("main", "the new item", shows_item)
         .await;
 
-    browser
-        .click_selector(&format!("{DEADLOCK} a[href*='/lock?']"))
-        .await;
-    browser.find_id("lock-page").await;
+    browser.click("problem-open").await;
+    browser.find_id("problem-page").await;
     browser.script("history.back()").await;
     browser.click_selector(&format!("{queue} a")).await;
     browser.find_id("queue-page").await;
     browser.script("history.back()").await;
 
     kazoo.release("ann/app/index").await.unwrap();
-    browser.wait_until_gone(DEADLOCK).await;
-    browser
-        .wait_until_text(SUMMARY, "no deadlock", |text| !text.contains("deadlock"))
-        .await;
+    browser.wait_until_gone(BANNER).await;
+    browser.wait_for_text(SUMMARY, "No problems found").await;
     browser.close().await;
 }
 

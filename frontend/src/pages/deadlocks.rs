@@ -12,25 +12,15 @@ use crate::text;
 
 const MAX_MARKS: usize = 4;
 
-/// Whether each deadlock links to the Waits page.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum GraphLink {
-    Shown,
-    Hidden,
-}
-
 /// Empty without deadlocks.
-pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>, link: GraphLink) -> impl IntoView {
+pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>) -> impl IntoView {
     dynamic(move || {
-        let card = |deadlock: &Deadlock| deadlock_card(deadlock, link);
-        let cards: Vec<_> = deadlocks.read().iter().map(card).collect();
+        let cards: Vec<_> = deadlocks.read().iter().map(deadlock_card).collect();
         (!cards.is_empty()).then(|| view! { <ul class="deadlocks">{cards}</ul> })
     })
 }
 
-fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> {
-    let router = expect_context::<Router>();
-
+fn deadlock_card(deadlock: &Deadlock) -> impl IntoView + use<> {
     let unconfirmed = (!deadlock.confirmed).then(|| {
         view! { <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span> }
     });
@@ -71,10 +61,6 @@ fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> 
         }
     });
 
-    let graph_link = (link == GraphLink::Shown).then(|| {
-        view! { <a class="button small" href=router.live_href(Page::Waits)>"Show graph"</a> }
-    });
-
     view! {
         <li class="deadlock" data-testid="deadlock" data-confirmed=deadlock.confirmed.to_string()>
             {level_mark(Level::Critical)}
@@ -86,7 +72,7 @@ fn deadlock_card(deadlock: &Deadlock, link: GraphLink) -> impl IntoView + use<> 
                 {short_cycle}
                 {details}
             </div>
-            <div class="deadlock-actions">{release} {graph_link}</div>
+            <div class="deadlock-actions">{release}</div>
         </li>
     }
 }

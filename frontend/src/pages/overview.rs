@@ -1,31 +1,25 @@
 //! The overview: problems first, then the most important locks and queues.
 
 use leptos::prelude::*;
-use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{View, ZnodePath};
 
 use crate::components::{
     Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark,
-    loading_state, path_text, problem_level, span_control, sparkline, text_of, time_axis, when,
-    worst_level,
+    loading_state, path_text, span_control, sparkline, text_of, time_axis, when, worst_level,
 };
 use crate::format::{Level, format_number, or_unknown};
 use crate::pages::charts::depth_strip;
 use crate::pages::contention::{Heading, contention_section};
-use crate::pages::deadlocks::{GraphLink, deadlock_list};
 use crate::pages::demo_hints::demo_hints;
 use crate::pages::ensemble::health_panel;
 use crate::pages::files::files_summary;
 use crate::pages::first_steps::first_steps;
 use crate::pages::problem::problem_banner;
 use crate::pages::{events, oldest_item_age};
-use crate::router::{Page, Route, Router};
+use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, Rewind, capabilities, shows_files, use_view};
 use crate::text;
-
-const MAX_CHIPS: usize = 3;
 
 #[component]
 pub(crate) fn Overview() -> impl IntoView {
@@ -34,18 +28,7 @@ pub(crate) fn Overview() -> impl IntoView {
     let is_files = untrack(shows_files);
     let has_servers = untrack(capabilities).servers;
     let ready = Memo::new(move |_| view.is_ready());
-    let deadlocks = view.select(|summary: &Summary| summary.deadlocks.clone());
-
-    // Deadlocks have banners of their own.
-    let open_problems = expect_context::<OpenProblems>();
-    let worst = Memo::new(move |_| {
-        let worst = open_problems.find(|_| true)?;
-        let is_worst = match deadlocks.read().is_empty() {
-            true => worst.harm.level != HarmLevel::Deadlock,
-            false => worst.harm.level > HarmLevel::Deadlock,
-        };
-        is_worst.then_some(worst)
-    });
+    let has_deadlocks = view.select(|summary: &Summary| !summary.deadlocks.is_empty());
 
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
     let body = move || {
@@ -54,9 +37,6 @@ pub(crate) fn Overview() -> impl IntoView {
         }
 
         view! {
-            {when(move || !deadlocks.read().is_empty(), move || view! {
-                <section class="section first" aria-label="Deadlocks">{deadlock_list(deadlocks, GraphLink::Shown)}</section>
-            })}
             {is_files.then(files_summary)}
             {blind_spots()}
             {first_steps(summary)}
@@ -67,7 +47,7 @@ pub(crate) fn Overview() -> impl IntoView {
         .into_any()
     };
 
-    let problems = move || ready.get().then(|| verdict(deadlocks.read().is_empty()));
+    let problems = move || ready.get().then(|| verdict(has_deadlocks.get()));
 
     // While the page shows the past, the time bar has this control.
     let router = expect_context::<Router>();
@@ -77,12 +57,12 @@ pub(crate) fn Overview() -> impl IntoView {
         <section class="page scrolls overview" aria-label="Overview">
             <header class="page-head">
                 <h1>"Overview"</h1>
-                <div class="problem-strip" data-testid="strip">{problem_chips(open_problems)} {dynamic(problems)}</div>
+                <div class="problem-strip" data-testid="strip">{dynamic(problems)}</div>
                 {spans}
             </header>
             <div class="body">
                 {demo_hints()}
-                {problem_banner(worst)}
+                {problem_banner()}
                 {dynamic(body)}
                 {events::recent_events("Latest events", ZnodePath::root(), 10)}
             </div>
@@ -90,66 +70,13 @@ pub(crate) fn Overview() -> impl IntoView {
     }
 }
 
-/// One link for each of the worst types of problems, and one for the rest.
-fn problem_chips(problems: OpenProblems) -> AnyView {
-    let router = expect_context::<Router>();
-    let chip = |level: Level, route: Route, label: String| {
-        view! {
-            <a class=format!("problem-chip {}", level_class(level)) href=route.href() data-testid="sign">
-                {level_mark(level)} <span>{label}</span> {icon(Icon::CHEVRON)}
-            </a>
-        }
-        .into_any()
-    };
-
-    let chips = move |list: &ProblemList| {
-        let mut rest: Vec<&ProblemRow> = list.items.iter().collect();
-        rest.retain(|problem| problem.harm.level > HarmLevel::Info);
-
-        // The numbers of an incomplete list would be too low.
-        let is_complete = list.items.len() == list.open as usize;
-        let mut chips = Vec::new();
-        let mut counted = 0;
-
-        while is_complete
-            && chips.len() < MAX_CHIPS
-            && let Some(&worst) = rest.first()
-        {
-            let code = worst.finding.code();
-            let same_type = rest.extract_if(.., |other| other.finding.code() == code);
-            let count = same_type.count() as u32;
-            counted += count;
-
-            let route = match count {
-                1 => router.link(Page::Problem(worst.key.to_string())),
-                _ => router.link(Page::Problems).with("code", code.into()),
-            };
-
-            let label = text::finding_count(code, count);
-            chips.push(chip(problem_level(worst), route, label));
-        }
-
-        if list.open > counted {
-            let label = match counted {
-                0 => text::many(u64::from(list.open), "problem", "problems"),
-                _ => format!("{} more", list.open - counted),
-            };
-            chips.push(chip(Level::Ok, router.link(Page::Problems), label));
-        }
-
-        chips
-    };
-
-    dynamic(move || problems.current(chips)).into_any()
-}
-
-fn verdict(has_no_deadlocks: bool) -> impl IntoView + use<> {
+fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
     let problems = expect_context::<OpenProblems>();
     let has_evidence = expect_context::<ClusterState>().has_evidence.get();
 
-    // A deadlock has its banner before it is confirmed as a problem.
-    let no_problems = problems.current(|list| list.open == 0 && !list.incomplete) == Some(true)
-        && has_no_deadlocks;
+    // A deadlock becomes a problem only when it is confirmed.
+    let no_problems =
+        problems.current(|list| list.open == 0 && !list.incomplete) == Some(true) && !has_deadlocks;
 
     let verdict = if has_evidence {
         no_problems.then_some(("pill ok", Icon::CHECK, "No problems found"))

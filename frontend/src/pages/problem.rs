@@ -1,5 +1,6 @@
 //! The page of one problem, which is also its post-mortem: the culprit, what is left to do, and what happened.
 
+mod banner;
 mod mute;
 pub(super) mod parts;
 pub(super) mod timeline;
@@ -13,12 +14,13 @@ use zooscope_protocol::problem::{
 use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, Timestamp, View};
 
+pub(super) use self::banner::problem_banner;
 use self::mute::mute_control;
+pub(super) use self::parts::queue_cure;
 use self::parts::{
     ProblemMemo, blocked_count, copy_text, cure, page_of, problem_age, problem_name, problem_part,
     problem_subject, problem_summary, report_button, scope_link, scope_page, state_pill,
 };
-pub(super) use self::parts::{problem_banner, queue_cure};
 use crate::components::{
     CopyButton, Icon, dynamic, error_state, evidence_links, figure, finding_list, finding_note,
     footnote, guarded_button, icon, level_class, local_and_utc, local_seconds, problem_level,

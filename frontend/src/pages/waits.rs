@@ -9,7 +9,7 @@ use crate::components::{
     rows_box,
 };
 use crate::format::format_number;
-use crate::pages::deadlocks::{GraphLink, deadlock_list, session_cell};
+use crate::pages::deadlocks::{deadlock_list, session_cell};
 use crate::pages::graph;
 use crate::pages::list::{Table, grid, row_attributes, split_page};
 use crate::pages::session::session_page;
@@ -39,7 +39,7 @@ pub(crate) fn Waits() -> impl IntoView {
             absence_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY)
         }
         ListState::Rows => view! {
-            {deadlock_list(deadlocks, GraphLink::Hidden)}
+            {deadlock_list(deadlocks)}
             {graph::wait_graph_view(waits, selected)}
             {dynamic(omitted_note)}
             {edge_table(waits)}

@@ -32,14 +32,19 @@ impl OpenProblems {
         self.view.read_current(read)
     }
 
-    /// The first match, the worst problem first. It stays while the next moment loads, but not without a connection. Reactive.
-    pub(crate) fn find(self, is_wanted: impl Fn(&ProblemRow) -> bool) -> Option<ProblemRow> {
+    /// Like [`Self::current`], but the list stays while the next moment loads. Reactive.
+    pub(crate) fn read<T>(self, read: impl FnOnce(&ProblemList) -> T) -> Option<T> {
         let (cluster, _) = self.view.source()?;
         if cluster != self.router.cluster() || !self.view.is_connected() {
             return None;
         }
 
-        self.view.read(|list: &ProblemList| {
+        self.view.read(read)
+    }
+
+    /// The first match, the worst problem first. Reactive.
+    pub(crate) fn find(self, is_wanted: impl Fn(&ProblemRow) -> bool) -> Option<ProblemRow> {
+        self.read(|list| {
             let mut problems = list.items.iter();
             problems.find(|problem| is_wanted(problem)).cloned()
         })?

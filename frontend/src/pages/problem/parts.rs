@@ -7,9 +7,8 @@ use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
 use crate::components::{
-    Icon, age, cure_button, dynamic, finding_note, guarded_button, icon, level_class, level_mark,
-    level_pill, local_and_utc, name_text, path_text, problem_level, prose, text_of, when,
-    write_clipboard,
+    Icon, age, cure_button, dynamic, guarded_button, icon, level_pill, local_and_utc, name_text,
+    path_text, problem_level, prose, text_of, write_clipboard,
 };
 use crate::format::{Level, UNKNOWN, format_duration, identity_name};
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
@@ -254,37 +253,6 @@ pub(crate) fn queue_cure(queue: ZnodePath) -> AnyView {
     let is_cure =
         move |problem: &ProblemRow| problem.cure.as_ref().is_some_and(|cure| cure.path == queue);
     cure(Memo::new(move |_| problems.find(&is_cure)))
-}
-
-/// The worst problem, at the top of the Overview.
-pub(crate) fn problem_banner(problem: ProblemMemo) -> AnyView {
-    let router = expect_context::<Router>();
-    let level = move || {
-        let problem = problem.read();
-        problem.as_ref().map_or(Level::Ok, problem_level)
-    };
-    let href = move || Some(router.href(page_of(problem.read().as_ref()?)));
-
-    let banner = move || {
-        view! {
-            <section class="section first deadlocks" aria-label="Worst problem">
-                <div class=move || format!("deadlock problem-banner is-{}", level_class(level())) data-testid="problem-banner">
-                    {dynamic(move || level_mark(level()))}
-                    <div class="grow">
-                        <p class="deadlock-head"><span class="strong">{text_of(problem, |problem| problem.title.clone())}</span></p>
-                        <p>{problem_summary(problem)}</p>
-                        {dynamic(move || finding_note(&problem.read().as_ref()?.finding))}
-                    </div>
-                    <div class="deadlock-actions">
-                        {cure(problem)}
-                        <a class="button small" href=href>"Show details"</a>
-                    </div>
-                </div>
-            </section>
-        }
-    };
-
-    when(move || problem.read().is_some(), banner).into_any()
 }
 
 pub(super) fn report_button(problem: ProblemMemo) -> AnyView {

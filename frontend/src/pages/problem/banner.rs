@@ -1,0 +1,92 @@
+//! The top of the Overview: the worst problem with its cure, and links to the next ones.
+
+use leptos::prelude::*;
+use zooscope_protocol::problem::ProblemList;
+
+use crate::components::{
+    dynamic, finding_note, keyed_rows, latest, level_class, level_mark, problem_level, when,
+};
+use crate::format::Level;
+use crate::pages::problem::parts::{
+    ProblemMemo, cure, page_of, problem_name, problem_part, problem_subject, problem_summary,
+    state_pill,
+};
+use crate::pages::problem::timeline::problem_trend;
+use crate::router::{Page, Router};
+use crate::state::OpenProblems;
+
+const MAX_NEXT_PROBLEMS: usize = 3;
+
+/// Empty without open problems.
+pub(crate) fn problem_banner() -> AnyView {
+    let router = expect_context::<Router>();
+    let problems = expect_context::<OpenProblems>();
+    let worst = Memo::new(move |_| problems.find(|_| true));
+
+    let class = move || {
+        let level = worst.read().as_ref().map_or(Level::Ok, problem_level);
+        format!("panel problem-banner is-{}", level_class(level))
+    };
+    let href = move || Some(router.href(page_of(worst.read().as_ref()?)));
+
+    let banner = move || {
+        view! {
+            <section class=class aria-label="Worst problem" data-testid="problem-banner">
+                <div class="banner-text">
+                    <p class="banner-kind">{state_pill(worst)} <span class="soft">{problem_name(worst)}</span></p>
+                    <p class="banner-answer">{problem_summary(worst)}</p>
+                    {dynamic(move || finding_note(&worst.read().as_ref()?.finding))}
+                </div>
+                <div class="banner-trend">{problem_trend(worst)}</div>
+                <div class="problem-tools banner-tools">
+                    <a class="button small" href=href data-testid="problem-open">"Open"</a>
+                    {cure(worst)}
+                </div>
+                {next_problems(problems)}
+            </section>
+        }
+    };
+
+    when(move || worst.read().is_some(), banner).into_any()
+}
+
+fn next_problems(problems: OpenProblems) -> AnyView {
+    let router = expect_context::<Router>();
+
+    let count = Memo::new(move |_| problems.read(|list| list.open).unwrap_or(0));
+    let keys = Memo::new(move |_| {
+        let keys = |list: &ProblemList| {
+            let next = list.items.iter().skip(1).take(MAX_NEXT_PROBLEMS);
+            next.map(|problem| problem.key.clone()).collect::<Vec<_>>()
+        };
+        problems.read(keys).unwrap_or_default()
+    });
+    let link = move |key, _| next_link(latest(move || problems.find(|problem| problem.key == key)));
+
+    let line = move || {
+        view! {
+            <p class="banner-next" data-testid="next-problems">
+                <span class="quiet">"Next"</span>
+                {keyed_rows(move || keys.get(), link)}
+                <span class="spacer"></span>
+                <a class="link" href=move || router.href(Page::Problems)>{move || format!("All {} problems", count.get())}</a>
+            </p>
+        }
+    };
+
+    when(move || !keys.read().is_empty(), line).into_any()
+}
+
+fn next_link(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let href = move || Some(router.href(page_of(problem.read().as_ref()?)));
+
+    view! {
+        <a class="banner-link" href=href>
+            {problem_part(problem, problem_level, |level| level_mark(level).into_any())}
+            <span>{problem_name(problem)}</span>
+            {problem_subject(problem)}
+        </a>
+    }
+    .into_any()
+}
