@@ -4,6 +4,7 @@ use std::hash::Hash;
 use std::ops::Range;
 use std::time::Duration;
 
+use leptos::attr::Attribute;
 use leptos::html::Div;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
@@ -30,7 +31,7 @@ pub(super) struct Size {
 
 #[derive(Clone, Copy)]
 pub(crate) struct ListHandle {
-    container: NodeRef<Div>,
+    pub(crate) container: NodeRef<Div>,
     row_height: RwSignal<f64>,
     pub(crate) range: RwSignal<Range<usize>>,
     /// Whether the pointer or the focus is in the list.
@@ -99,6 +100,25 @@ impl ListHandle {
         order
     }
 
+    /// For the container. [`Self::stable_order`] pauses while the pointer or the focus is inside it.
+    pub(crate) fn attributes(self) -> impl Attribute {
+        let focus_left = move |event: web_sys::FocusEvent| {
+            // The list may lose the focus after it was removed.
+            if !is_inside(self.container, event.related_target()) {
+                let _ = self.paused.try_set(false);
+            }
+        };
+
+        view! {
+            <{..}
+                on:pointerenter=move |event: web_sys::PointerEvent| self.paused.set(event.pointer_type() == "mouse")
+                on:pointerleave=move |_| self.paused.set(false)
+                on:focusin=move |_| self.paused.set(true)
+                on:focusout=focus_left
+            />
+        }
+    }
+
     pub(crate) fn reveal(self, index: usize) {
         let Some(element) = self.container.try_get_untracked().flatten() else {
             return;
@@ -161,7 +181,6 @@ fn scroll_container(
         height: 800.0,
     });
     let top = RwSignal::new(0.0);
-    let paused = handle.paused;
 
     let row_height = Memo::new(move |_| {
         let has_two_lines = size.get().width < NARROW_WIDTH && !kind.one_line;
@@ -184,25 +203,15 @@ fn scroll_container(
         }
     };
 
-    let focus_left = move |event: web_sys::FocusEvent| {
-        // The list may lose the focus after it was removed.
-        if !is_inside(handle.container, event.related_target()) {
-            let _ = paused.try_set(false);
-        }
-    };
-
     view! {
         <div
+            {..handle.attributes()}
             class=format!("rows {}", kind.class)
             role=kind.role
             aria-label=kind.label
             aria-rowcount=move || (kind.role == "grid").then(|| (count.get() + 1).to_string())
             node_ref=handle.container
             on:scroll=scrolled
-            on:pointerenter=move |event| paused.set(event.pointer_type() == "mouse")
-            on:pointerleave=move |_| paused.set(false)
-            on:focusin=move |_| paused.set(true)
-            on:focusout=focus_left
         >
             {head}
             <div

@@ -6,8 +6,8 @@ use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{FindingCode, View};
 
 use crate::components::{
-    FilterField, Icon, ListState, absence_state, dynamic, error_state, footnote, keyed_rows,
-    latest, loading_state_of, option_control, skeleton, text_of, when,
+    FilterField, Icon, ListHandle, ListState, absence_state, dynamic, error_state, footnote,
+    keyed_rows, latest, loading_state_of, option_control, skeleton, text_of, when,
 };
 use crate::pages::problem::parts::{
     ProblemMemo, blocked_count, main_action, problem_age, problem_culprit, problem_name,
@@ -190,6 +190,9 @@ fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
         list.read(keys).unwrap_or_default()
     });
 
+    let handle = ListHandle::new();
+    let order = handle.stable_order(keys, move || list.source());
+
     let row = move |key: String, _| {
         let own_key = key.clone();
         let problem = latest(move || {
@@ -209,7 +212,7 @@ fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
         view! {
             <section class="panel">
                 <header class="panel-head"><h2>{title}</h2></header>
-                <div class="problem-list" role="table" aria-label=title>
+                <div {..handle.attributes()} class="problem-list" role="table" aria-label=title node_ref=handle.container>
                     <div class="problem-row head" role="row">
                         <span role="columnheader">"State"</span>
                         <span role="columnheader">"Problem"</span>
@@ -219,7 +222,7 @@ fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
                         <span role="columnheader" class="p-trend">"Trend"</span>
                         <span role="columnheader"><span class="hidden-label">"Action"</span></span>
                     </div>
-                    {keyed_rows(move || keys.get(), row)}
+                    {keyed_rows(move || order.read().keys.clone(), row)}
                 </div>
             </section>
         }

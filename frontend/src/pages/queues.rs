@@ -70,7 +70,7 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
     Column::new("c-depth right num strong", "Depth", |queue: Row<Queue>| {
         highlighted(queue, |queue| format_number(u64::from(queue.depth)))
     })
-    .narrow_suffix(" items"),
+    .narrow_suffix(" queued"),
     Column::new("c-trend", "Last 5 min", depth_trend),
     Column::new("c-oldest right", "Oldest", oldest_item_age).narrow_prefix("oldest "),
     Column::new("c-in right num", "In/s, 1 min", |queue: Row<Queue>| {
