@@ -56,7 +56,8 @@ pub(super) async fn saved(
         revision: None,
         at: first.at,
         acl: true,
-        partial: false,
+        // The siblings and children of a saved znode may be missing.
+        partial: true,
         zxid: None,
         certainty: None,
     };
