@@ -283,30 +283,40 @@ fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<Execut
                 )?)
             }
         },
-        confirm: match body
-            .confirmation()
-            .map(|confirmation| one_line(&confirmation.expected))
-        {
-            Some(text) => ask(
-                &flags.confirm,
-                &format!("--confirm with the text {text}"),
-                &format!("Type {text} to confirm"),
-            )?,
-            // Without any other question, a terminal would execute the plan before it was read.
-            None if flags.reason.is_none()
-                && !body.requirements.reason
-                && !body.requirements.one_click =>
-            {
-                ask(
-                    &None,
-                    "--reason with the reason for this action",
-                    "Press Enter to execute, or Ctrl-C to cancel",
-                )?;
-                String::new()
-            }
-            None => String::new(),
-        },
+        confirm: ask_for_confirmation(body, flags)?,
     })
+}
+
+fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result<String, Failure> {
+    let confirmation = &body.plan.confirm;
+    let text = one_line(&confirmation.expected);
+    if body.requirements.typed {
+        let advice = format!("--confirm with the text {text}");
+        return ask(&flags.confirm, &advice, &format!("Type {text} to confirm"));
+    }
+
+    // A script may give it to make sure of the target or the number of items.
+    if let Some(given) = &flags.confirm {
+        return match confirmation.accepts(given) {
+            true => Ok(given.clone()),
+            false => Err(Failure::usage(format!(
+                "nothing was changed; this plan needs --confirm with the text {text}"
+            ))),
+        };
+    }
+
+    // Without a question, a terminal would execute the plan before it was read.
+    let was_asked = body.requirements.reason && flags.reason.is_none();
+    let is_script = flags.reason.is_some() && !std::io::stdin().is_terminal();
+    if !(body.requirements.one_click || was_asked || is_script) {
+        ask(
+            &None,
+            "--reason with the reason for this action",
+            "Press Enter to execute, or Ctrl-C to cancel",
+        )?;
+    }
+
+    Ok(String::new())
 }
 
 /// Returns the last line.
