@@ -133,7 +133,7 @@ async fn selection_follows_the_rules_of_each_path() {
     assert_eq!(children, ["hidden", "sibling"]);
     assert!(client.check_stat("/jobs/b").await.unwrap().is_none());
 
-    bob.perform(&undo).await;
+    ann.perform(&undo).await;
     assert_eq!(read_tree(&client, "/app").await, before);
     assert!(client.check_stat("/jobs/b").await.unwrap().is_some());
 }

@@ -16,6 +16,8 @@ struct Outline<'a> {
     warnings: &'a [Statement<Warning>],
     effects: &'a [Statement<Effect>],
     is_complete: bool,
+    /// Neither a batch nor a job.
+    is_single: bool,
 }
 
 impl<'a> Outline<'a> {
@@ -32,12 +34,14 @@ impl<'a> Outline<'a> {
                 warnings: &plan.warnings,
                 effects: &plan.effects,
                 is_complete: plan.excluded.is_empty(),
+                is_single: plan.work.action.kind() != ActionKind::Batch,
             },
             ReviewedPlan::Job(job) => Self {
                 kind: job.plan.work.action.kind(),
                 warnings: &job.plan.warnings,
                 effects: &job.plan.effects,
                 is_complete: job.plan.excluded.is_empty(),
+                is_single: false,
             },
         }
     }
@@ -76,8 +80,10 @@ impl ActionContext {
         }
 
         match outline.kind {
-            // They destroy nothing.
-            ActionKind::Create | ActionKind::Requeue | ActionKind::Replay => false,
+            // It destroys nothing.
+            ActionKind::Create => false,
+            // One item can be moved again by hand. The order of many is lost.
+            ActionKind::Requeue | ActionKind::Replay => !outline.is_single,
             ActionKind::DeadLetter => !self.is_allowed_instead(plan, Permission::Replay),
             ActionKind::Restore => outline.warns(WarningCode::OriginalsGone),
             // An undo does not bring ephemeral znodes back.
@@ -100,6 +106,14 @@ impl ActionContext {
         let role = self.principal.role;
         // Protected znodes need a rule that names the permission.
         let is_protected = Outline::of(plan).warns(WarningCode::Protection);
+
+        // The undo of a job applies the protection of one subtree to all of them.
+        if is_protected && let ReviewedPlan::Job(job) = plan {
+            let mut paths = job.item_paths();
+            if !paths.all(|path| policy.allows_by_name(role, permission, self.name(), path)) {
+                return false;
+            }
+        }
 
         let needs = plan.needs(self.name());
         let mut writes = needs

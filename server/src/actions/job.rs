@@ -90,7 +90,7 @@ impl BulkJob {
     }
 
     /// The znodes that the results name.
-    fn item_paths(&self) -> Box<dyn Iterator<Item = &ZnodePath> + '_> {
+    pub(super) fn item_paths(&self) -> Box<dyn Iterator<Item = &ZnodePath> + '_> {
         match &self.work {
             JobWork::Items(items) => Box::new(items.iter().filter_map(|item| item.action.path())),
             JobWork::Tree(tree) => Box::new(tree.item_paths()),

@@ -623,12 +623,16 @@ impl ClusterUndo {
             }
         }
 
+        // A user who has deleted a selection may have no permission for its common ancestor.
+        let paths = changes.iter().map(|change| &change.path);
+        let own_scope = paths.fold(None, |scope, path| Some(common_ancestor(scope, path)));
+
         let audit_id = transaction.audit_id;
         let action = Action::Restore(Restore { audit_id });
         let part = Part::new(
             &transaction.cluster,
             action,
-            scope,
+            own_scope.as_ref().unwrap_or(scope),
             self.builder.preflight.limit(),
         );
         Ok(part.with_changes(changes))
