@@ -6,6 +6,7 @@ use harness::zookeeper::{options, put};
 use harness::{ApiClient, Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::RefusalCode;
+use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::bulk::BulkPlan;
 
 const RULES: &str = "[[policy]]\npath = '/app/**'\nallow = { operator = ['delete', 'restore'] }\n\
@@ -184,4 +185,8 @@ async fn left_over_locks_are_deleted_unless_used_meanwhile() {
     assert_eq!(children, ["busy", "never-used", "taken", "used"]);
     assert_eq!(client.list_children("/locks/taken").await.unwrap().len(), 1);
     kazoo.wait_for_state("taken", ObjectState::Holding).await;
+
+    // The plan has warned that kazoo does not create the directory again.
+    let mut warnings = plan.warnings.iter();
+    assert!(warnings.any(|warning| warning.code() == WarningCode::LockMayBeReused));
 }

@@ -210,9 +210,22 @@ pub fn left_over_locks(state: &ClusterState, parent: &ZnodePath) -> Vec<ZnodePat
         return Vec::new();
     };
 
-    let children = directory.children();
-    let old = children.filter(|(_, child)| is_old_left_over(state, child));
-    let paths = old.filter_map(|(name, _)| parent.child(name).ok());
+    // ZooKeeper keeps no time for the last change of a directory's children, but a younger sibling dates its zxid.
+    let stats = directory.children().map(|(_, child)| child.stat());
+    let young = stats.filter(|stat| state.seconds_since(stat.ctime) < state.thresholds.left_over);
+    let first_recent_zxid = young.map(|stat| stat.czxid).min();
+
+    let is_unused = |znode: &Znode| {
+        let stat = znode.stat();
+        let was_used_recently = first_recent_zxid.is_some_and(|recent| stat.pzxid > recent);
+        // kazoo's semaphore keeps its number of leases there.
+        let has_data = stat.data_length > 0;
+
+        is_old_left_over(state, znode) && !was_used_recently && !has_data
+    };
+
+    let unused = directory.children().filter(|(_, child)| is_unused(child));
+    let paths = unused.filter_map(|(name, _)| parent.child(name).ok());
     // An empty queue looks the same.
     paths
         .filter(|path| !state.catalog.queues.contains_key(path))

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use zooscope_cluster::Reread;
 use zooscope_model::{CheckedTree, Revision, TreeLimit, deletable_tree, left_over_locks};
+use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::bulk::{BulkAction, SelectedTrees};
 use zooscope_protocol::{Permission, Refusal, Target, ZnodePath};
@@ -54,6 +55,7 @@ impl ActionContext {
             .plan_deletions(&revision, parent.clone(), &tops)
             .await?;
         draft.regions.push(Region::written(self.name(), parent));
+        draft.warn([Warning::LockMayBeReused]);
 
         for change in draft
             .job

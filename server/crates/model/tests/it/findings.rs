@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{Revision, plan, views};
+use zooscope_model::{Revision, left_over_locks, plan, views};
 use zooscope_protocol::action::{EffectCode, WarningCode};
 use zooscope_protocol::{
     Action, ClientInfo, FindingCode, FindingScope, Severity, Target, Timestamp,
@@ -311,6 +311,26 @@ fn left_over_directories_are_counted_in_one_finding() {
         find(&zk.revision(), FindingCode::LeftOverDirectories).is_some(),
         "directories that never had children are ignored"
     );
+}
+
+#[test]
+fn recently_used_directory_is_not_left_over() {
+    let take_and_release = |zk: &mut TestTree, lock: &str| {
+        zk.kazoo(lock, &[1]);
+        let name = zk.nth_child(lock, 0);
+        zk.delete(&name);
+    };
+
+    let mut zk = TestTree::default();
+    take_and_release(&mut zk, "/locks/billing");
+    take_and_release(&mut zk, "/locks/order-1");
+
+    zk.advance(2 * 86_400);
+    zk.kazoo("/locks/order-2", &[2]);
+    take_and_release(&mut zk, "/locks/billing");
+
+    let left_over = left_over_locks(&zk.revision(), &at("/locks"));
+    assert_eq!(left_over, [at("/locks/order-1")]);
 }
 
 fn put(zk: &mut TestTree, number: u32) {

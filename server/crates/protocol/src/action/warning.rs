@@ -88,6 +88,8 @@ fact!(
         LockPathUnknown,
         /// The console knows the library of a queue, but not the programs that use it.
         UnknownConsumers,
+        /// kazoo 2.11 creates the directory of a `Lock` only before its first use (`assured_path`).
+        LockMayBeReused,
         /// `restored` is false for a new item.
         ItemConsumed {
             restored: bool,

@@ -134,6 +134,7 @@ fn item_warnings() -> Vec<Warning> {
         Warning::InFlightInvisible { declared: true },
         Warning::LockPathUnknown,
         Warning::UnknownConsumers,
+        Warning::LockMayBeReused,
         Warning::ItemConsumed { restored: false },
         Warning::ItemConsumed { restored: true },
         Warning::ProcessedAgain { reason: excerpt() },
