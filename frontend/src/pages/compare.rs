@@ -32,13 +32,7 @@ pub(crate) fn Compare() -> impl IntoView {
     let comparison = use_request(move || Some(compare_request(trees.get()?, router)));
 
     // A job that was started here has changed the target.
-    Effect::new(move |had_job: Option<bool>| {
-        let has_job = reviews.shown_job.with(Option::is_some);
-        if had_job == Some(true) && !has_job {
-            comparison.refetch();
-        }
-        has_job
-    });
+    reviews.after_job(move || comparison.refetch());
 
     let draft = RwSignal::new(None);
     let dialog = move || {

@@ -14,7 +14,7 @@ use crate::format::format_size;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
 use crate::pages::selection::{SelectableRows, ZnodeSelection};
 use crate::router::{Page, Router};
-use crate::state::ZnodeSearch;
+use crate::state::{Reviews, ZnodeSearch};
 use crate::text;
 
 /// The search pauses after this many matches.
@@ -94,6 +94,12 @@ pub(crate) fn Search() -> impl IntoView {
     Effect::new(move || {
         query.track();
         selection.clear();
+    });
+
+    expect_context::<Reviews>().after_job(move || {
+        if !query.read().trim().is_empty() {
+            search.refresh();
+        }
     });
 
     let state = Memo::new(move |_| match count.get() {

@@ -341,6 +341,17 @@ pub(crate) struct Reviews {
 }
 
 impl Reviews {
+    /// Runs each time that the result of a job is closed, while the calling component is mounted.
+    pub(crate) fn after_job(self, run: impl Fn() + 'static) {
+        Effect::new(move |had_job: Option<bool>| {
+            let has_job = self.shown_job.with(Option::is_some);
+            if had_job == Some(true) && !has_job {
+                untrack(&run);
+            }
+            has_job
+        });
+    }
+
     pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts) -> Self {
         let progress = RwSignal::<HashMap<ActionTarget, Progress>>::default();
 

@@ -154,6 +154,10 @@ impl ZnodeSearch {
     /// Searches again, with all data of large znodes or only its beginning.
     pub(crate) fn toggle_all_data(self) {
         self.all_data.update(|all_data| *all_data = !*all_data);
+        self.refresh();
+    }
+
+    pub(crate) fn refresh(self) {
         self.reset();
         self.start(None, None);
     }
