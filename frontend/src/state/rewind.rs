@@ -62,10 +62,12 @@ struct Chart {
     incidents: Vec<Incident>,
     /// The start of the recording, if the map is shorter than requested because of it.
     start: Option<Timestamp>,
+    /// The map counts the waits until this time.
+    loaded_at: Timestamp,
 }
 
 impl Chart {
-    async fn load(request: ChartRequest) -> Result<Self, ApiError> {
+    async fn load(request: ChartRequest, clock: Clock) -> Result<Self, ApiError> {
         let ChartRequest { cluster, range, by } = &request;
         let period = api::read(cluster, &RecordedPeriodRequest {}).await;
         let fitted = range.fitted(period.as_ref().ok().and_then(|period| period.since));
@@ -78,6 +80,7 @@ impl Chart {
             limit: Some(MAX_ROWS),
         };
         let mut map = api::read(cluster, &contention).await?;
+        let loaded_at = untrack(|| clock.present());
 
         let newest_incidents = IncidentsRequest {
             limit: Some(MAX_INCIDENTS),
@@ -113,6 +116,7 @@ impl Chart {
             recording_gaps,
             incidents: incidents.map(|page| page.items).unwrap_or_default(),
             start: start.filter(|_| is_fitted),
+            loaded_at,
         })
     }
 }
@@ -177,7 +181,10 @@ impl Rewind {
             })
         });
 
-        let chart = use_fetch(move || request.get(), Chart::load);
+        let chart = use_fetch(
+            move || request.get(),
+            move |request| Chart::load(request, clock),
+        );
         let has_map = Memo::new(move |_| {
             let rows = |request: &ChartRequest| (request.cluster.clone(), request.by);
             let wanted = request.read().as_ref().map(rows);
@@ -252,10 +259,8 @@ impl Rewind {
 
     /// The average number of waiters in each column of a row of the map. Reactive.
     pub(crate) fn waiters(self, blocked: &[u64]) -> Vec<Option<f64>> {
-        let waiters = |chart: &Chart| {
-            let now = untrack(|| self.clock.present());
-            average_waiters(&chart.map, blocked, chart.start, now)
-        };
+        let waiters =
+            |chart: &Chart| average_waiters(&chart.map, blocked, chart.start, chart.loaded_at);
         self.with_chart(waiters).unwrap_or_default()
     }
 
