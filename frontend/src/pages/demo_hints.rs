@@ -41,7 +41,7 @@ pub(super) fn demo_hints() -> AnyView {
                 "Find a poison item",
                 route(Page::Queue("/jobs/webhooks".to_owned())),
             ),
-            ("See who waits for whom", route(Page::Waits)),
+            ("Open the wait graph", route(Page::Waits)),
             ("Compare staging with production", comparison),
         ];
         let links =

@@ -67,21 +67,20 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
         });
         view! { <span title=names>{label}</span> }.into_any()
     }),
+    Column::new("c-state", "State", |queue| {
+        text_of(queue, text::queue_state).into_any()
+    }),
     Column::new("c-depth right num strong", "Depth", |queue: Row<Queue>| {
         highlighted(queue, |queue| format_number(u64::from(queue.depth)))
     })
     .narrow_suffix(" queued"),
     Column::new("c-trend", "Last 5 min", depth_trend),
-    Column::new("c-oldest right", "Oldest", oldest_item_age).narrow_prefix("oldest "),
+    Column::new("c-oldest right", "Oldest", oldest_item_age),
     Column::new("c-in right num", "In/s, 1 min", |queue: Row<Queue>| {
         text_of(queue, |queue| format_rate(queue.in_rate)).into_any()
     })
-    .hint(RATE_HINT)
-    .narrow_prefix("in/s "),
-    Column::new("c-out right num", "Out/s, 1 min", out_rate)
-        .hint(RATE_HINT)
-        .narrow_prefix("out/s ")
-        .narrow_suffix(" (1 min)"),
+    .hint(RATE_HINT),
+    Column::new("c-out right num", "Out/s, 1 min", out_rate).hint(RATE_HINT),
     Column::new("c-flight right num", "In flight", |queue| {
         highlighted(queue, |queue| format_optional_count(queue.in_flight))
     }),
