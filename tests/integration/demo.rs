@@ -1,7 +1,7 @@
 //! The demo.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness::{Console, eventually, zookeeper};
 use zooscope_demo::ClientEvent;
@@ -155,11 +155,15 @@ async fn released_billing_lock_stays_healthy() {
             .map(|body| body.lock)
     };
 
+    // The first holders of the demo are healthy.
+    let hang_begins = Instant::now() + Duration::from_secs(7);
     let holder = eventually(
         "19 clients wait",
         Duration::from_secs(60),
         async || match billing().await {
-            Ok(lock) if lock.waiter_count == 19 => Ok(lock.holders[0].path.clone()),
+            Ok(lock) if lock.waiter_count == 19 && Instant::now() > hang_begins => {
+                Ok(lock.holders[0].path.clone())
+            }
             other => Err(other),
         },
     )
@@ -169,6 +173,7 @@ async fn released_billing_lock_stays_healthy() {
     let connect = &clusters[0].info.connect;
     assert_eq!(connect.split(',').count(), 3, "{connect}");
     let client = zookeeper::client(connect).await;
+    let earlier_events = logged_events(&console).len();
     client.delete(holder.as_str(), None).await.unwrap();
 
     eventually(
@@ -177,6 +182,7 @@ async fn released_billing_lock_stays_healthy() {
         async || {
             let finished: BTreeSet<String> = logged_events(&console)
                 .into_iter()
+                .skip(earlier_events)
                 .filter(|event| event.lock.as_deref() == Some(BILLING) && event.event == "released")
                 .map(|event| event.client)
                 .collect();

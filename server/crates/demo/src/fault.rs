@@ -6,16 +6,14 @@ use std::time::{Duration, Instant};
 /// The time from a cure to the return of the fault.
 pub(crate) const CURE_DURATION: Duration = Duration::from_secs(5 * 60);
 
-/// Shared by several clients, of which at most one has the fault. It is due from the start.
-#[derive(Debug, Clone, Default)]
+/// Shared by several clients, of which at most one has the fault.
+#[derive(Debug, Clone)]
 pub(crate) struct Fault(Arc<Mutex<State>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 enum State {
-    #[default]
-    Due,
+    DueAt(Instant),
     Active,
-    Cured(Instant),
 }
 
 /// Dropping it cures the fault.
@@ -23,14 +21,14 @@ enum State {
 pub(crate) struct ActiveFault(Fault);
 
 impl Fault {
+    pub(crate) fn due_at(time: Instant) -> Self {
+        Self(Arc::new(Mutex::new(State::DueAt(time))))
+    }
+
     /// `None` unless the fault is due.
     pub(crate) fn begin(&self, now: Instant) -> Option<ActiveFault> {
         let mut state = self.state();
-        let is_due = match *state {
-            State::Due => true,
-            State::Active => false,
-            State::Cured(at) => now >= at + CURE_DURATION,
-        };
+        let is_due = matches!(*state, State::DueAt(time) if now >= time);
 
         is_due.then(|| {
             *state = State::Active;
@@ -45,7 +43,7 @@ impl Fault {
 
 impl Drop for ActiveFault {
     fn drop(&mut self) {
-        *self.0.state() = State::Cured(Instant::now());
+        *self.0.state() = State::DueAt(Instant::now() + CURE_DURATION);
     }
 }
 
@@ -55,8 +53,8 @@ mod tests {
 
     #[test]
     fn cured_fault_returns_later() {
-        let fault = Fault::default();
         let start = Instant::now();
+        let fault = Fault::due_at(start);
         let active = fault.begin(start).unwrap();
         assert!(fault.begin(start + 2 * CURE_DURATION).is_none());
 

@@ -9,6 +9,8 @@ use crate::fault::Fault;
 
 /// Its holder hangs until it is released by force.
 const STUCK_LOCK: &str = "/app/locks/billing";
+/// The short holds before the hang show the console that this is a lock, not an election, and how long a hold usually is.
+const HEALTHY_START: Duration = Duration::from_secs(5);
 
 /// How the clients name their znodes.
 #[derive(Debug, Clone, Copy)]
@@ -67,7 +69,7 @@ pub(crate) fn start(clients: &Clients) {
             4,
             "/app/locks/ledger",
             NodeNames::Custom("lock-"),
-            millis(15_000),
+            millis(2_500),
             millis(500),
         ),
         (
@@ -97,7 +99,7 @@ pub(crate) fn start(clients: &Clients) {
     ];
 
     for (name, count, path, names, hold, pause) in groups {
-        let hang = (path == STUCK_LOCK).then(Fault::default);
+        let hang = (path == STUCK_LOCK).then(|| Fault::due_at(Instant::now() + HEALTHY_START));
         for number in 1..=count {
             let turns = Turns {
                 path,
