@@ -10,6 +10,7 @@ mod behind_nginx;
 mod blind_spots;
 mod bulk;
 mod busy_lists;
+mod charts;
 mod connection;
 mod cross_site;
 mod data;

@@ -217,6 +217,41 @@ impl Browser {
             .expect("the browser accepts keys");
     }
 
+    /// Moves the mouse over an element, from one share of its width to another. With `is_drag`, its button is down meanwhile.
+    pub async fn move_mouse(&self, selector: &str, shares: [f64; 2], is_drag: bool) {
+        use fantoccini::actions::{
+            InputSource as _, MOUSE_BUTTON_LEFT, MouseActions, PointerAction,
+        };
+
+        self.find(selector).await;
+        let [left, width, middle]: [f64; 3] = self
+            .script_as(&format!(
+                "const box = document.querySelector({selector:?}).getBoundingClientRect();
+                return [box.left, box.width, box.top + box.height / 2]"
+            ))
+            .await;
+        let [from, to] = shares.map(|share| PointerAction::MoveTo {
+            duration: None,
+            x: (left + share * width).round(),
+            y: middle.round(),
+        });
+
+        let button = MOUSE_BUTTON_LEFT;
+        let actions = MouseActions::new("mouse".to_owned()).then(from);
+        let actions = match is_drag {
+            true => actions
+                .then(PointerAction::Down { button })
+                .then(to)
+                .then(PointerAction::Up { button }),
+            false => actions.then(to),
+        };
+
+        self.client
+            .perform_actions(actions)
+            .await
+            .expect("the browser accepts the mouse");
+    }
+
     pub async fn script(&self, script: &str) -> Value {
         self.client
             .execute(script, Vec::new())

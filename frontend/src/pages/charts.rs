@@ -134,9 +134,8 @@ pub(super) fn lock_chart(
         let data = history.last_value(|history| lock_chart_data(history, range.get(), marks.get()));
         data.unwrap_or_default()
     });
-    let error = move || history.last_error().map(|error| error.message());
 
-    view! { {chart(label, range, data)} {chart_note(error)} }.into_any()
+    view! { {chart(label, range, data)} {chart_note(history)} }.into_any()
 }
 
 fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
@@ -145,10 +144,10 @@ fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
 }
 
 /// Says why the chart is missing or old, or else how to use it.
-fn chart_note(error: impl Fn() -> Option<String> + Send + 'static) -> AnyView {
+fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let note = move || match error() {
-        Some(error) => format!("The history is not available. {error}"),
+    let note = move || match history.last_error() {
+        Some(error) => format!("The history is not available. {}", error.message()),
         None => text::CHART_HINT.to_owned(),
     };
 
@@ -242,9 +241,8 @@ pub(super) fn queue_chart(
             .last_value(data)
             .unwrap_or_else(|| data(&QueueHistory::default()))
     });
-    let error = move || history.last_error().map(|error| error.message());
 
-    view! { {chart(label, range, data)} {chart_note(error)} }.into_any()
+    view! { {chart(label, range, data)} {chart_note(history)} }.into_any()
 }
 
 /// The depth of a queue in a row of a table, on the axis of the contention map.
