@@ -69,8 +69,8 @@ fn paths(shapes: Vec<Shape>) -> impl IntoView {
 }
 
 /// The position of the pointer in a chart, from 0 to [`CHART_WIDTH`].
-fn pointer_position(chart: NodeRef<Div>, event: &web_sys::MouseEvent) -> Option<f64> {
-    let bounds = chart.get_untracked()?.get_bounding_client_rect();
+fn pointer_position(element: NodeRef<Div>, event: &web_sys::MouseEvent) -> Option<f64> {
+    let bounds = element.get_untracked()?.get_bounding_client_rect();
     let share = (f64::from(event.client_x()) - bounds.left()) / bounds.width().max(1.0);
     Some(share.clamp(0.0, 1.0) * CHART_WIDTH)
 }
