@@ -115,6 +115,8 @@ async fn replay_all_letters(browser: &Browser) {
         .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "the worker is fixed").await;
+    // Consumers process the items again, which cannot be undone.
+    browser.fill("plan-confirm", "3").await;
     browser.click("plan-execute").await;
     browser
         .wait_for_attribute(PROGRESS, "data-state", "done")

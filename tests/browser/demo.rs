@@ -136,9 +136,9 @@ async fn hints_commands_and_completion_guide_the_user() {
     browser.wait_for_text("main", "Could not compare").await;
     browser.clear_console_errors().await;
 
-    run_command(&browser, "/app/mem", "members").await;
+    run_command(&browser, "/app/conf", "config").await;
     browser
-        .find("[data-testid=tree-row][data-path='/app/members']")
+        .find("[data-testid=tree-row][data-path='/app/config']")
         .await;
 
     run_command(&browser, "events", "Events\nPage").await;

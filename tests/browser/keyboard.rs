@@ -275,9 +275,17 @@ async fn single_key_never_deletes_a_znode() {
     open_screen(&browser, &fixture.console, "tree?path=/single-key/config").await;
     wait_for_focus(&browser, &row_selector("tree", "/single-key/config")).await;
     browser
-        .type_keys(&format!("dDxX{}{}", Key::Delete, Key::Backspace))
+        .type_keys(&format!("dDxX{}", Key::Backspace))
         .await;
     short_pause().await;
     assert_eq!(browser.count("dialog").await, 0);
+
+    // The Delete key only opens the plan, however often it is pressed.
+    browser.press_key(Key::Delete).await;
+    browser.find_id("plan-execute").await;
+    browser.press_key(Key::Delete).await;
+    short_pause().await;
+    let stat = fixture.client().await.check_stat("/single-key/config").await;
+    assert!(stat.unwrap().is_some());
     browser.close().await;
 }

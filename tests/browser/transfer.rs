@@ -56,7 +56,7 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
     browser.wait_for_text(".diff-line.removed", "200").await;
     browser.wait_for_text(".diff-line.added", "500").await;
     browser
-        .wait_for_text(".diff-line.added .json-key", "retries")
+        .wait_for_text(".diff-line.added .json-key", "batch")
         .await;
     browser
         .wait_for_texts("main", &["only in target", "old", "shards=4"])

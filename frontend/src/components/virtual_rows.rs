@@ -210,6 +210,8 @@ fn scroll_container(
             role=kind.role
             aria-label=kind.label
             aria-rowcount=move || (kind.role == "grid").then(|| (count.get() + 1).to_string())
+            // The keyboard must be able to scroll rows that take no focus.
+            tabindex=(kind.role == "group").then_some("0")
             node_ref=handle.container
             on:scroll=scrolled
         >

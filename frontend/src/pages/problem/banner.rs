@@ -28,12 +28,18 @@ pub(crate) fn problem_banner() -> AnyView {
         format!("panel problem-banner is-{}", level_class(level))
     };
     let href = move || Some(router.href(page_of(worst.read().as_ref()?)));
+    let lacks_path = move || {
+        worst.read().as_ref().is_some_and(|problem| {
+            let path = problem.finding.about.path();
+            path.is_none_or(|path| !problem.summary.contains(path.as_str()))
+        })
+    };
 
     let banner = move || {
         view! {
             <section class=class aria-label="Worst problem" data-testid="problem-banner">
                 <div class="banner-text">
-                    <p class="banner-kind">{state_pill(worst)} <span class="soft">{problem_name(worst)}</span></p>
+                    <p class="banner-kind">{state_pill(worst)} <span class="soft">{problem_name(worst)}</span> {when(lacks_path, move || problem_subject(worst))}</p>
                     <p class="banner-answer">{problem_summary(worst)}</p>
                     {dynamic(move || finding_note(&worst.read().as_ref()?.finding))}
                 </div>
