@@ -158,7 +158,7 @@ async fn hints_commands_and_completion_guide_the_user() {
         .await;
 
     run_command(&browser, "ensemble", "Ensemble\nPage").await;
-    browser.wait_for_count(".servers tbody tr", 3).await;
+    browser.wait_for_count("[data-testid=server]", 3).await;
     run_command(&browser, "theme dark", "Use the dark theme").await;
     browser.find("html[data-theme=dark]").await;
 

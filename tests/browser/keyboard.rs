@@ -274,9 +274,7 @@ async fn single_key_never_deletes_a_znode() {
     fixture.console.wait_for_znode("/single-key/config").await;
     open_screen(&browser, &fixture.console, "tree?path=/single-key/config").await;
     wait_for_focus(&browser, &row_selector("tree", "/single-key/config")).await;
-    browser
-        .type_keys(&format!("dDxX{}", Key::Backspace))
-        .await;
+    browser.type_keys(&format!("dDxX{}", Key::Backspace)).await;
     short_pause().await;
     assert_eq!(browser.count("dialog").await, 0);
 
@@ -285,7 +283,11 @@ async fn single_key_never_deletes_a_znode() {
     browser.find_id("plan-execute").await;
     browser.press_key(Key::Delete).await;
     short_pause().await;
-    let stat = fixture.client().await.check_stat("/single-key/config").await;
+    let stat = fixture
+        .client()
+        .await
+        .check_stat("/single-key/config")
+        .await;
     assert!(stat.unwrap().is_some());
     browser.close().await;
 }

@@ -114,7 +114,8 @@ async fn assert_numbers_are_labelled(browser: &Browser) {
     );
 
     browser.set_width(390).await;
-    let unlabelled = "return [...document.querySelectorAll('.summary td:not(.o-path)')].filter(cell =>
+    let unlabelled =
+        "return [...document.querySelectorAll('.summary td:not(.o-path)')].filter(cell =>
         cell.checkVisibility() && /^[0-9]/.test(cell.innerText.trim())
         && getComputedStyle(cell, '::before').content === 'none').map(cell => cell.outerHTML)";
     assert_eq!(browser.script(unlabelled).await, json!([]));

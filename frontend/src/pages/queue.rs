@@ -598,8 +598,12 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     let menu_name = name.clone();
     let origin = Memo::new(move |_| item.read().as_ref()?.dead_letter_origin.clone());
 
+    // The charts may have pushed it out of the window.
+    let panel = NodeRef::<leptos::html::Aside>::new();
+    panel.on_load(|panel| request_animation_frame(move || panel.scroll_into_view_with_bool(false)));
+
     view! {
-        <aside class="item-panel" aria-label=label data-testid="peek">
+        <aside class="item-panel" node_ref=panel aria-label=label data-testid="peek">
             <header class="item-panel-head">
                 <h2 class="mono cut" title=title>{name}</h2>
                 <span class="spacer"></span>

@@ -8,8 +8,8 @@ use crate::components::{
 };
 use crate::format::Level;
 use crate::pages::problem::parts::{
-    ProblemMemo, cure, page_of, problem_name, problem_part, problem_subject, problem_summary,
-    state_pill,
+    ProblemMemo, main_action, page_of, problem_name, problem_part, problem_subject,
+    problem_summary, state_pill,
 };
 use crate::pages::problem::timeline::problem_trend;
 use crate::router::{Page, Router};
@@ -45,8 +45,8 @@ pub(crate) fn problem_banner() -> AnyView {
                 </div>
                 <div class="banner-trend">{problem_trend(worst)}</div>
                 <div class="problem-tools banner-tools">
-                    <a class="button small" href=href data-testid="problem-open">"Open"</a>
-                    {cure(worst)}
+                    <a class="button small solid" href=href data-testid="problem-open">"Open"</a>
+                    {main_action(worst)}
                 </div>
                 {next_problems(problems)}
             </section>
