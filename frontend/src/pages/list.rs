@@ -16,7 +16,8 @@ use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, ViewContent, ViewHandle, use_view};
 use crate::text;
 
-pub(crate) const FIRST_ROWS: u32 = 200;
+/// Two screens or more. A busy list sends each of these rows with each update, also those that are not visible.
+pub(crate) const FIRST_ROWS: u32 = 100;
 pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
 /// More rows are loaded when fewer than this many are left below the visible ones.
 pub(crate) const PRELOAD_ROWS: usize = 50;
