@@ -15,7 +15,7 @@ use crate::table::Row;
 const LOAD: &str = "200 locks, 1,000 changes a second";
 const MIN_CHANGES_PER_SECOND: f64 = 900.0;
 const MAX_MAIN_THREAD_SHARE: f64 = 0.15;
-const MAX_LAG: Duration = Duration::from_secs(3);
+const MAX_LAG: Duration = Duration::from_secs(1);
 
 pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let pages = measure(&console::binary()).await?;
@@ -69,7 +69,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
         detail_row(
             "longest lag of the list, processor throttled 6 times",
             |pages| format!("{:.2} s", pages.throttled_lag.as_secs_f64()),
-            "at most 3 s",
+            "at most 1 s",
             pages.throttled_lag <= MAX_LAG,
         ),
     ])
