@@ -78,7 +78,7 @@ impl Execution {
             .filter(|ticket| !ticket.is_empty());
         let entry = AuditEntry {
             cluster: context.name().to_owned(),
-            reason: Some(request.reason.trim().to_owned()),
+            reason: Some(request.reason.trim().to_owned()).filter(|reason| !reason.is_empty()),
             ticket: ticket.map(str::to_owned),
             undoes: match &plan.work.action {
                 Action::Restore(restore) => Some(restore.audit_id.clone()),

@@ -52,10 +52,7 @@ impl Wording for Warning {
             Self::LockMayBeReused => "A running kazoo client that takes one of these locks again fails until it restarts.".into(),
             Self::ItemConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
             Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
-            Self::ProcessedAgain { reason } => format!(
-                "A consumer processes the item again. Make sure that the cause is fixed. It became a dead letter for this reason: {}",
-                reason.text()
-            ),
+            Self::ProcessedAgain { reason } => processed_again(reason.text()),
             Self::Protection { protection } => protection.sentence(),
             Self::UsedByClients { owner } => format!("Clients of {} may depend on this znode.", owner.phrase()),
             Self::ContainsRecipes { named, more, change } => contains_recipes(named, *more, *change),
@@ -334,6 +331,14 @@ fn old_consumer_reaction(library: ConsumerLibrary, position: ReturnPosition) -> 
             "The old Curator consumer notices nothing. Both consumers finish without an error, and a running consumer looks for \
              items again only when the queue's children change."
         }
+    }
+}
+
+fn processed_again(reason: &str) -> String {
+    let risk = "A consumer processes the item again. Make sure that the cause is fixed.";
+    match reason {
+        "" => risk.to_owned(),
+        _ => format!("{risk} It became a dead letter for this reason: {reason}"),
     }
 }
 
