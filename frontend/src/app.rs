@@ -120,7 +120,7 @@ fn App() -> impl IntoView {
                 <FirstLookBanner/>
                 <FreezeBanner freeze_dialog_state/>
             </div>
-            <main class="main" id="main" tabindex="-1">
+            <main class="main" id="main" tabindex="-1" aria-busy=move || (stream.outdated_views.get() > 0).then_some("true")>
                 {main_content(unknown_cluster, known_clusters)}
                 {nearby_changes()}
             </main>

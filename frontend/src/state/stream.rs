@@ -56,6 +56,8 @@ pub(crate) struct Stream {
     pub(crate) permissions_version: RwSignal<u64>,
     /// Counts lost connections and failed attempts.
     pub(crate) connection_losses: RwSignal<u32>,
+    /// The number of views that still show another moment than the page has asked for.
+    pub(crate) outdated_views: RwSignal<u32>,
     pub(crate) clock: Clock,
     /// Those of ZooKeeper until the status of a cluster has arrived.
     pub(crate) capabilities: RwSignal<Capabilities>,
@@ -122,6 +124,7 @@ impl Stream {
             heartbeat: RwSignal::new(Heartbeat::received(Vec::new())),
             permissions_version: RwSignal::new(0),
             connection_losses: RwSignal::new(0),
+            outdated_views: RwSignal::new(0),
             clock,
             capabilities,
         }
@@ -679,6 +682,10 @@ pub(crate) fn use_cluster_view(
         }
     });
 
+    report_outdated_moment(handle, move || {
+        wanted.read().as_ref().and_then(|(.., at)| *at)
+    });
+
     on_cleanup(move || {
         let shown = handle.shown_id.try_get_untracked().flatten();
         let requested = handle.requested_id.try_get_untracked().flatten();
@@ -690,6 +697,31 @@ pub(crate) fn use_cluster_view(
     });
 
     handle
+}
+
+/// Counts the view in [`Stream::outdated_views`] while its content is that of another moment.
+fn report_outdated_moment(
+    handle: ViewHandle,
+    moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
+) {
+    let shown_moment = StoredValue::new(None);
+    let outdated_views = handle.stream.outdated_views;
+
+    Effect::new(move || {
+        // A new moment changes the requested subscription, too.
+        let moment = untrack(&moment);
+        if handle.shown_id.get() == handle.requested_id.get() {
+            shown_moment.set_value(Some(moment));
+        }
+
+        if shown_moment
+            .get_value()
+            .is_some_and(|shown| shown != moment)
+        {
+            outdated_views.update(|count| *count += 1);
+            on_cleanup(move || _ = outdated_views.try_update(|count| *count -= 1));
+        }
+    });
 }
 
 impl ViewHandle {
