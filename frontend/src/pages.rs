@@ -18,7 +18,7 @@ mod lock;
 pub(crate) mod locks;
 mod node;
 pub(crate) mod overview;
-mod problem;
+pub(crate) mod problem;
 pub(crate) mod problems;
 mod queue;
 pub(crate) mod queues;

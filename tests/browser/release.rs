@@ -147,7 +147,7 @@ async fn assert_dialog_fits_screen(browser: &Browser) {
         json!(0),
         "the dialog needs no scrolling"
     );
-    wait_for_focus(browser, "[data-testid=plan-reason]").await;
+    wait_for_focus(browser, "[data-testid=plan-option-force]:not(:checked)").await;
 }
 
 /// The holder releases the lock while the operator reads the plan.

@@ -11,11 +11,12 @@ use zooscope_protocol::{
 
 use crate::components::recipe_disabled_reason;
 use crate::format::parse_duration;
+use crate::pages::problem::copy_report;
 use crate::pages::transfer::TransferDraft;
 use crate::pages::tree::TreeDialog;
 use crate::router::{PAGES, Page, Router};
 use crate::state::{
-    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, ViewHandle, capabilities,
+    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle, capabilities,
     expected_member, shows_files, use_view,
 };
 
@@ -30,6 +31,8 @@ pub(super) enum Command {
     /// By this many milliseconds.
     Rewind(i64),
     GoLive,
+    /// Of the problem with this key.
+    CopyReport(String),
     SetTheme(Theme),
     OpenDialog(TreeDialog),
     Release {
@@ -66,6 +69,7 @@ pub(super) struct Commands {
     reviews: Reviews,
     rewind: Rewind,
     theme: RwSignal<Theme>,
+    toasts: Toasts,
     /// The locks that match the argument of `release`.
     locks: ViewHandle,
     pub(super) dialog: RwSignal<Option<TreeDialog>>,
@@ -89,6 +93,7 @@ impl Commands {
             reviews: expect_context(),
             rewind: expect_context(),
             theme: expect_context(),
+            toasts: expect_context(),
             locks,
             dialog: RwSignal::new(None),
         }
@@ -112,6 +117,9 @@ impl Commands {
         if self.router.is_rewound() && !shows_files() {
             offers.push(Offer::new("Go live", Command::GoLive));
         }
+        if let Some(Page::Problem(key)) = self.router.route().map(|route| route.page) {
+            offers.push(Offer::new("Copy report", Command::CopyReport(key)));
+        }
         offers.retain(|offer| matches(&offer.label, query));
 
         offers.extend(rewind_offer(query));
@@ -130,6 +138,7 @@ impl Commands {
                     .open(Timestamp(present.0.saturating_sub(millis).max(0)));
             }
             Command::GoLive => _ = self.rewind.leave(),
+            Command::CopyReport(key) => copy_report(self.router, self.toasts, key),
             Command::SetTheme(theme) => self.theme.set(theme),
             Command::OpenDialog(dialog) => self.dialog.set(Some(dialog)),
             Command::Release { lock, holder } => {

@@ -98,7 +98,7 @@ pub(crate) fn FilterField(
 /// The first row of the page of a filter. A tree also shows the ancestors of its matches.
 fn first_row(event: &web_sys::KeyboardEvent) -> Option<web_sys::Element> {
     let page = closest_target(event, ".page")?;
-    ["[data-row][data-match]", "[data-row], .problem-list a"]
+    ["[data-row][data-match]", "[data-row]"]
         .into_iter()
         .find_map(|selector| page.query_selector(selector).ok()?)
 }

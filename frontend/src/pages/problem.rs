@@ -16,11 +16,13 @@ use zooscope_protocol::{FindingCode, Timestamp, View};
 
 pub(super) use self::banner::problem_banner;
 use self::mute::mute_control;
+pub(crate) use self::parts::copy_report;
 pub(super) use self::parts::queue_cure;
 use self::parts::{
     ProblemMemo, blocked_count, copy_text, cure, page_of, problem_age, problem_name, problem_part,
     problem_subject, problem_summary, report_button, scope_link, scope_page, state_pill,
 };
+use crate::browser::{find_element, set_focus};
 use crate::components::{
     CopyButton, Icon, dynamic, error_state, evidence_links, figure, finding_list, finding_note,
     footnote, guarded_button, icon, level_class, local_and_utc, local_seconds, problem_level,
@@ -37,6 +39,9 @@ pub(super) fn problem_page(key: String) -> AnyView {
     let view = use_view(move || View::Problem {
         key: ProblemKey(key.clone()),
     });
+
+    // The link that has led here is gone.
+    request_animation_frame(|| set_focus(find_element("#main")));
 
     let problem = view.select(|row: &Option<Box<ProblemRow>>| row.as_deref().cloned());
     let error = Memo::new(move |_| {

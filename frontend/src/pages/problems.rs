@@ -233,21 +233,29 @@ fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
 
 fn problem_row(key: String, problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
-    let page = Page::Problem(key.clone());
+    let page = StoredValue::new(Page::Problem(key.clone()));
 
     // The link keeps the filters.
-    let href = move || {
+    let route = move || {
         let mut route = router
             .route()
             .unwrap_or_else(|| router.link(Page::Problems));
-        route.page = page.clone();
-        route.href()
+        route.page = page.get_value();
+        route
+    };
+    let open = move |event: web_sys::KeyboardEvent| {
+        if event.key() == "Enter" && event.target() == event.current_target() {
+            router.navigate(untrack(route));
+        }
     };
 
     view! {
         <div
             class="problem-row"
             role="row"
+            tabindex="-1"
+            data-row=""
+            on:keydown=open
             data-testid="problem-row"
             data-problem=key
             data-code=text_of(problem, |problem| problem.finding.code().to_string())
@@ -255,7 +263,7 @@ fn problem_row(key: String, problem: ProblemMemo) -> AnyView {
         >
             <span role="cell" class="p-state">{state_pill(problem)}</span>
             <span role="cell" class="p-title">
-                <a href=href data-testid="problem-link">{problem_name(problem)}</a>
+                <a href=move || route().href() data-testid="problem-link">{problem_name(problem)}</a>
                 {problem_subject(problem)}
             </span>
             <span role="cell" class="p-culprit">{problem_culprit(problem)}</span>

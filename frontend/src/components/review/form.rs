@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ActionKind;
+use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Confirmation, EffectCode, Work};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{OperationPlanBody, OperationState};
@@ -154,7 +155,10 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
     let ConfirmFields { reason, ticket, .. } = dialog.fields;
 
     let reason_field = NodeRef::new();
-    focus_field_on_mount(reason_field);
+    // A release begins with its options.
+    if dialog.review.read_value().kind() != ActionKind::Release {
+        focus_field_on_mount(reason_field);
+    }
 
     // An approval is valid only for its reason and ticket.
     let is_read_only = move || {

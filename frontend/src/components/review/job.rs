@@ -12,6 +12,7 @@ use zooscope_protocol::{AclEntry, View};
 use super::changes::change_list;
 use super::plan_view::is_folded;
 use super::{Content, Dialog};
+use crate::browser::{find_element, set_focus};
 use crate::components::{
     Icon, button, dialog_section, dynamic, icon, level_mark, path_list, prose, sentences, skeleton,
     warning_list, when,
@@ -67,7 +68,7 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
     let writes_data = transfer.is_some() || work.action == BulkAction::Restore {};
     let znodes = match writes_data {
         true => dialog_section("Changes", change_list(cluster, id)),
-        false => path_list("Selected", &work.selected, work.count),
+        false => path_list("Affected", &work.selected, work.count),
     };
 
     let all_effects = plan.effects.iter().cloned();
@@ -215,7 +216,7 @@ pub(crate) fn job_figures(progress: Memo<Option<BulkProgress>>) -> AnyView {
         <p class="strong" role="status">{dynamic(move || state.get())}</p>
         <progress max=count prop:value=processed aria-label="Progress"></progress>
         <dl class="figures">
-            {figure("Done", "bulk-done", |job| job.done)}
+            {figure("Succeeded", "bulk-done", |job| job.done)}
             {figure("Changed in the meantime", "bulk-changed", |job| job.changed)}
             {when(has_excluded, move || figure("Left out by the plan", "bulk-excluded", |job| job.excluded))}
             {figure("Failed", "bulk-failed", |job| job.failed)}
@@ -254,6 +255,9 @@ fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<BulkState>) -> 
     if matches!(state, Some(BulkState::Running | BulkState::Stopping)) {
         return stop_button(job, state == Some(BulkState::Stopping));
     }
+
+    // The button that had the focus is gone.
+    request_animation_frame(|| set_focus(find_element("dialog [data-testid=plan-close]")));
 
     let has_changes = job.progress.as_ref().is_some_and(|job| job.done > 0);
     let undo = Review::undo_of_job(job.cluster.clone(), job.scope, job.digest);

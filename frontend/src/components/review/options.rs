@@ -7,7 +7,8 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Plan};
 
 use super::Dialog;
-use crate::components::{button, dynamic, level_mark, prose, when};
+use crate::browser::{find_element, set_focus};
+use crate::components::{button, dynamic, focus_field_on_mount, level_mark, prose, when};
 use crate::format::Level;
 use crate::state::{ActionReview, Review, ViewHandle};
 use crate::text;
@@ -51,6 +52,15 @@ pub(super) fn release_options(
         }
     };
 
+    let force_option = NodeRef::new();
+    if !dialog.is_forced.get_untracked() {
+        focus_field_on_mount(force_option);
+    }
+    let force = move |_| {
+        dialog.is_forced.set(true);
+        set_focus(find_element("dialog .sheet-form input:required"));
+    };
+
     view! {
         <div class="release-options" data-testid="plan-options">
             {when(move || is_offered(RemedyKind::Revoke), revoke)}
@@ -60,7 +70,8 @@ pub(super) fn release_options(
                     type="radio"
                     data-testid="plan-option-force"
                     prop:checked=move || dialog.is_forced.get()
-                    on:change=move |_| dialog.is_forced.set(true)
+                    node_ref=force_option
+                    on:change=force
                 />
                 <span class="strong">{text::remedy_title(RemedyKind::Release)}</span>
                 <span class="release-risk">{level_mark(Level::Warn)} " " {dynamic(move || plan.read().as_ref().map(|plan| prose(&risks(plan))))}</span>

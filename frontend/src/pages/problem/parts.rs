@@ -260,21 +260,22 @@ pub(super) fn report_button(problem: ProblemMemo) -> AnyView {
     let toasts = expect_context::<Toasts>();
     let key = text_of(problem, |problem| problem.key.to_string());
 
-    let copy = move || {
-        let cluster = untrack(|| router.cluster());
-        let request = ProblemRequest {
-            key: key.get_untracked(),
-            at: untrack(|| router.route()?.moment()),
-        };
+    let copy = move || copy_report(router, toasts, key.get_untracked());
+    guarded_button("problem-copy-report", "Copy report", || None, copy)
+}
 
-        toasts.run(async move {
-            let markdown = api::problem_markdown(&cluster, &request).await?;
-            copy_text(toasts, &markdown, "Copied the report as Markdown.").await;
-            Ok(())
-        });
+pub(crate) fn copy_report(router: Router, toasts: Toasts, key: String) {
+    let cluster = untrack(|| router.cluster());
+    let request = ProblemRequest {
+        key,
+        at: untrack(|| router.route()?.moment()),
     };
 
-    guarded_button("problem-copy-report", "Copy report", || None, copy)
+    toasts.run(async move {
+        let markdown = api::problem_markdown(&cluster, &request).await?;
+        copy_text(toasts, &markdown, "Copied the report as Markdown.").await;
+        Ok(())
+    });
 }
 
 pub(super) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
