@@ -55,6 +55,10 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
     wait_for_parameter(&browser, "at", false).await;
     browser.find(RESET_ZOOM).await;
 
+    browser.script("history.back()").await;
+    wait_for_parameter(&browser, "zoom", false).await;
+    browser.type_keys("+").await;
+    wait_for_parameter(&browser, "zoom", true).await;
     browser.type_keys("0").await;
     wait_for_parameter(&browser, "zoom", false).await;
     browser.press_key(Key::End).await;

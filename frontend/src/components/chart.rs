@@ -174,8 +174,9 @@ fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
         .filter_map(|series| series.steps.highest());
     let highest = highest.reduce(f64::max);
     let top = scale_top(highest.unwrap_or_default());
-    let scale =
-        [top, top / 2.0, 0.0].map(|value| view! { <span>{panel.unit.format(value)}</span> });
+    // Without data there is no scale.
+    let label = |value| view! { <span>{highest.map(|_| panel.unit.format(value))}</span> };
+    let scale = [top, top / 2.0, 0.0].map(label);
 
     let mut shapes = Vec::new();
     for series in &panel.series {

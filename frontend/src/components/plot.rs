@@ -209,6 +209,10 @@ impl Plot {
             let current = untrack(|| pointed.get().or_else(|| rewind.moment()));
             let current = current.unwrap_or(last).clamp(range.from, range.to);
             let point = |at: Timestamp| pointed.set(Some(at.clamp(first, last)));
+            let pan = |share| {
+                rewind.zoom_to(Some(range.panned(share)));
+                pointed.set(None);
+            };
 
             match event.key().as_str() {
                 _ if has_modifier(&event) => return,
@@ -216,8 +220,8 @@ impl Plot {
                 "ArrowRight" => point(Timestamp(current.0 + step)),
                 "Home" => point(first),
                 "End" => point(last),
-                "PageUp" => rewind.zoom_to(Some(range.panned(-PAN_SHARE))),
-                "PageDown" => rewind.zoom_to(Some(range.panned(PAN_SHARE))),
+                "PageUp" => pan(-PAN_SHARE),
+                "PageDown" => pan(PAN_SHARE),
                 "+" | "=" => rewind.zoom_to(Some(range.zoomed(ZOOM_FACTOR, current))),
                 "-" => rewind.zoom_to(Some(range.zoomed(1.0 / ZOOM_FACTOR, current))),
                 "0" => rewind.zoom_to(None),

@@ -12,8 +12,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::sleep;
 use crate::components::{
-    BarLane, ChartData, ChartMark, Panel, Plot, Series, Unit, chart, dynamic, reset_zoom_button,
-    sparkline, time_shapes, when,
+    BarLane, ChartData, ChartMark, Panel, Plot, Series, Unit, chart, dynamic, sparkline,
+    time_shapes,
 };
 use crate::format::{format_number, or_unknown};
 use crate::router::Router;
@@ -145,19 +145,12 @@ fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
 
 /// Says why the chart is missing or old, or else how to use it.
 fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView {
-    let rewind = expect_context::<Rewind>();
     let note = move || match history.last_error() {
         Some(error) => format!("The history is not available. {}", error.message()),
         None => text::CHART_HINT.to_owned(),
     };
 
-    view! {
-        <p class="chart-note quiet">
-            {dynamic(note)}
-            {when(move || rewind.zoom.read().is_some(), reset_zoom_button)}
-        </p>
-    }
-    .into_any()
+    view! { <p class="chart-note quiet">{dynamic(note)}</p> }.into_any()
 }
 
 fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<QueueHistory> {

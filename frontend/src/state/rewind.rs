@@ -269,8 +269,16 @@ impl Rewind {
         let now = untrack(|| self.clock.present());
         let range = range.map(|range| TimeRange::ending_at(range.to.min(now), range.span_ms()));
 
-        self.router
-            .set_query(ZOOM, &range.map(TimeRange::to_url).unwrap_or_default());
+        let zoom = range.map(TimeRange::to_url).unwrap_or_default();
+        let Some(route) = self.router.route_untracked() else {
+            return;
+        };
+
+        // Back returns to the whole span, not through each step.
+        match self.zoom.get_untracked() {
+            None => self.router.navigate(route.with(ZOOM, &zoom)),
+            Some(_) => self.router.replace(route.with(ZOOM, &zoom)),
+        }
     }
 
     /// The gaps in the range of the chart. Reactive.

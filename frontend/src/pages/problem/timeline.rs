@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemStep, StepKind};
 use zooscope_protocol::{FindingCode, FindingScope, Timestamp};
 
-use crate::components::{ChartMark, path_text};
+use crate::components::{ChartMark, path_text, reset_zoom_button, when};
 use crate::pages::charts::{depth_sparkline, lock_chart, queue_chart, waiter_sparkline};
 use crate::pages::problem::parts::{ProblemMemo, problem_part};
 use crate::state::{Fetch, Rewind, Stream};
@@ -67,6 +67,9 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
         marks.unwrap_or_default()
     });
 
+    // While the page shows the past, the time bar has this button.
+    let can_reset = move || rewind.zoom.read().is_some() && clock.moment.get().is_none();
+
     problem_part(problem, subjects, move |subjects| {
         let has_several = subjects.len() > 1;
 
@@ -80,7 +83,7 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
 
             view! {
                 <section class="panel" data-testid="problem-timeline">
-                    <header class="panel-head"><h2>"Timeline"</h2> <span class="problem-path mono">{name}</span></header>
+                    <header class="panel-head"><h2>"Timeline"</h2> <span class="problem-path mono">{name}</span> <span class="spacer"></span> {when(can_reset, reset_zoom_button)}</header>
                     <div class="panel-body">{chart}</div>
                 </section>
             }
