@@ -144,11 +144,12 @@ impl Report {
             (None, ProblemState::Open) => "still open".to_owned(),
             (None, _) => "not confirmed yet".to_owned(),
         };
+        lines.extend(problem.began.map(|began| format!("Began: {began:#}")));
         lines.extend(problem.since.map(|since| format!("Detected: {since:#}")));
         lines.push(format!("End: {end}"));
 
         let duration = |since: Timestamp| format_duration(since.millis_until(self.period.1));
-        let duration = problem.since.map(duration);
+        let duration = problem.began.map(duration);
         lines.extend(duration.map(|duration| format!("Duration: {duration}")));
         lines.extend(self.blocked_time());
         lines.push(format!("Occurrences: {}", problem.count));

@@ -292,6 +292,10 @@ fn sentence(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> Str
 
     match (state, culprit) {
         (ProblemState::Open, None) => finding.statement.to_string(),
+        // The waiters of a hold that has just ended are not to blame.
+        (ProblemState::Open, Some(culprit)) if role == FindingRole::Wait => {
+            format!("{culprit} Now: {}", finding.statement)
+        }
         (ProblemState::Open, Some(culprit)) => format!("{} Earlier: {culprit}", finding.statement),
         (_, None) => finding.past_sentence(),
         (_, Some(culprit)) if is_wait => culprit,
