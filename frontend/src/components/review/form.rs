@@ -2,7 +2,6 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ActionKind;
-use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Confirmation, EffectCode, Work};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{OperationPlanBody, OperationState};
