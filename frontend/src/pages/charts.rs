@@ -300,7 +300,7 @@ pub(super) fn waiter_sparkline(path: String) -> AnyView {
     let values = move || {
         let waiters = rewind.row(&path).map(|row| rewind.waiters(&row.columns));
         let known = waiters.into_iter().flatten().flatten();
-        known.map(|waiters| waiters.ceil() as u32).collect()
+        known.map(|waiters| waiters.round() as u32).collect()
     };
     sparkline(values).into_any()
 }
