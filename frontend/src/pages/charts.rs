@@ -298,9 +298,8 @@ pub(super) fn waiter_sparkline(path: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
 
     let values = move || {
-        let waiters = rewind.row(&path).map(|row| rewind.waiters(&row.columns));
-        let known = waiters.into_iter().flatten().flatten();
-        known.map(|waiters| waiters.round() as u32).collect()
+        let trend = rewind.row(&path).map(|row| rewind.waiter_trend(&row.columns));
+        trend.unwrap_or_default()
     };
     sparkline(values).into_any()
 }

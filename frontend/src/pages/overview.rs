@@ -114,9 +114,8 @@ fn totals(summary: Memo<Summary>) -> AnyView {
     };
 
     let waiters = sparkline(move || {
-        let waiters = rewind.with_map(|map| rewind.waiters(&map.total));
-        let known = waiters.into_iter().flatten().flatten();
-        known.map(|waiters| waiters.round() as u32).collect()
+        let trend = rewind.with_map(|map| rewind.waiter_trend(&map.total));
+        trend.unwrap_or_default()
     });
 
     view! {

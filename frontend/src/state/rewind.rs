@@ -264,6 +264,16 @@ impl Rewind {
         self.with_chart(waiters).unwrap_or_default()
     }
 
+    /// The rounded averages for a sparkline. Reactive.
+    pub(crate) fn waiter_trend(self, blocked: &[u64]) -> Vec<u32> {
+        let known = self.waiters(blocked).into_iter().flatten();
+        let mut trend: Vec<u32> = known.map(|waiters| waiters.round() as u32).collect();
+
+        // The newest column lacks the seconds that are not saved yet, which would look like a recovery.
+        trend.pop();
+        trend
+    }
+
     /// Zooms all charts of the page. The range never ends in the future. `None` returns to the whole span.
     pub(crate) fn zoom_to(self, range: Option<TimeRange>) {
         let now = untrack(|| self.clock.present());
