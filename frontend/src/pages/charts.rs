@@ -298,7 +298,9 @@ pub(super) fn waiter_sparkline(path: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
 
     let values = move || {
-        let trend = rewind.row(&path).map(|row| rewind.waiter_trend(&row.columns));
+        let trend = rewind
+            .row(&path)
+            .map(|row| rewind.waiter_trend(&row.columns));
         trend.unwrap_or_default()
     };
     sparkline(values).into_any()
