@@ -85,8 +85,8 @@ async fn item_is_added_moved_deleted_and_restored() {
     plan_text(&browser).await;
     check_appearance(&browser, "restore").await;
     confirm_plan(&browser, "deleted by mistake", &head).await;
-    check_appearance(&browser, "restored").await;
     browser.wait_for_text(".toasts", "Restored").await;
+    check_appearance(&browser, "restored").await;
 
     let restored = observer
         .get_data(&format!("{QUEUE}/{head}"))
