@@ -8,8 +8,11 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::ensemble::EnsembleMark;
 
 use crate::browser::has_modifier;
+use crate::components::controls::option_control;
+use crate::components::drag::track_drag;
+use crate::components::live_values::{local_seconds, short_time};
+use crate::components::reactive::dynamic;
 use crate::components::virtual_rows::{Size, observe_size};
-use crate::components::{dynamic, local_seconds, option_control, short_time, track_drag};
 use crate::format::format_duration;
 use crate::router::SPAN;
 use crate::state::{CHART_SPANS, Rewind, utc_offset_minutes};
