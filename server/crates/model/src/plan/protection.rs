@@ -4,6 +4,7 @@ use std::iter::successors;
 
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::ZnodeRefusal;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::protection::{DirectoryKind, Protection, RecipeDirectory};
 use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 
@@ -44,7 +45,11 @@ pub fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<Warni
     }
 
     let Some(owner) = owner else {
-        return Ok(Vec::new());
+        let neighbour = state.catalog.systems.neighbour(znode);
+        let system = neighbour.map(|system| Verbatim::new(system.name));
+        return Ok(Vec::from_iter(
+            system.map(|system| Warning::BesideSystem { system }),
+        ));
     };
     if owner.has_own_actions() {
         let refusal = ZnodeRefusal::MemberOfRecipe {

@@ -81,6 +81,8 @@ pub(crate) struct System {
     children: &'static [&'static str],
     /// Whether it owns only `children` at any other root, too. Otherwise it owns the root with everything below it.
     shares_root: bool,
+    /// The siblings of the root that it owns, too.
+    beside: &'static [&'static str],
     /// Why its znodes must not be changed and what to do instead, as sentences.
     pub(crate) cure: &'static str,
     /// Its locks and queues with their directories, in the order in which they are tried.
@@ -144,6 +146,7 @@ impl System {
         signatures: &[],
         children: &[],
         shares_root: false,
+        beside: &[],
         cure: "",
         recipes: &[],
         leaderships: &[],

@@ -102,6 +102,10 @@ fact!(
         Protection {
             protection: Protection,
         },
+        /// A system is at `/`, and the znode is in none of its known subtrees.
+        BesideSystem {
+            system: Verbatim,
+        },
         UsedByClients {
             owner: RecipeDirectory,
         },

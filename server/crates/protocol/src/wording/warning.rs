@@ -54,6 +54,7 @@ impl Wording for Warning {
             Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
             Self::ProcessedAgain { reason } => processed_again(reason.text()),
             Self::Protection { protection } => protection.sentence(),
+            Self::BesideSystem { system } => format!("{} keeps its data at the top of this tree, and this znode may be part of it.", system.text()),
             Self::UsedByClients { owner } => format!("Clients of {} may depend on this znode.", owner.phrase()),
             Self::ContainsRecipes { named, more, change } => contains_recipes(named, *more, *change),
             Self::ContainsEphemerals { count, owners, more_owners } => ephemerals(*count, owners, *more_owners),

@@ -16,9 +16,11 @@ pub(super) const SYSTEM: System = System {
             Mark::at("underreplication/locks"),
         ],
     ],
+    // The metadata of the ledgers is in directories that are named by the first digits of their ids.
     children: &[
-        "LAYOUT",
+        "0*",
         "INSTANCEID",
+        "LAYOUT",
         "available",
         "cookies",
         "idgen",

@@ -1,4 +1,5 @@
-//! ClickHouse. Each replicated table is a root, and so is the queue of distributed DDL, because their paths are separate settings.
+//! ClickHouse. Each replicated table, Replicated database and KeeperMap table is a root, and so is the queue of distributed DDL,
+//! because their paths are separate settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,19 +21,34 @@ pub(super) const SYSTEM: System = System {
         &[Mark::with("replicas/*/queue/queue-*", is_entry)],
         &[Mark::at("leader_election/leader_election-*")],
         &[Mark::with("query-*", is_query)],
+        &[Mark::at("max_log_ptr"), Mark::at("logs_to_keep")],
+        &[Mark::with("metadata", is_keeper_map)],
     ],
     children: &[
+        "alter_partition_version",
+        "async_blocks",
         "block_numbers",
         "blocks",
         "columns",
+        "counter",
+        "data",
+        "deduplication_hashes",
         "leader_election",
+        "lightweight_updates",
         "log",
+        "logs_to_keep",
+        "lost_part_count",
+        "max_log_ptr",
         "metadata",
         "mutations",
+        "nonincrement_block_numbers",
+        "part_moves_shard",
+        "pinned_part_uuids",
+        "query-*",
         "quorum",
         "replicas",
+        "table_shared_id",
         "temp",
-        "query-*",
     ],
     cure: "It belongs to ClickHouse: a change here can make a table read-only or let its replicas diverge. Use SYSTEM RESTART \
            REPLICA, SYSTEM RESTORE REPLICA or SYSTEM DROP REPLICA.",
@@ -91,6 +107,12 @@ const CLICKHOUSE_ELECTION: Recipe = Recipe {
 
 fn is_entry(_: &str, znode: &Znode) -> bool {
     znode.data().starts_with(b"format version: ")
+}
+
+fn is_keeper_map(_: &str, znode: &Znode) -> bool {
+    znode
+        .data()
+        .starts_with(b"KeeperMap metadata format version: ")
 }
 
 fn is_query(_: &str, znode: &Znode) -> bool {

@@ -1,4 +1,5 @@
-//! Apache Dubbo. Each interface is a root. A provider with `dynamic=false` registers with a persistent znode.
+//! Apache Dubbo. Each interface is a root, and so is the parent of `mapping`, which names the applications that provide an interface.
+//! A provider with `dynamic=false` registers with a persistent znode.
 
 use super::{Evidence, Mark, System};
 use crate::members::MemberKind;
@@ -11,8 +12,15 @@ pub(super) const SYSTEM: System = System {
     signatures: &[
         &[Mark::with("providers/*", is_url)],
         &[Mark::with("consumers/*", is_url)],
+        &[Mark::with("mapping/*", is_mapping)],
     ],
-    children: &["configurators", "consumers", "providers", "routers"],
+    children: &[
+        "configurators",
+        "consumers",
+        "mapping",
+        "providers",
+        "routers",
+    ],
     cure: "It belongs to Dubbo's registry, from which consumers learn whom to call. Disable or remove the provider in Dubbo Admin.",
     recipes: &[
         ("providers", &DUBBO_REGISTRY),
@@ -34,4 +42,15 @@ const DUBBO_REGISTRY: Recipe = Recipe {
 
 fn is_url(name: &str, _: &Znode) -> bool {
     name.contains("%3A%2F%2F")
+}
+
+/// The name is a Java interface with its package, and the data a list of applications.
+fn is_mapping(name: &str, znode: &Znode) -> bool {
+    let is_class = |class: &str| class.starts_with(|first: char| first.is_ascii_uppercase());
+    let is_listed = |byte: &u8| byte.is_ascii_alphanumeric() || b",-_.".contains(byte);
+
+    name.matches('.').count() >= 2
+        && name.rsplit('.').next().is_some_and(is_class)
+        && !znode.data().is_empty()
+        && znode.data().iter().all(is_listed)
 }

@@ -20,6 +20,7 @@ pub(super) const SYSTEM: System = System {
         &[Mark::at("leaderlatch"), Mark::at("leader")],
     ],
     children: &[
+        "applications",
         "checkpoint-counter",
         "checkpoints",
         "execution-plans",

@@ -18,6 +18,7 @@ pub(super) const SYSTEM: System = System {
         "IDEALSTATES",
         "INSTANCES",
         "LIVEINSTANCES",
+        "LOCK",
         "PROPERTYSTORE",
         "STATEMODELDEFS",
     ],

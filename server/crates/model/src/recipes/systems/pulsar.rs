@@ -9,15 +9,19 @@ pub(super) const SYSTEM: System = System {
     signatures: &[
         &[Mark::at("loadbalance/brokers")],
         &[Mark::at("loadbalance/leader")],
+        // The directory of the brokers is a container, which ZooKeeper deletes after the last broker (4.0.7).
+        &[Mark::at("managed-ledgers"), Mark::at("admin/clusters")],
     ],
     children: &[
         "admin",
+        "bookies",
         "counters",
         "loadbalance",
         "managed-ledgers",
         "namespace",
         "pulsar",
         "schemas",
+        "stream",
     ],
     cure: "It belongs to Pulsar: a topic without its metadata is lost. Use `pulsar-admin`.",
     recipes: &[("loadbalance/leader", &PULSAR_LEADER)],

@@ -26,6 +26,11 @@ struct Anchors(Vec<Vec<Anchor>>);
 static ALL_MARKS: LazyLock<Anchors> = LazyLock::new(|| Anchors::of_marks(usize::MAX));
 static FIRST_MARKS: LazyLock<Anchors> = LazyLock::new(|| Anchors::of_marks(1));
 
+static NAMES_BESIDE: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let names = SYSTEMS.iter().flat_map(|system| system.beside);
+    names.copied().collect()
+});
+
 impl Anchors {
     fn of_marks(per_signature: usize) -> Self {
         let mut by_byte: Vec<Vec<Anchor>> = (0..=u8::MAX).map(|_| Vec::new()).collect();
@@ -73,7 +78,7 @@ impl SystemRoots {
         }
     }
 
-    /// Returns the paths at which a system has appeared or disappeared.
+    /// Returns the subtrees in which a system has appeared or disappeared.
     pub(crate) fn update(
         &mut self,
         tree: &Tree,
@@ -94,7 +99,8 @@ impl SystemRoots {
             if let Ok(root) = ZnodePath::parse(root)
                 && self.examine(&root, tree.get(&root), system)
             {
-                changed.insert(root);
+                let has_siblings = !SYSTEMS[system].beside.is_empty();
+                changed.insert(root.parent().filter(|_| has_siblings).unwrap_or(root));
             }
         }
         changed
@@ -154,7 +160,32 @@ impl SystemRoots {
             let is_own = |child: &&str| pattern::matches_name(child, name);
             (!system.shares_root && !root.is_root()) || system.children.iter().any(is_own)
         });
-        owner.map(|(.., system)| system)
+        owner
+            .map(|(.., system)| system)
+            .or_else(|| self.owner_beside(path))
+    }
+
+    fn owner_beside(&self, path: &ZnodePath) -> Option<&'static System> {
+        let mut named = splits(path).filter_map(|(parent, below)| {
+            let name = pattern::segments(below).next()?;
+            NAMES_BESIDE.contains(&name).then_some((parent, name))
+        });
+
+        named.find_map(|(parent, name)| {
+            let parent = ZnodePath::parse(parent).ok()?;
+            let is_sibling = |root: &ZnodePath| root.depth() == parent.depth() + 1;
+            let mut roots = self.within(&parent);
+            let found =
+                roots.find(|(root, system)| system.beside.contains(&name) && is_sibling(root));
+            found.map(|(_, system)| system)
+        })
+    }
+
+    /// A system at `/` that would own this path at any other root. Its list of children may be incomplete.
+    pub(crate) fn neighbour(&self, path: &ZnodePath) -> Option<&'static System> {
+        let at_top = self.0.get(&ZnodePath::root())?.iter();
+        let mut systems = at_top.map(|system| SYSTEMS[*system]);
+        systems.find(|system| !system.shares_root && self.owner(path).is_none())
     }
 
     /// The recipes that systems have at a path.

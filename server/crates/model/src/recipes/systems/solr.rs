@@ -25,6 +25,7 @@ pub(super) const SYSTEM: System = System {
         "clusterstate.json",
         "collections",
         "configs",
+        "distributedapi",
         "live_nodes",
         "node_roles",
         "overseer",

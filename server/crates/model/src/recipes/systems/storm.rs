@@ -17,11 +17,13 @@ pub(super) const SYSTEM: System = System {
     ],
     children: &[
         "assignments",
+        "backpressure",
         "blobstore",
         "credentials",
         "errors",
         "leader-info",
         "leader-lock",
+        "logconfigs",
         "nimbuses",
         "storms",
         "supervisors",

@@ -1,21 +1,28 @@
-//! The state store of YARN's resource manager. The root is `yarn.resourcemanager.zk-state-store.parent-path`.
+//! YARN's resource manager. One root is `yarn.resourcemanager.zk-state-store.parent-path`, another the parent of its elections.
 
 use zooscope_protocol::{LockKind, LockMode};
 
 use super::{Evidence, Mark, System};
 use crate::holders::HolderRule;
+use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "YARN",
     version: "3.2",
     evidence: Evidence::Read,
-    signatures: &[&[Mark::at("ZKRMStateRoot")]],
-    children: &["ZKRMStateRoot"],
+    signatures: &[
+        &[Mark::at("ZKRMStateRoot")],
+        &[Mark::at("yarn-leader-election")],
+    ],
+    children: &["ZKRMStateRoot", "yarn-leader-election"],
     shares_root: true,
     cure: "It belongs to YARN's resource manager, which recovers its applications from it. Use `yarn resourcemanager \
            -remove-application-from-state-store`.",
-    recipes: &[("ZKRMStateRoot/RM_ZK_FENCING_LOCK", &YARN_FENCING_LOCK)],
+    recipes: &[
+        ("ZKRMStateRoot/RM_ZK_FENCING_LOCK", &YARN_FENCING_LOCK),
+        ("yarn-leader-election/*", &YARN_LATCH),
+    ],
     ..System::DEFAULT
 };
 
@@ -32,6 +39,19 @@ const YARN_FENCING_LOCK: Recipe = Recipe {
     protection: Some(
         "YARN's resource manager creates and deletes this znode in one transaction. While it exists, no state is stored. Look at the resource \
          manager's log first.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// The elector of `yarn.resourcemanager.ha.curator-leader-elector.enabled`. The default elector is Hadoop's. Observed with 3.4.2: after
+/// the leader's znode was deleted, both resource managers were active.
+const YARN_LATCH: Recipe = Recipe {
+    names: &["yarn.CuratorBasedElectorService", "curator.LeaderLatch"],
+    structure: Structure::election(MemberKind::CuratorLatch),
+    layout: "`yarn-leader-election/<cluster>/_c_<uuid>-latch-<seq>` ephemeral: the lowest number is active.",
+    protection: Some(
+        "It elects YARN's active resource manager, which does not notice that its znode is deleted: two would be active. Restart the \
+         active one instead.",
     ),
     ..Recipe::DEFAULT
 };

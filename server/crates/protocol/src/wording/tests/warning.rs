@@ -135,6 +135,9 @@ fn item_warnings() -> Vec<Warning> {
         Warning::LockPathUnknown,
         Warning::UnknownConsumers,
         Warning::LockMayBeReused,
+        Warning::BesideSystem {
+            system: Verbatim::new("Solr"),
+        },
         Warning::ItemConsumed { restored: false },
         Warning::ItemConsumed { restored: true },
         Warning::ProcessedAgain { reason: excerpt() },
