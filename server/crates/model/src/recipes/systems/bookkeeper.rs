@@ -34,13 +34,15 @@ pub(super) const SYSTEM: System = System {
     ..System::DEFAULT
 };
 
-/// BookKeeper 4.x, `AuditorElector`: `<ledgers>/underreplication/auditorelection`. The data is the bookie.
+/// BookKeeper 4.x, `AuditorElector`: `<ledgers>/underreplication/auditorelection`. The data is the bookie. Two auditors were observed
+/// with 4.18.2.
 const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     names: &["bookkeeper.AuditorElector"],
     structure: Structure::election(MemberKind::BookkeeperVote),
     layout: "`auditorelection/V_<seq>` ephemeral: the lowest number is the auditor.",
     protection: Some(
-        "It elects the auditor of BookKeeper. It is not known how a bookie reacts if its vote is deleted. Restart its autorecovery instead.",
+        "It elects the auditor of BookKeeper. If its vote is deleted, the old auditor goes on beside the new one. Restart its autorecovery \
+         instead.",
     ),
     ..Recipe::DEFAULT
 };

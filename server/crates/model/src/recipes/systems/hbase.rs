@@ -60,12 +60,14 @@ const HBASE_TABLE_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `ActiveMasterManager`. Masters on standby are in `backup-masters`.
+/// `ActiveMasterManager`. Masters on standby are in `backup-masters`. Observed with 2.6.4 on a local file system: 78 s after the deletion,
+/// both masters ran their procedure workers.
 const HBASE_MASTER: Recipe = Recipe {
     names: &["hbase.ActiveMasterManager"],
     layout: "`master` ephemeral beside `hbaseid`: its creator is active.",
     protection: Some(
-        "Its owner is the active master of HBase, which stops itself if this znode is deleted. Stop the master instead.",
+        "Its owner is the active master of HBase, which goes on if this znode is deleted, while a backup master takes over, too. Stop the master \
+         instead.",
     ),
     ..LEADER_ZNODE
 };

@@ -31,8 +31,8 @@ const NIFI_LEADER: Recipe = Recipe {
     structure: Structure::election(MemberKind::CuratorLock),
     layout: "`leaders/<role>/_c_<uuid>-lock-<seq>` ephemeral: the lowest number has the role.",
     protection: Some(
-        "It elects a node for a role in NiFi, which would not notice that its znode is deleted: two nodes would have the role. Disconnect that \
-         node in NiFi instead.",
+        "It elects a node for a role in NiFi, whose source lets that node step down within five seconds if its znode is deleted. This was not \
+         tried. Disconnect that node in NiFi instead.",
     ),
     ..Recipe::DEFAULT
 };
