@@ -100,6 +100,8 @@ static RECIPES: &[&Recipe] = &[
     &zookeeper::DOCUMENTED_LOCK_OF_NUMBERS,
     &zookeeper::DOCUMENTED_ELECTION,
     &zookeeper::DOCUMENTED_ELECTION_OF_NUMBERS,
+    &curator::DUBBO_INSTANCES,
+    &curator::SPRING_CLOUD_INSTANCES,
     &curator::GROUP_MEMBER,
 ];
 
@@ -185,6 +187,12 @@ const LEADER_ZNODE: Recipe = Recipe {
         },
     ),
     matches: |directory| !directory.znode.is_persistent(),
+    ..Recipe::DEFAULT
+};
+
+/// The defaults of directories in which each running member has an ephemeral znode with a name of its own.
+const REGISTRY: Recipe = Recipe {
+    structure: Structure::group(MemberKind::Ephemeral),
     ..Recipe::DEFAULT
 };
 

@@ -2,6 +2,8 @@
 //!
 //! A znode that the console may not read has no data, and often no stat. Its name alone decides then.
 
+use std::net::IpAddr;
+
 use zooscope_protocol::{Item, LockMode, SessionId, ZnodePath};
 
 use super::sequence;
@@ -387,6 +389,11 @@ impl NamedZnode<'_> {
             return self.unnumbered_member(MemberKind::LedgerLock);
         }
 
+        // The start time of an HBase server can end in digits that look like a sequence number.
+        if hbase_server(self.name).is_some() {
+            return None;
+        }
+
         let (label, number) = sequence::split(self.name)?;
         if let Some((_, lifetime, kind, mode)) =
             KNOWN_PREFIXES.iter().find(|(prefix, ..)| *prefix == label)
@@ -435,8 +442,8 @@ impl NamedZnode<'_> {
         }
 
         self.session?;
-        // In a Curator double barrier, each participant stores its address. A uuid with JSON is a service.
-        let is_participant = is_uuid(self.name) && !self.znode.data().starts_with(b"{");
+        // In a Curator double barrier, each participant stores its address. A uuid with other data is a member of a registry.
+        let is_participant = is_uuid(self.name) && is_default_of_curator(self.znode.data());
         let kind = if is_participant {
             MemberKind::CuratorParticipant
         } else {
@@ -444,6 +451,19 @@ impl NamedZnode<'_> {
         };
         self.unnumbered_member(kind)
     }
+}
+
+/// Curator writes the address of its host into a znode without data, unless the program has switched that off.
+pub(super) fn is_default_of_curator(data: &[u8]) -> bool {
+    data.is_empty() || str::from_utf8(data).is_ok_and(|text| text.parse::<IpAddr>().is_ok())
+}
+
+/// The host and the port in `<host>,<port>,<start in milliseconds>`.
+pub(super) fn hbase_server(name: &str) -> Option<(&str, u16)> {
+    let (host, rest) = name.split_once(',')?;
+    let (port, start) = rest.split_once(',')?;
+    start.parse::<u64>().ok()?;
+    Some((host, port.parse().ok()?))
 }
 
 /// Labels that contain the owner of the znode: `x-<session>-` and `<session>-<node>-n_`.

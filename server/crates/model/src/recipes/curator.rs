@@ -178,6 +178,44 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     ..super::DOUBLE_BARRIER
 };
 
+/// Dubbo 3.3.6 registers each provider with Curator's `ServiceDiscovery`, and its consumers follow that list. The parent is `/services`, or
+/// the group of the registry.
+pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
+    names: &["dubbo.ServiceDiscovery", "curator.ServiceDiscovery"],
+    layout: "`<application>/<host>:<port>` ephemeral, with JSON that names a class of Dubbo.",
+    protection: Some(
+        "A Dubbo provider whose znode is deleted gets no more calls. Stop its process instead.",
+    ),
+    matches: |directory| {
+        has_payload(
+            directory,
+            "\"org.apache.dubbo.registry.zookeeper.ZookeeperInstance\"",
+        )
+    },
+    ..super::REGISTRY
+};
+
+/// Spring Cloud Zookeeper 5.0.1.
+pub(super) const SPRING_CLOUD_INSTANCES: Recipe = Recipe {
+    names: &["spring-cloud.ServiceRegistry", "curator.ServiceDiscovery"],
+    layout: "`<application>/<id>` ephemeral, with JSON that names a class of Spring Cloud.",
+    protection: Some(
+        "An instance of Spring Cloud whose znode is deleted is no longer discovered, and does not register again. Stop its process instead.",
+    ),
+    matches: |directory| {
+        has_payload(
+            directory,
+            "\"org.springframework.cloud.zookeeper.discovery.ZookeeperInstance\"",
+        )
+    },
+    ..super::REGISTRY
+};
+
+fn has_payload(directory: &Directory<'_>, class: &str) -> bool {
+    let first = directory.first_member(MemberKind::Ephemeral);
+    first.is_some_and(|member| member.data_contains(class))
+}
+
 /// `GroupMember`, and any other group of services. The program chooses ids and payloads, and nothing else marks a group.
 ///
 /// OpenStack's tooz (9.2) keeps the election of a group beside its members, as a kazoo lock in `leader`. Curator's `PersistentNode` has

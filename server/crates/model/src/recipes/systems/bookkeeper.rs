@@ -2,7 +2,7 @@
 
 use super::{Evidence, Mark, System};
 use crate::members::MemberKind;
-use crate::recipes::{Recipe, Structure};
+use crate::recipes::{REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "BookKeeper",
@@ -30,6 +30,8 @@ pub(super) const SYSTEM: System = System {
     recipes: &[
         ("underreplication/auditorelection", &BOOKKEEPER_AUDITOR),
         ("underreplication/locks", &BOOKKEEPER_LEDGER_LOCKS),
+        ("available", &BOOKIES),
+        ("available/readonly", &BOOKIES),
     ],
     ..System::DEFAULT
 };
@@ -58,4 +60,10 @@ const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
          `bookkeeper shell` instead.",
     ),
     ..Recipe::DEFAULT
+};
+
+const BOOKIES: Recipe = Recipe {
+    names: &["bookkeeper.Bookies"],
+    layout: "`available/<bookie>` ephemeral, or `available/readonly/<bookie>` if it takes no writes.",
+    ..REGISTRY
 };

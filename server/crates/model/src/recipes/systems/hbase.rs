@@ -2,7 +2,7 @@
 
 use super::{Evidence, Leadership, Mark, System};
 use crate::members::MemberKind;
-use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
+use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "HBase",
@@ -37,6 +37,7 @@ pub(super) const SYSTEM: System = System {
         ("table-lock/*", &HBASE_TABLE_LOCK),
         ("master", &HBASE_MASTER),
         ("rs", &HBASE_REGION_SERVERS),
+        ("backup-masters", &HBASE_BACKUP_MASTERS),
     ],
     leaderships: &[Leadership {
         role: "active master",
@@ -80,4 +81,10 @@ const HBASE_REGION_SERVERS: Recipe = Recipe {
         "If the znode of a region server is deleted, HBase considers the server dead and moves its regions. Stop the server instead.",
     ),
     ..Recipe::DEFAULT
+};
+
+const HBASE_BACKUP_MASTERS: Recipe = Recipe {
+    names: &["hbase.BackupMasters"],
+    layout: "`backup-masters/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
+    ..REGISTRY
 };

@@ -1,7 +1,7 @@
 //! Apache Pulsar. The root is the chroot of its metadata store, often `/`.
 
 use super::{Evidence, Leadership, Mark, System};
-use crate::recipes::{LEADER_ZNODE, Recipe};
+use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe};
 
 pub(super) const SYSTEM: System = System {
     name: "Pulsar",
@@ -24,7 +24,13 @@ pub(super) const SYSTEM: System = System {
         "stream",
     ],
     cure: "It belongs to Pulsar: a topic without its metadata is lost. Use `pulsar-admin`.",
-    recipes: &[("loadbalance/leader", &PULSAR_LEADER)],
+    recipes: &[
+        ("loadbalance/leader", &PULSAR_LEADER),
+        ("loadbalance/extension/leader", &PULSAR_LEADER),
+        ("loadbalance/brokers", &BROKERS),
+        ("namespace/*/*", &BUNDLES),
+        ("namespace/*/*/*", &BUNDLES),
+    ],
     leaderships: &[Leadership {
         role: "leading broker",
         members: &["loadbalance/brokers/*"],
@@ -39,9 +45,21 @@ pub(super) const SYSTEM: System = System {
 /// The leader of Pulsar's load balancer.
 const PULSAR_LEADER: Recipe = Recipe {
     names: &["pulsar.LeaderElectionService"],
-    layout: "`loadbalance/leader` ephemeral, with the address as JSON: its creator leads.",
+    layout: "`loadbalance/leader` or `loadbalance/extension/leader` ephemeral, with the address as JSON: its creator leads.",
     protection: Some(
         "Its owner is the broker that balances Pulsar's load. Restart that broker instead.",
     ),
     ..LEADER_ZNODE
+};
+
+const BROKERS: Recipe = Recipe {
+    names: &["pulsar.Brokers"],
+    layout: "`loadbalance/brokers/<host>:<port>` ephemeral.",
+    ..REGISTRY
+};
+
+const BUNDLES: Recipe = Recipe {
+    names: &["pulsar.Bundles"],
+    layout: "`namespace/<tenant>/<namespace>/<range>` ephemeral: its creator serves the topics of that bundle.",
+    ..REGISTRY
 };

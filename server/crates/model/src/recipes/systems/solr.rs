@@ -4,7 +4,7 @@ use zooscope_protocol::QueueKind;
 
 use super::{Evidence, Leadership, Mark, Publication, System};
 use crate::members::{Directory, MemberKind};
-use crate::recipes::{QueueLayout, Recipe, Structure};
+use crate::recipes::{QueueLayout, REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "Solr",
@@ -39,6 +39,8 @@ pub(super) const SYSTEM: System = System {
         ("collections/*/leader_elect/*/election", &SOLR_ELECTION),
         ("overseer/*", &SOLR_TASK_QUEUE),
         ("overseer/*", &SOLR_STATE_QUEUE),
+        ("live_nodes", &LIVE_NODES),
+        ("node_roles/*/*", &NODE_ROLES),
     ],
     leaderships: &[
         Leadership {
@@ -122,3 +124,15 @@ fn is_task_queue(directory: &Directory<'_>) -> bool {
     directory.members(MemberKind::SolrResponse).is_some()
         || directory.path.name() == "collection-queue-work"
 }
+
+const LIVE_NODES: Recipe = Recipe {
+    names: &["solr.LiveNodes"],
+    layout: "`live_nodes/<host>:<port>_solr` ephemeral.",
+    ..REGISTRY
+};
+
+const NODE_ROLES: Recipe = Recipe {
+    names: &["solr.NodeRoles"],
+    layout: "`node_roles/<role>/<mode>/<node>` ephemeral.",
+    ..REGISTRY
+};

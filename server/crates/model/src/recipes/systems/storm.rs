@@ -4,7 +4,7 @@ use zooscope_protocol::Confidence;
 
 use super::{Evidence, Leadership, Mark, System};
 use crate::members::MemberKind;
-use crate::recipes::{Recipe, Structure};
+use crate::recipes::{REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "Storm",
@@ -30,7 +30,11 @@ pub(super) const SYSTEM: System = System {
         "workerbeats",
     ],
     cure: "It belongs to Storm, which keeps its topologies and their assignments here. Use `storm kill` or `storm rebalance`.",
-    recipes: &[("leader-lock", &STORM_LEADER)],
+    recipes: &[
+        ("leader-lock", &STORM_LEADER),
+        ("nimbuses", &NIMBUSES),
+        ("supervisors", &SUPERVISORS),
+    ],
     leaderships: &[Leadership {
         role: "leading Nimbus",
         members: &["nimbuses/*", "supervisors/*"],
@@ -61,4 +65,16 @@ pub(in crate::recipes) const STORM_LEADER_BY_NAME: Recipe = Recipe {
     protection: None,
     directory: &["leader-lock"],
     ..STORM_LEADER
+};
+
+const NIMBUSES: Recipe = Recipe {
+    names: &["storm.Nimbuses"],
+    layout: "`nimbuses/<host>` ephemeral.",
+    ..REGISTRY
+};
+
+const SUPERVISORS: Recipe = Recipe {
+    names: &["storm.Supervisors"],
+    layout: "`supervisors/<uuid>-<address>` ephemeral.",
+    ..REGISTRY
 };

@@ -23,7 +23,7 @@ pub(super) const SYSTEM: System = System {
     ],
     shares_root: true,
     cure: "It belongs to Vitess' topology, by which queries are routed. Use `vtctldclient`.",
-    recipes: &[("locks", &VITESS_LOCK)],
+    recipes: &[("locks", &VITESS_LOCK), ("elections/*", &VITESS_ELECTION)],
     ..System::DEFAULT
 };
 
@@ -36,6 +36,13 @@ const VITESS_LOCK: Recipe = Recipe {
         "It protects Vitess' topology while a command changes it: without it two commands could change it at once. End the command that holds \
          it instead.",
     ),
+    ..Recipe::DEFAULT
+};
+
+const VITESS_ELECTION: Recipe = Recipe {
+    names: &["vitess.LeaderParticipation"],
+    structure: Structure::election(MemberKind::BareLock),
+    layout: "`elections/<name>/<seq>` ephemeral: the lowest number leads.",
     ..Recipe::DEFAULT
 };
 
