@@ -1,19 +1,24 @@
 //! Decodes a printable client name from the data of a contender.
 
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use zooscope_protocol::Step;
 
+use super::names::{hbase_server, is_default_of_curator, is_uuid};
 use super::{MemberKind, protobuf};
 
 const MAX_CHARS: usize = 200;
 
 /// The JSON fields that identify a client. The first that exists is used. `holder`: kazoo 2.11, `NonBlockingLease`. `pid`: Mesos,
-/// `MasterInfo` (`master@10.0.0.1:5050`). `serviceUrl`: Pulsar. `HostName`: Vitess. `id`: Helix. The rest is common in service registries.
-const JSON_FIELDS: [&str; 10] = [
+/// `MasterInfo` (`master@10.0.0.1:5050`). `brokerId`, `serviceUrl` and `httpUrl`: Pulsar. `HostName`: Vitess. `id`: Helix. The rest is
+/// common in service registries.
+const JSON_FIELDS: [&str; 12] = [
     "holder",
     "holderIdentity",
     "pid",
+    "brokerId",
     "serviceUrl",
+    "httpUrl",
     "HostName",
     "hostname",
     "address",
@@ -36,6 +41,17 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         MemberKind::HiveLock => {
             return hive_client(as_text(data)?).as_deref().and_then(displayable);
         }
+        // `TSERV_CLIENT=host:9997` for a tablet server.
+        MemberKind::AccumuloLock => return displayable(as_text(data)?.rsplit('=').next()?),
+        MemberKind::BookkeeperVote => {
+            let text = as_text(data)?;
+            return displayable(text.split('"').nth(1).unwrap_or(text));
+        }
+        MemberKind::Ephemeral => {
+            if let Some(process) = process_in_name(name).filter(|_| !is_plain_name(data)) {
+                return displayable(&process);
+            }
+        }
         _ => {}
     }
 
@@ -57,6 +73,58 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         Some(inner) => displayable(&inner),
         None => displayable(text),
     }
+}
+
+/// Whether data is one line that its program chose as a name.
+fn is_plain_name(data: &[u8]) -> bool {
+    let is_name = |text: &str| !text.trim().contains(char::is_control) && !is_json_object(text);
+    as_text(data).is_some_and(is_name) && !is_default_of_curator(data)
+}
+
+/// The process that the name of a registration tells.
+fn process_in_name(name: &str) -> Option<String> {
+    if let Some((host, port)) = hbase_server(name) {
+        return Some(format!("{host}:{port}"));
+    }
+    if let Some(process) = process_in_url(name) {
+        return Some(process);
+    }
+
+    // A supervisor of Storm.
+    let after_uuid = name
+        .split_at_checked(36)
+        .filter(|(start, _)| is_uuid(start));
+    if let Some(address) = after_uuid.and_then(|(_, rest)| rest.strip_prefix('-')) {
+        return Some(address.to_owned());
+    }
+
+    // Solr appends `_solr` to the port. ElasticJob has `<address>@-@<process>`.
+    let port = name
+        .rsplit_once(':')
+        .and_then(|(_, rest)| rest.split('_').next());
+    let has_port = port.is_some_and(|port| port.parse::<u16>().is_ok());
+    (has_port || name.contains("@-@")).then(|| name.to_owned())
+}
+
+/// The application and the address in an encoded URL, as in Dubbo 3.3.6. A consumer has no port, but a process id.
+fn process_in_url(name: &str) -> Option<String> {
+    let url = percent_decode_str(name).decode_utf8().ok()?;
+    let (_, rest) = url.split_once("://")?;
+    let authority = rest.split(['/', '?']).next()?;
+    // The part before `@` may be a password.
+    let address = authority.rsplit('@').next()?;
+
+    let query = rest.split_once('?').map_or("", |(_, query)| query);
+    let parameter = |key: &str| query.split('&').find_map(|pair| pair.strip_prefix(key));
+    let process = match parameter("pid=").filter(|_| !address.contains(':')) {
+        Some(pid) => format!("{address}, process {pid}"),
+        None => address.to_owned(),
+    };
+
+    Some(match parameter("application=") {
+        Some(application) => format!("{application} ({process})"),
+        None => process,
+    })
 }
 
 /// Also true for the beginning of an object, because long data is truncated.
@@ -87,23 +155,43 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     if json.get("conn_url").is_some() {
         return Some(name.to_owned());
     }
-    // A broker of Kafka, whose znode has its id.
-    if let (Some(host), Some(port)) = (
-        field(&json, "host"),
-        json.get("port").and_then(Value::as_i64),
-    ) {
-        return Some(format!("{name} ({host}:{port})"));
+    // A broker of Kafka, whose znode has its id. Without a plain listener it has only `endpoints`.
+    let port = json.get("port").and_then(Value::as_u64);
+    let host_and_port = |key| Some(format!("{}:{}", field(&json, key)?, port?));
+    let endpoint = || {
+        Some(
+            json.pointer("/endpoints/0")?
+                .as_str()?
+                .split_once("://")?
+                .1
+                .to_owned(),
+        )
+    };
+    if let Some(address) = host_and_port("host").or_else(endpoint) {
+        return Some(format!("{name} ({address})"));
+    }
+    // Curator's `ServiceDiscovery`, whose `name` is that of the whole group.
+    if let Some(address) = host_and_port("address") {
+        return Some(address);
+    }
+    // helix-lock, whose `id` is a constant.
+    if let Some(owner) = json.pointer("/simpleFields/OWNER").and_then(Value::as_str) {
+        return Some(owner.to_owned());
     }
 
     let Some(client) = JSON_FIELDS.iter().find_map(|key| field(&json, key)) else {
         return json_texts(&json);
     };
-    Some(
-        match field(&json, "UserName").filter(|_| json.get("HostName").is_some()) {
-            Some(user) => format!("{user}@{client}"),
-            None => client.to_owned(),
-        },
-    )
+
+    // In Vitess, only the action tells two commands on one host apart.
+    let vitess_field = |key| field(&json, key).filter(|_| json.get("HostName").is_some());
+    let user = vitess_field("UserName").map(|user| format!("{user}@"));
+    let action = vitess_field("Action").map(|action| format!(": {action}"));
+    Some(format!(
+        "{}{client}{}",
+        user.unwrap_or_default(),
+        action.unwrap_or_default()
+    ))
 }
 
 /// Extracts client and statement from a Hive 2 lock: `queryId:time in ms:mode:statement:client's address`. The statement may contain
@@ -326,7 +414,7 @@ mod tests {
         let hbase = b"\xff\0\0\0\x02idPBUF\n\x0e\n\x06host-1\x10\x80\xfd\x03\x18\x07";
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "master", hbase).unwrap(),
-            "host-1 65152 7"
+            "host-1:65152"
         );
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "", b"\n\x02ab"),

@@ -10,6 +10,14 @@ const MAX_DEPTH: usize = 4;
 pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
     let mut values = Vec::new();
     read(message(data), &mut values, MAX_DEPTH)?;
+
+    // HBase's `Master` begins with the host and the port. The rest is a version and another port.
+    if let ([host, port, ..], true) = (values.as_slice(), data.starts_with(&[0xff]))
+        && port.parse::<u16>().is_ok()
+    {
+        return Some(format!("{host}:{port}"));
+    }
+
     let text = values
         .iter()
         .any(|value| !value.bytes().all(|byte| byte.is_ascii_digit()));
