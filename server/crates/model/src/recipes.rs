@@ -92,6 +92,7 @@ static RECIPES: &[&Recipe] = &[
     &shapes::TXZOOKEEPER_QUEUE,
     &kazoo::TASKFLOW_JOB_BOARD,
     &DEAD_LETTERS,
+    &clients::SHEDLOCK,
     &clients::SYMFONY_LOCK,
     &clients::K3ZKUTIL_LOCK,
     &clients::NODE_MASTER,

@@ -40,6 +40,11 @@ fn kazoo_object(name: &str) -> Option<&str> {
 fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
     const MAX_SCANNED: usize = 16;
 
+    // All commands on one node of Solr share its session.
+    if rule.member_kind() == Some(MemberKind::SolrLock) {
+        return None;
+    }
+
     rule.holders(directory, MAX_SCANNED)
         .into_iter()
         .find_map(|holder| {
@@ -144,11 +149,11 @@ fn persistent_contender(
         .declared()
         .is_some_and(|declared| declared.declaration().persistent);
 
-    // Hive's are persistent by design.
-    if members.persistent_count == 0
-        || is_declared
-        || rule.member_kind() == Some(MemberKind::HiveLock)
-    {
+    let is_intended = matches!(
+        rule.member_kind(),
+        Some(MemberKind::HiveLock | MemberKind::AccumuloTableLock)
+    );
+    if members.persistent_count == 0 || is_declared || is_intended {
         return None;
     }
 

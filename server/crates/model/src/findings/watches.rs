@@ -131,7 +131,9 @@ pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
-    for lock in state.watched_locks() {
+    // The members of a system watch its leader to find it, as Accumulo's tablet servers do.
+    let locks = state.watched_locks();
+    for lock in locks.filter(|lock| lock.lock.recipe.system.is_none()) {
         let is_current = |(path, session): &&(ZnodePath, SessionId)| {
             lock.member(path).is_some() && !lock.has_znode_near(*session, path)
         };

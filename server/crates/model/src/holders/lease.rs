@@ -1,4 +1,4 @@
-//! The end of a lease that is stored as JSON.
+//! The end of a lease, from the data of its znode.
 
 use serde_json::Value;
 use zooscope_protocol::Timestamp;
@@ -18,7 +18,18 @@ const END_FIELDS: [&str; 8] = [
 /// When a lease ends, by the clock of its client. The JSON names a holder, and has the end in RFC 3339 or as seconds or milliseconds
 /// since 1970. A time without a zone is in UTC, like the `end` of kazoo's `NonBlockingLease` (2.11, `kazoo/recipe/lease.py`).
 pub(crate) fn lease_end(data: &[u8]) -> Option<Timestamp> {
+    // ShedLock 4.42 writes only the time.
+    if data.first().is_some_and(u8::is_ascii_digit) && data.ends_with(b"Z") {
+        return str::from_utf8(data).ok()?.parse().ok();
+    }
+
     let lease: Value = serde_json::from_slice(data).ok()?;
+    // helix-lock 1.4.3.
+    if lease.pointer("/simpleFields/OWNER").is_some() {
+        let timeout = lease.pointer("/simpleFields/TIMEOUT")?.as_str()?;
+        return unix_time(timeout.parse().ok()?);
+    }
+
     HOLDER_FIELDS.iter().find_map(|key| lease.get(key))?;
 
     match END_FIELDS.iter().find_map(|key| lease.get(key))? {

@@ -2,7 +2,7 @@
 
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
-use zooscope_protocol::Step;
+use zooscope_protocol::{Step, Timestamp};
 
 use super::names::{hbase_server, is_default_of_curator, is_uuid};
 use super::{MemberKind, protobuf};
@@ -37,12 +37,23 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         // Curator's `Revoker` overwrites the data of a holder that it asks to release.
         MemberKind::CuratorLock if data == Step::REVOKE_MESSAGE.as_bytes() => return None,
         MemberKind::Ephemeral if is_symfony_token(data) => return None,
+        // ShedLock writes only the end of the hold.
+        MemberKind::Ephemeral
+            if as_text(data)
+                .is_some_and(|text| text.ends_with('Z') && text.parse::<Timestamp>().is_ok()) =>
+        {
+            return None;
+        }
         MemberKind::SolrCandidate => return solr_node(name).and_then(displayable),
         MemberKind::HiveLock => {
             return hive_client(as_text(data)?).as_deref().and_then(displayable);
         }
         // `TSERV_CLIENT=host:9997` for a tablet server.
         MemberKind::AccumuloLock => return displayable(as_text(data)?.rsplit('=').next()?),
+        MemberKind::AccumuloTableLock => {
+            let (_, transaction) = as_text(data)?.split_once(':')?;
+            return displayable(&format!("transaction {transaction}"));
+        }
         MemberKind::BookkeeperVote => {
             let text = as_text(data)?;
             return displayable(text.split('"').nth(1).unwrap_or(text));

@@ -92,6 +92,10 @@ pub(crate) enum MemberKind {
     LedgerLock,
     /// `zlock#<uuid>#<seq>`, used by Accumulo.
     AccumuloLock,
+    /// `flock#<seq>`, persistent, with `READ:` or `WRITE:` and a transaction as data, used by Accumulo.
+    AccumuloTableLock,
+    /// `R_<seq>` and `W_<seq>`, used by Solr.
+    SolrLock,
     /// `<uuid>_<seq>`, used by the `zookeeper-async` crate.
     UuidLock,
     /// `job<seq>`, persistent, with JSON that has a `uuid`, used by TaskFlow.

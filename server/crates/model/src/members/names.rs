@@ -148,6 +148,18 @@ const KNOWN_PREFIXES: &[(&str, Lifetime, MemberKind, LockMode)] = &[
         LockMode::Candidate,
     ),
     (
+        "R_",
+        Lifetime::Ephemeral,
+        MemberKind::SolrLock,
+        LockMode::Read,
+    ),
+    (
+        "W_",
+        Lifetime::Ephemeral,
+        MemberKind::SolrLock,
+        LockMode::Write,
+    ),
+    (
         "message",
         Lifetime::Persistent,
         MemberKind::RubyMessage,
@@ -413,6 +425,15 @@ impl NamedZnode<'_> {
             if is_valid {
                 return Some(self.member(*kind, *mode, 0, number));
             }
+        }
+
+        if label == "flock#" {
+            // The mode of an unreadable request is unknown. As a writer it is shown as waiting for all before it.
+            let mode = match self.znode.data().starts_with(b"READ:") {
+                true => LockMode::Read,
+                false => LockMode::Write,
+            };
+            return Some(self.member(MemberKind::AccumuloTableLock, mode, 0, number));
         }
 
         if !self.may_be_ephemeral() {

@@ -33,7 +33,9 @@ pub(super) fn lock_effects(
     let has_session = released
         .iter()
         .any(|holder| holder.member.session.is_some());
-    if has_session && !lock.release.late_release.is_empty() {
+    // The holder of a lease has no session, but may still run.
+    let may_release_later = has_session || lock.kind == LockKind::Lease;
+    if may_release_later && !lock.release.late_release.is_empty() {
         let description = RecipeText::new(lock.release.late_release);
         effects.push(Effect::LateRelease {
             lock: named_lock,

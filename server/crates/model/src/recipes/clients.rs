@@ -5,7 +5,7 @@ use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
 use super::release::{IdentityPin, OldHolder, ReleaseRule};
 use super::{LEADER_ZNODE, QueueLayout, Recipe, Structure};
-use crate::holders::HolderRule;
+use crate::holders::{HolderRule, lease_end};
 use crate::members::{MemberKind, is_symfony_token};
 use crate::tree::Znode;
 
@@ -174,4 +174,23 @@ pub(super) const NODE_MASTER: Recipe = Recipe {
     directory: &["master"],
     siblings: &["workers", "tasks"],
     ..LEADER_ZNODE
+};
+
+/// ShedLock 4.42.0, with its default path. The znode has no owner, so it outlives a crash of the holder.
+pub(super) const SHEDLOCK: Recipe = Recipe {
+    names: &["shedlock.ZookeeperCuratorLockProvider"],
+    structure: Structure::single(LockKind::Lease, LockMode::Lease),
+    layout: "`shedlock/<task>` persistent, with a time as data: the task is locked until then.",
+    release: ReleaseRule {
+        pin: IdentityPin::Touch,
+        reaction: "The old holder is not notified: if its task still runs, it may run twice at the same time.",
+        late_release: "If the old holder unlocks later, it frees the lock of the next holder, or throws an exception if there is none.",
+        waiter_deleted: "Clients do not wait for ShedLock: they skip the task.",
+        ..ReleaseRule::COMMON
+    },
+    matches: |directory| {
+        let data = directory.znode.data();
+        directory.parent_name() == "shedlock" && data.ends_with(b"Z") && lease_end(data).is_some()
+    },
+    ..Recipe::DEFAULT
 };

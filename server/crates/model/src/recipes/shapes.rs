@@ -103,7 +103,9 @@ pub(super) const LEASE: Recipe = Recipe {
     confidence: Confidence::Likely,
     layout: "One znode that is named like a lock or a lease, or is in `locks` or `leases`, with a holder and an end as JSON: that \
              client holds until then.",
-    matches: |directory| is_lease(directory.path, directory.znode),
+    matches: |directory| {
+        directory.znode.data().starts_with(b"{") && is_lease(directory.path, directory.znode)
+    },
     ..Recipe::DEFAULT
 };
 
@@ -174,14 +176,13 @@ pub(crate) fn is_lease_name(name: &str) -> bool {
 
 /// Whether any child of a directory with this name may be a lease.
 pub(crate) fn is_lease_directory(name: &str) -> bool {
-    matches!(name, "leases" | "locks")
+    matches!(name, "leases" | "locks" | "shedlock")
 }
 
 pub(super) fn is_lease(path: &ZnodePath, znode: &Znode) -> bool {
     let is_in_lease_directory = || path.segments().rev().nth(1).is_some_and(is_lease_directory);
 
     znode.child_count() == 0
-        && znode.data().starts_with(b"{")
         && (is_lease_name(path.name()) || is_in_lease_directory())
         && lease_end(znode.data()).is_some()
 }

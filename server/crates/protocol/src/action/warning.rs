@@ -1,7 +1,7 @@
 //! The risks of plans.
 
 use crate::action::ReturnPosition;
-use crate::fact::{Excerpt, FactPath, RecipeText, fact};
+use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, fact};
 use crate::files::Certainty;
 use crate::finding::QuotaUnit;
 use crate::protection::{Protection, RecipeDirectory};

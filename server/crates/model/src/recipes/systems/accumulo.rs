@@ -42,7 +42,10 @@ pub(super) const SYSTEM: System = System {
     beside: &["instances"],
     cure: "It belongs to Accumulo, which keeps the state of its tables and servers here. Use `accumulo admin` or the Accumulo \
            shell.",
-    recipes: &[("", &ACCUMULO_LOCK)],
+    recipes: &[
+        ("", &ACCUMULO_LOCK),
+        ("table_locks/*", &ACCUMULO_TABLE_LOCK),
+    ],
     leaderships: &[Leadership {
         role: "manager",
         members: &["tservers/*/zlock#*"],
@@ -60,6 +63,17 @@ const ACCUMULO_LOCK: Recipe = Recipe {
     layout: "`zlock#<uuid>#<seq>` ephemeral: the lowest number is the active server.",
     protection: Some(
         "It is the lock of an Accumulo server, which halts at once if it loses the lock. Use `accumulo admin stop` instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// The lock of a table or a namespace, 2.1.4. It belongs to a transaction of the manager (FATE), and survives a restart with it.
+const ACCUMULO_TABLE_LOCK: Recipe = Recipe {
+    names: &["accumulo.DistributedReadWriteLock"],
+    structure: Structure::read_write(MemberKind::AccumuloTableLock),
+    layout: "`table_locks/<table>/flock#<seq>` persistent, with `READ:` or `WRITE:` and a transaction as data.",
+    protection: Some(
+        "It belongs to a transaction of Accumulo's manager. `accumulo admin fate --summary` shows what that transaction does.",
     ),
     ..Recipe::DEFAULT
 };

@@ -1,6 +1,9 @@
 //! Apache Helix, which Pinot uses among others. The root is the directory of one cluster.
 
+use zooscope_protocol::{LockKind, LockMode};
+
 use super::{Evidence, Leadership, Mark, System};
+use crate::holders::lease_end;
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 
@@ -27,6 +30,8 @@ pub(super) const SYSTEM: System = System {
     recipes: &[
         ("CONTROLLER/LEADER", &HELIX_CONTROLLER),
         ("LIVEINSTANCES", &HELIX_INSTANCES),
+        ("LOCK/*/*", &HELIX_LOCK),
+        ("LOCK/*/*/*", &HELIX_LOCK),
     ],
     leaderships: &[Leadership {
         role: "controller",
@@ -56,5 +61,14 @@ const HELIX_INSTANCES: Recipe = Recipe {
     protection: Some(
         "If the znode of an instance is deleted, Helix considers the instance dead and moves its partitions. Disable the instance instead.",
     ),
+    ..Recipe::DEFAULT
+};
+
+/// helix-lock 1.4.3. The lock has no session, so it outlives its holder until `TIMEOUT`.
+const HELIX_LOCK: Recipe = Recipe {
+    names: &["helix.ZKDistributedNonblockingLock"],
+    structure: Structure::single(LockKind::Lease, LockMode::Lease),
+    layout: "`LOCK/<scope>/<cluster>` persistent, with `OWNER` and `TIMEOUT` as JSON: that client holds until then.",
+    matches: |directory| lease_end(directory.znode.data()).is_some(),
     ..Recipe::DEFAULT
 };

@@ -41,6 +41,8 @@ pub(super) const SYSTEM: System = System {
         ("overseer/*", &SOLR_STATE_QUEUE),
         ("live_nodes", &LIVE_NODES),
         ("node_roles/*/*", &NODE_ROLES),
+        ("distributedapi/*/*/Locks", &SOLR_LOCK),
+        ("distributedapi/*/*/*/Locks", &SOLR_LOCK),
     ],
     leaderships: &[
         Leadership {
@@ -135,4 +137,12 @@ const NODE_ROLES: Recipe = Recipe {
     names: &["solr.NodeRoles"],
     layout: "`node_roles/<role>/<mode>/<node>` ephemeral.",
     ..REGISTRY
+};
+
+/// Without the overseer, each command locks its collection or shard (9.10.1).
+const SOLR_LOCK: Recipe = Recipe {
+    names: &["solr.ZkDistributedLock"],
+    structure: Structure::read_write(MemberKind::SolrLock),
+    layout: "`distributedapi/collectionlocks/<collection>/Locks/R_<seq>` and `W_<seq>` ephemeral, in one queue.",
+    ..Recipe::DEFAULT
 };
