@@ -325,6 +325,7 @@ impl Observations {
 
         let observe = |symptom: Symptom| {
             let earlier = known.remove(&(symptom.about.clone(), symptom.kind.clone()));
+            let earlier = earlier.filter(|earlier| !symptom.has_shrunk_since(&earlier.symptom));
             ObservedSymptom {
                 symptom,
                 first_seen: earlier.map_or(at, |earlier| earlier.first_seen),

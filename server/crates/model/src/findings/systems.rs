@@ -1,4 +1,4 @@
-//! Faults of systems that have lasted: no leader or the wrong one, a blocked queue, and registrations without a session.
+//! Faults of systems that have lasted: no leader or the wrong one, work that has stopped, and registrations without a session.
 
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
 use zooscope_protocol::finding::OwnedZnode;
@@ -53,7 +53,18 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
         }
         SymptomKind::InactiveMember => (seconds >= thresholds.abandoned).then_some(Severity::Warn),
         // Nothing shows whether their processes still run.
-        SymptomKind::PersistentMembers { .. } => Some(Severity::Info),
+        SymptomKind::PersistentMembers => Some(Severity::Info),
+        SymptomKind::Backlog { .. } if seconds < thresholds.queue => Some(Severity::Info),
+        SymptomKind::Backlog { .. } => Some(Severity::Warn),
+        SymptomKind::JobBlocked { period_seconds, .. } => {
+            (seconds >= thresholds.queue.max(period_seconds)).then_some(Severity::Warn)
+        }
+        // A restart of a member causes these for a moment.
+        SymptomKind::DeadMemberHasWork { .. }
+        | SymptomKind::NoProvider
+        | SymptomKind::PartWithoutLeader { .. } => {
+            (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
+        }
     }
 }
 
@@ -61,6 +72,15 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
     let system = Verbatim::new(symptom.system);
     let cure = RecipeText::new(symptom.cure);
     let evidence = (&symptom.evidence).into();
+
+    // The name of a shard's member is the data of its child `instance`.
+    let assigned = |member: &str| {
+        let source = symptom.evidence.child("instance");
+        Excerpt::new(
+            source.as_ref().unwrap_or(&symptom.evidence),
+            member.to_owned(),
+        )
+    };
 
     match &symptom.kind {
         SymptomKind::NoLeader { role, .. } => FindingFact::NoLeader {
@@ -100,10 +120,48 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             waiting: *waiting,
             cure,
         },
-        SymptomKind::PersistentMembers { count } => FindingFact::PersistentRegistration {
+        SymptomKind::PersistentMembers => FindingFact::PersistentRegistration {
             system,
             example: evidence,
-            count: *count,
+            count: symptom.count,
+            cure,
+        },
+        SymptomKind::Backlog { unit } => FindingFact::Backlog {
+            system,
+            unit: Verbatim::new(*unit),
+            oldest: evidence,
+            count: symptom.count,
+            since: first_seen,
+            cure,
+        },
+        SymptomKind::DeadMemberHasWork { member } => FindingFact::DeadMemberHasWork {
+            system,
+            shard: evidence,
+            member: assigned(member),
+            since: first_seen,
+            cure,
+        },
+        SymptomKind::JobBlocked { member, .. } => FindingFact::JobBlocked {
+            system,
+            shard: evidence,
+            member: assigned(member),
+            since: first_seen,
+            cure,
+        },
+        SymptomKind::NoProvider => FindingFact::NoProvider {
+            system,
+            service: (&symptom.about).into(),
+            consumer_count: symptom.count,
+            since: first_seen,
+            cure,
+        },
+        SymptomKind::PartWithoutLeader { unit } => FindingFact::PartWithoutLeader {
+            system,
+            unit: Verbatim::new(*unit),
+            part: evidence,
+            name: Excerpt::new(&symptom.evidence, symptom.name.clone().unwrap_or_default()),
+            count: symptom.count,
+            since: first_seen,
             cure,
         },
         SymptomKind::InactiveMember => FindingFact::InactiveMember {

@@ -9,6 +9,17 @@ fact!(
     #[code(FindingCode)]
     /// A problem with its evidence. It has start times and rounded numbers, so that it does not change every second.
     pub enum FindingFact {
+        /// Work of a system waits, outside a queue of its own.
+        Backlog {
+            system: Verbatim,
+            /// The system's name for one piece of work, such as `ledger`.
+            unit: Verbatim,
+            oldest: FactPath,
+            count: u32,
+            /// Since when the console has seen no piece leave.
+            since: Timestamp,
+            cure: RecipeText,
+        },
         /// One host does not finish an item of a system's queue, so later items wait.
         BlockedQueue {
             system: Verbatim,
@@ -34,6 +45,16 @@ fact!(
             holder: Client,
             /// When the console saw the first of these attempts.
             since: Timestamp,
+        },
+        /// Work of a system belongs to a member that has no session.
+        DeadMemberHasWork {
+            system: Verbatim,
+            /// The first of its shards.
+            shard: FactPath,
+            member: Excerpt,
+            /// When the console first saw it.
+            since: Timestamp,
+            cure: RecipeText,
         },
         /// Sessions wait for each other.
         Deadlock {
@@ -80,6 +101,15 @@ fact!(
         InactiveMember {
             system: Verbatim,
             member: FactPath,
+            /// When the console first saw it.
+            since: Timestamp,
+            cure: RecipeText,
+        },
+        /// A system cannot assign its work until one member has finished a shard.
+        JobBlocked {
+            system: Verbatim,
+            shard: FactPath,
+            member: Excerpt,
             /// When the console first saw it.
             since: Timestamp,
             cure: RecipeText,
@@ -138,8 +168,31 @@ fact!(
             since: Timestamp,
             cure: RecipeText,
         },
+        /// Clients of a system use a service that no member provides.
+        NoProvider {
+            system: Verbatim,
+            service: FactPath,
+            consumer_count: u32,
+            /// When the console first saw it.
+            since: Timestamp,
+            cure: RecipeText,
+        },
         /// Consumers have claims on items that do not exist.
         OrphanedClaim { count: u32, example: FactPath },
+        /// Parts of a running system have no leader, because none of their replicas is alive.
+        PartWithoutLeader {
+            system: Verbatim,
+            /// The system's name for a part, such as `partition`.
+            unit: Verbatim,
+            /// The znode of the first part.
+            part: FactPath,
+            /// That part as the system names it, such as `orders-0`.
+            name: Excerpt,
+            count: u32,
+            /// When the console first saw it.
+            since: Timestamp,
+            cure: RecipeText,
+        },
         /// A contender remains when its client dies.
         PersistentContender { znode: FactPath },
         /// Members of a system are registered with znodes that outlive their processes.

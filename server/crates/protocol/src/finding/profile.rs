@@ -97,10 +97,12 @@ impl FindingCode {
         use Threshold::{Abandoned, Growing, Held, LeaderChanges, Queue, Returns, Waiting, Wedged};
 
         let (role, evidence, cure, figure) = match self {
+            Self::Backlog =>                (Routine,           Changes(Queue),         None,             None),
             Self::BlockedQueue =>           (ExplainsStall,     Tree,                   None,             Some(OldestItem)),
             Self::BlockedSemaphore =>       (ExplainsStall,     Changes(Wedged),        None,             None),
             Self::ConsumerDisconnected =>   (Fault,             Reports,                Some(GiveBack),   None),
             Self::ContendersGiveUp =>       (Wait,              Changes(Held),          Some(Release),    None),
+            Self::DeadMemberHasWork =>      (Fault,             Changes(Waiting),       None,             None),
             Self::Deadlock =>               (Deadlock,          Tree,                   Some(Release),    None),
             Self::EnsembleDown =>           (Outage,            Ensemble,               None,             None),
             Self::FollowerLags =>           (Fault,             Ensemble,               None,             None),
@@ -113,6 +115,7 @@ impl FindingCode {
             Self::HolderWaits =>            (DoubtsHolders,     Reports,                None,             None),
             Self::HolderWithoutSession =>   (ExplainsStall,     Reports,                None,             None),
             Self::InactiveMember =>         (Fault,             Changes(Abandoned),     None,             None),
+            Self::JobBlocked =>             (Fault,             Changes(Queue),         None,             None),
             Self::LeaderFlapping =>         (ExplainsStall,     Changes(LeaderChanges), None,             None),
             Self::LeakedContender =>        (ExplainsStall,     Tree,                   None,             None),
             Self::LeaseEnded =>             (Fault,             Tree,                   None,             None),
@@ -123,7 +126,9 @@ impl FindingCode {
             Self::NeverWakes =>             (ExplainsStall,     Reports,                None,             None),
             Self::NoConsumer =>             (Fault,             Changes(Queue),         None,             Some(OldestItem)),
             Self::NoLeader =>               (Fault,             Changes(Waiting),       None,             None),
+            Self::NoProvider =>             (Fault,             Changes(Waiting),       None,             None),
             Self::OrphanedClaim =>          (Fault,             Tree,                   None,             None),
+            Self::PartWithoutLeader =>      (Fault,             Changes(Waiting),       None,             None),
             Self::PersistentContender =>    (Fault,             Tree,                   None,             None),
             Self::PersistentRegistration => (Fault,             Tree,                   None,             None),
             Self::PhantomWaiter =>          (Routine,           Reports,                None,             None),

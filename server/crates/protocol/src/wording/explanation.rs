@@ -10,6 +10,11 @@ impl FindingCode {
     )]
     pub fn explanation(self) -> Explanation {
         let (meaning, cure) = match self {
+            Self::Backlog => (
+                "A system has work that waits: ledgers that lack a copy, logs for a replication peer, messages for a participant, or topics to \
+                 delete. It is information at first, and a warning when nothing has left for `thresholds.queue_s`.",
+                "Follow the advice for that system in the finding. Don't delete the znodes: the work would be lost.",
+            ),
             Self::BlockedQueue => (
                 "One host has not finished an item of a system's queue for `thresholds.queue_s`, and later items wait for it. In \
                  ClickHouse, the items are distributed DDL queries.",
@@ -20,6 +25,10 @@ impl FindingCode {
                 "The first waiter of a semaphore has not taken its turn for `thresholds.wedged_s`. Its client has probably forgotten \
                  its znode after a lost connection. No other client gets a lease, even a free one.",
                 "Restart that client. Or use Repair, which deletes the forgotten znode, so that the next waiter takes its turn.",
+            ),
+            Self::DeadMemberHasWork => (
+                "A shard of a job is assigned to an instance that is gone, and no new assignment is pending. The shard does not run.",
+                "Restart a live instance, or start a new one. Either makes the leader assign the shards again.",
             ),
             Self::Deadlock => (
                 "Each of these sessions holds a lock and waits for a lock that the next one holds. None continues until one gives up or \
@@ -89,6 +98,11 @@ impl FindingCode {
                  `thresholds.abandoned_s`. Its process is stopped, or has no session.",
                 "Start the member. If it is gone for good, remove it with the system's own command, not by deleting znodes.",
             ),
+            Self::JobBlocked => (
+                "The shards of a job must be assigned again, and the leader waits for a shard that still runs. No instance starts a run \
+                 meanwhile. It is reported after `thresholds.queue_s`, and only when a run must have been due.",
+                "Check the named process, and stop it if it hangs.",
+            ),
             Self::LeaderFlapping => (
                 "An election has had `thresholds.leader_changes` leaders in a row, and none stayed for a minute. The candidates may \
                  fail when they take over, or lose their sessions.",
@@ -142,6 +156,10 @@ impl FindingCode {
                  The work that needs the leader has stopped.",
                 "Read the logs of the members to see why none takes over, and follow the advice for that system in the finding. Don't \
                  create or delete its znodes by hand.",
+            ),
+            Self::PartWithoutLeader => (
+                "A partition or a shard has no leader, because no replica that could lead is alive. Other members of the system run.",
+                "Start the members that have the replicas.",
             ),
             Self::PersistentContender => (
                 "A contender of a lock is a persistent znode. It belongs to no session, so it stays when its client dies, and then \
@@ -243,6 +261,11 @@ impl FindingCode {
                  consumers skip the item meanwhile.",
                 "Check the consumer, and stop it if it hangs. You can also return the item to the queue, but a consumer that still \
                  works then processes it too.",
+            ),
+            Self::NoProvider => (
+                "Clients have subscribed to a service for which no provider is registered. Their calls fail, unless they also use another \
+                 registry. The console cannot see that.",
+                "Start a provider, or read its log to see why it has not registered.",
             ),
             Self::OrphanedClaim => (
                 "A consumer has had a claim on an item that no longer exists, for at least five seconds. Either the item was deleted \

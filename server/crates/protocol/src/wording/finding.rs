@@ -16,10 +16,12 @@ impl Wording for FindingFact {
     #[rustfmt::skip]
     fn sentence(&self) -> String {
         match self {
+            Self::Backlog { system, unit, oldest, count, since, cure } => system::backlog(system, unit, oldest, *count, *since, cure),
             Self::BlockedQueue { item, host, since, is_running, waiting, cure, .. } => system::blocked_queue(item, host, *since, *is_running, *waiting, cure),
             Self::BlockedSemaphore { waiter, znode, since } => blocked_semaphore(waiter, znode, *since),
             Self::ConsumerDisconnected { claim } => taken_item(claim, "is not finished"),
             Self::ContendersGiveUp { holder, since } => contenders_give_up(holder, *since),
+            Self::DeadMemberHasWork { shard, member, since, cure, .. } => system::dead_member_has_work(shard, member, *since, cure),
             Self::Deadlock { session_count, since, cycle, advice } => deadlock(*session_count, *since, cycle, advice),
             Self::EnsembleDown { since, answering } => ensemble::down(*since, *answering),
             Self::FollowerLags { server, since } => ensemble::follower_lags(server, *since),
@@ -31,6 +33,7 @@ impl Wording for FindingFact {
             Self::HolderWaits { holder } => holder_waits(holder),
             Self::HolderWithoutSession { znode, session } => without_session(znode, *session),
             Self::InactiveMember { system, member, since, cure } => system::inactive_member(system, member, *since, cure),
+            Self::JobBlocked { system, shard, member, since, cure } => system::job_blocked(system, shard, member, *since, cure),
             Self::LeaderFlapping { min_terms, since } => leader_flapping(*min_terms, *since),
             Self::LeakedContender { session, first, second, is_holding } => leaked_contender(*session, first, second, *is_holding),
             Self::LeaseEnded { end } => lease_ended(end),
@@ -41,7 +44,9 @@ impl Wording for FindingFact {
             Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
             Self::NoConsumer { since, first_item, created, protection } => no_consumer(*since, first_item, *created, protection.as_ref()),
             Self::NoLeader { system, role, member, since, cure } => system::no_leader(system, role, member, *since, cure),
+            Self::NoProvider { service, consumer_count, since, cure, .. } => system::no_provider(service, *consumer_count, *since, cure),
             Self::OrphanedClaim { count, example } => orphaned_claim(*count, example),
+            Self::PartWithoutLeader { system, unit, name, count, since, cure, .. } => system::part_without_leader(system, unit, name, *count, *since, cure),
             Self::PersistentContender { znode } => persistent_contender(znode),
             Self::PersistentRegistration { system, example, count, cure } => system::persistent_registration(system, example, *count, cure),
             Self::PhantomWaiter { session, watched } => phantom_waiter(*session, watched),
@@ -72,6 +77,7 @@ impl FindingCode {
     /// The name of the problem in the singular and the plural, for titles and counts.
     pub fn names(self) -> (&'static str, &'static str) {
         match self {
+            Self::Backlog => ("backlog", "backlogs"),
             Self::BlockedQueue => ("queue blocked by a host", "queues blocked by a host"),
             Self::BlockedSemaphore => ("blocked semaphore", "blocked semaphores"),
             Self::ConsumerDisconnected => (
@@ -82,6 +88,7 @@ impl FindingCode {
                 "lock that clients give up on",
                 "locks that clients give up on",
             ),
+            Self::DeadMemberHasWork => ("shard of a dead member", "shards of dead members"),
             Self::Deadlock => ("deadlock", "deadlocks"),
             Self::EnsembleDown => ("outage of ZooKeeper", "outages of ZooKeeper"),
             Self::FollowerLags => ("lagging follower", "lagging followers"),
@@ -97,6 +104,7 @@ impl FindingCode {
             Self::HolderWaits => ("misdetected lock", "misdetected locks"),
             Self::HolderWithoutSession => ("holder without a session", "holders without a session"),
             Self::InactiveMember => ("inactive member", "inactive members"),
+            Self::JobBlocked => ("blocked job", "blocked jobs"),
             Self::LeaderFlapping => ("unstable leader", "unstable leaders"),
             Self::LeakedContender => ("leaked contender", "leaked contenders"),
             Self::LeaseEnded => ("ended lease", "ended leases"),
@@ -116,6 +124,8 @@ impl FindingCode {
             ),
             Self::NoConsumer => ("queue without consumers", "queues without consumers"),
             Self::NoLeader => ("missing leader", "missing leaders"),
+            Self::NoProvider => ("service without a provider", "services without a provider"),
+            Self::PartWithoutLeader => ("part without a leader", "parts without a leader"),
             Self::OrphanedClaim => ("claim without an item", "claims without an item"),
             Self::PersistentContender => ("persistent contender", "persistent contenders"),
             Self::PersistentRegistration => ("persistent registration", "persistent registrations"),

@@ -102,8 +102,10 @@ fn past_sentence(fact: &FindingFact) -> String {
     use FindingFact as Fact;
 
     match fact {
+        Fact::Backlog { system, unit, count, .. } => format!("{} had a backlog of {}.", system.text(), counted(*count, unit.text())),
         Fact::BlockedQueue { item, host, .. } => format!("{} did not finish {}, so later items waited.", host.text(), item.name()),
         Fact::BlockedSemaphore { waiter, .. } => format!("{} did not take its turn, and blocked this semaphore.", waiter.label()),
+        Fact::DeadMemberHasWork { shard, member, .. } => format!("{} was gone, but shard {} was still assigned to it.", member.text(), shard.name()),
         Fact::Deadlock { session_count, cycle, .. } => deadlock(*session_count, cycle),
         Fact::EnsembleDown { answering: 0, .. } => "No server of ZooKeeper answered the console.".to_owned(),
         Fact::EnsembleDown { .. } => "ZooKeeper had no leader.".to_owned(),
@@ -116,6 +118,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::HolderWaits { holder } => format!("{} looked like the holder, but waited for another client.", holder.label()),
         Fact::HolderWithoutSession { znode, session } => format!("{} outlived its session {session}.", znode.name()),
         Fact::InactiveMember { system, member, .. } => format!("{} was registered with {}, but not running.", member.name(), system.text()),
+        Fact::JobBlocked { shard, member, .. } => format!("{} did not finish shard {}, which blocked the whole job.", member.text(), shard.name()),
         Fact::LeaderFlapping { min_terms, .. } => format!("The leader changed at least {min_terms} times in a row, each time within a minute."),
         Fact::LeakedContender { session, .. } => format!("The client of session {session} created two znodes for one lock object."),
         Fact::LeaseEnded { end } | Fact::LeaseValid { end } => format!("The lease was valid until {}.", end.text()),
@@ -124,6 +127,8 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::MixedVersions { .. } => "The servers ran different versions.".to_owned(),
         Fact::NeverWakes { waiter, .. } => format!("{} waited without watching its predecessor.", waiter.label()),
         Fact::NoConsumer { first_item, .. } => format!("No item left this queue. The first one was {}.", first_item.name()),
+        Fact::NoProvider { service, .. } => format!("{} had consumers, but no provider.", service.name()),
+        Fact::PartWithoutLeader { system, unit, name, count, .. } => format!("{} had {} without a leader, such as {}.", system.text(), counted(*count, unit.text()), name.text()),
         Fact::NoLeader { system, role, .. } => format!("{} had no {}.", system.text(), role.text()),
         Fact::PersistentContender { znode } => format!("{} was a persistent contender.", znode.name()),
         Fact::PersistentRegistration { system, .. } => format!("Members of {} were registered with persistent znodes.", system.text()),

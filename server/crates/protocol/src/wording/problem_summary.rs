@@ -1,6 +1,7 @@
 //! A problem in few words: its summary, its culprit and its steps. Redact findings, culprits and actions first.
 
 use super::Wording as _;
+use super::counted;
 use super::event::action;
 use super::finding::growth_rate;
 use crate::event::EventNote;
@@ -66,12 +67,13 @@ impl Finding {
             },
             Fact::LeakedContender { session, .. } | Fact::PhantomWaiter { session, .. } | Fact::SelfWait { session, .. } => session.to_string(),
             Fact::PublishedLeaderDiffers { published, .. } => published.session.to_string(),
-            Fact::BlockedQueue { host, .. } => host.text().to_owned(),
+            Fact::BlockedQueue { host, .. } | Fact::DeadMemberHasWork { member: host, .. } | Fact::JobBlocked { member: host, .. } => host.text().to_owned(),
             Fact::FollowerLags { server, .. } | Fact::RequestsPileUp { server, .. } | Fact::ServerUnavailable { server, .. } => server.text().to_owned(),
             Fact::EnsembleDown { .. } | Fact::Herd { .. } | Fact::HolderWaits { .. } | Fact::LeaderFlapping { .. } | Fact::LeaseEnded { .. }
             | Fact::LeaseValid { .. } | Fact::LeftOverDirectories { .. } | Fact::ListSize { .. } | Fact::MixedVersions { .. }
             | Fact::NoConsumer { .. } | Fact::NoLeader { .. } | Fact::OrphanedClaim { .. } | Fact::PersistentRegistration { .. }
             | Fact::QueueGrows { .. } | Fact::QuorumAtRisk { .. } | Fact::QuotaNearlyFull { .. } | Fact::SequenceEnd { .. }
+            | Fact::Backlog { .. } | Fact::NoProvider { .. } | Fact::PartWithoutLeader { .. }
             | Fact::WaitingLong { .. } | Fact::ZxidWentBack { .. } => return None,
         })
     }
@@ -83,7 +85,12 @@ impl Finding {
         match self.statement.fact()? {
             Fact::HeldLong { hold } | Fact::HeldLongOrElection { hold } => Some(hold.since),
             Fact::ConsumerDisconnected { claim } | Fact::TakenLong { claim } => Some(claim.since),
-            Fact::BlockedQueue { since, .. }
+            Fact::Backlog { since, .. }
+            | Fact::DeadMemberHasWork { since, .. }
+            | Fact::JobBlocked { since, .. }
+            | Fact::NoProvider { since, .. }
+            | Fact::PartWithoutLeader { since, .. }
+            | Fact::BlockedQueue { since, .. }
             | Fact::BlockedSemaphore { since, .. }
             | Fact::ContendersGiveUp { since, .. }
             | Fact::Deadlock { since, .. }
@@ -219,9 +226,11 @@ fn summary(fact: &FindingFact) -> String {
 
     match fact {
         Fact::BlockedQueue { item, host, .. } => format!("{} has not finished {}, so later items wait.", host.text(), item.name()),
+        Fact::Backlog { system, unit, count, .. } => format!("{} has a backlog of {}.", system.text(), counted(*count, unit.text())),
         Fact::BlockedSemaphore { waiter, .. } => format!("{} does not take its turn, and blocks this semaphore.", waiter.label()),
         Fact::ConsumerDisconnected { claim } => format!("The consumer that took {} has no connection.", claim.item.name()),
         Fact::ContendersGiveUp { holder, .. } => format!("{} keeps this lock while other clients try it and give up.", holder.label()),
+        Fact::DeadMemberHasWork { shard, member, .. } => format!("{} is gone, but shard {} is still assigned to it.", member.text(), shard.name()),
         Fact::Deadlock { session_count, cycle, .. } => format!("{} wait for each other's locks.", cycle_names(*session_count, cycle)),
         Fact::EnsembleDown { answering: 0, .. } => "No server of ZooKeeper answers the console.".to_owned(),
         Fact::EnsembleDown { .. } => "ZooKeeper has no leader.".to_owned(),
@@ -234,6 +243,7 @@ fn summary(fact: &FindingFact) -> String {
         Fact::HolderWaits { holder } => format!("{} looks like the holder, but waits for another client.", holder.label()),
         Fact::HolderWithoutSession { znode, session } => format!("{} has outlived its session {session}.", znode.name()),
         Fact::InactiveMember { system, member, .. } => format!("{} is registered with {}, but not running.", member.name(), system.text()),
+        Fact::JobBlocked { shard, member, .. } => format!("{} does not finish shard {}, which blocks the whole job.", member.text(), shard.name()),
         Fact::LeaderFlapping { min_terms, .. } => format!("The leader has changed at least {min_terms} times in a row, each time within a minute."),
         Fact::LeakedContender { session, .. } => format!("The client of session {session} has created two znodes for one lock object."),
         Fact::LeaseEnded { end } => format!("The lease was valid until {}.", end.text()),
@@ -243,6 +253,8 @@ fn summary(fact: &FindingFact) -> String {
         Fact::MixedVersions { .. } => "The servers run different versions.".to_owned(),
         Fact::NeverWakes { waiter, .. } => format!("{} waits without watching its predecessor.", waiter.label()),
         Fact::NoConsumer { since, .. } => format!("No item has left this queue since {since:#}."),
+        Fact::NoProvider { service, .. } => format!("{} has consumers, but no provider.", service.name()),
+        Fact::PartWithoutLeader { system, unit, name, count, .. } => format!("{} has {} without a leader, such as {}.", system.text(), counted(*count, unit.text()), name.text()),
         Fact::NoLeader { system, role, .. } => format!("{} has no {}.", system.text(), role.text()),
         Fact::OrphanedClaim { example, .. } => format!("{} is marked as taken, but no longer exists.", example.name()),
         Fact::PersistentContender { znode } => format!("{} is persistent, so it remains if its client dies.", znode.name()),

@@ -1,5 +1,6 @@
 //! The sentences of findings about systems. The cure comes from the description of the system.
 
+use super::counted;
 use crate::Timestamp;
 use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 use crate::finding::OwnedZnode;
@@ -102,6 +103,84 @@ pub(super) fn persistent_registration(
          runs.{others} {}",
         example.name(),
         system.text(),
+        cure.text()
+    )
+}
+
+pub(super) fn backlog(
+    system: &Verbatim,
+    unit: &Verbatim,
+    oldest: &FactPath,
+    count: u32,
+    since: Timestamp,
+    cure: &RecipeText,
+) -> String {
+    format!(
+        "{} has a backlog of {}, which has not shrunk since {since:#}. The oldest is {}. {}",
+        system.text(),
+        counted(count, unit.text()),
+        oldest.name(),
+        cure.text()
+    )
+}
+
+pub(super) fn dead_member_has_work(
+    shard: &FactPath,
+    member: &Excerpt,
+    since: Timestamp,
+    cure: &RecipeText,
+) -> String {
+    format!(
+        "Shard {} is assigned to {}, which has had no session since at least {since:#}. {}",
+        shard.name(),
+        member.text(),
+        cure.text()
+    )
+}
+
+pub(super) fn job_blocked(
+    system: &Verbatim,
+    shard: &FactPath,
+    member: &Excerpt,
+    since: Timestamp,
+    cure: &RecipeText,
+) -> String {
+    format!(
+        "{} has had to assign the shards of this job again since at least {since:#}, but {} still runs shard {}. {}",
+        system.text(),
+        member.text(),
+        shard.name(),
+        cure.text()
+    )
+}
+
+pub(super) fn no_provider(
+    service: &FactPath,
+    consumer_count: u32,
+    since: Timestamp,
+    cure: &RecipeText,
+) -> String {
+    format!(
+        "{} has {}, but has had no provider in this ZooKeeper since at least {since:#}. {}",
+        service.name(),
+        counted(consumer_count, "consumer"),
+        cure.text()
+    )
+}
+
+pub(super) fn part_without_leader(
+    system: &Verbatim,
+    unit: &Verbatim,
+    name: &Excerpt,
+    count: u32,
+    since: Timestamp,
+    cure: &RecipeText,
+) -> String {
+    format!(
+        "{} has had {} without a leader since at least {since:#}, such as {}. {}",
+        system.text(),
+        counted(count, unit.text()),
+        name.text(),
         cure.text()
     )
 }

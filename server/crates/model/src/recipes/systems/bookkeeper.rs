@@ -1,6 +1,6 @@
 //! Apache BookKeeper. The root is `zkLedgersRootPath`. The auditor is optional, so its absence is no problem.
 
-use super::{Evidence, Mark, System};
+use super::{Evidence, Mark, Symptom, System, SystemRoot};
 use crate::members::MemberKind;
 use crate::recipes::{REGISTRY, Recipe, Structure};
 
@@ -33,6 +33,7 @@ pub(super) const SYSTEM: System = System {
         ("available", &BOOKIES),
         ("available/readonly", &BOOKIES),
     ],
+    checks: &[underreplicated_ledgers],
     ..System::DEFAULT
 };
 
@@ -67,3 +68,13 @@ const BOOKIES: Recipe = Recipe {
     layout: "`available/<bookie>` ephemeral, or `available/readonly/<bookie>` if it takes no writes.",
     ..REGISTRY
 };
+
+/// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker deletes the mark after its repair.
+fn underreplicated_ledgers(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    let cure = "These ledgers lack a copy. Start the lost bookie or another one, and see `bookkeeper shell listunderreplicated`.";
+
+    for (directory, _) in root.find("underreplication/ledgers") {
+        let ledgers = root.find("underreplication/ledgers/*/*/*/*/urL*");
+        found.extend(root.backlog(directory, ledgers, "ledger", cure));
+    }
+}

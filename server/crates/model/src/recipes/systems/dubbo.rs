@@ -1,9 +1,10 @@
 //! Apache Dubbo. Each interface is a root, and so is the parent of `mapping`, which names the applications that provide an interface.
 //! A provider with `dynamic=false` registers with a persistent znode.
 
-use super::{Evidence, Mark, System};
+use super::{Evidence, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
+use crate::saturating_u32;
 use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
@@ -27,6 +28,7 @@ pub(super) const SYSTEM: System = System {
         ("consumers", &DUBBO_REGISTRY),
     ],
     registries: &["providers"],
+    checks: &[missing_provider],
     ..System::DEFAULT
 };
 
@@ -53,4 +55,54 @@ fn is_mapping(name: &str, znode: &Znode) -> bool {
         && name.rsplit('.').next().is_some_and(is_class)
         && !znode.data().is_empty()
         && znode.data().iter().all(is_listed)
+}
+
+/// With application discovery, `providers` is empty although the applications in `mapping` have instances (3.3.6).
+fn missing_provider(service: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    let mut consumers = service.find("consumers/*");
+    consumers.retain(|(_, consumer)| consumer.is_ephemeral());
+    if consumers.is_empty()
+        || !pattern::is_absent(service.znode, "providers/*")
+        || may_have_instances(service)
+    {
+        return;
+    }
+
+    let count = saturating_u32(consumers.len());
+    let (first, _) = consumers.swap_remove(0);
+    let cure = "Their calls fail, unless they use another registry, too. Start a provider.";
+    let symptom = service.symptom(service.path.clone(), first, SymptomKind::NoProvider, cure);
+    found.push(Symptom { count, ..symptom });
+}
+
+fn may_have_instances(service: &SystemRoot<'_>) -> bool {
+    let Some(group) = service.path.parent() else {
+        return true;
+    };
+    let Some(top) = service.tree.get(&group) else {
+        return true;
+    };
+
+    let mappings = top.child("mapping");
+    let mapping = mappings.and_then(|mappings| mappings.child(service.path.name()));
+    if [mappings, mapping]
+        .into_iter()
+        .flatten()
+        .any(|znode| !znode.readable())
+    {
+        return true;
+    }
+
+    // The instances are in `services` beside the default group, and otherwise in the group itself.
+    let beside = group
+        .parent()
+        .and_then(|parent| service.tree.get(&parent)?.child("services"));
+    let applications = mapping.and_then(|mapping| str::from_utf8(mapping.data()).ok());
+    applications
+        .unwrap_or_default()
+        .split_terminator(',')
+        .any(|application| {
+            let mut lists = beside.into_iter().chain([top]);
+            lists.any(|list| !pattern::is_absent(list, &format!("{application}/*")))
+        })
 }

@@ -1,8 +1,9 @@
 //! Apache ShardingSphere ElasticJob. Each job is a root. Its `LeaderLatch` is held only during an election.
 
-use super::{Evidence, Leadership, Mark, System, SystemRoot};
-use crate::members::MemberKind;
+use super::{Evidence, Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
+use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
+use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "ElasticJob",
@@ -36,6 +37,7 @@ pub(super) const SYSTEM: System = System {
         ..Leadership::DEFAULT
     }],
     registries: &["instances"],
+    checks: &[stopped_shards],
     ..System::DEFAULT
 };
 
@@ -59,4 +61,57 @@ fn is_disabled(job: &SystemRoot<'_>) -> bool {
         && servers
             .iter()
             .all(|(_, server)| server.data() == b"DISABLED")
+}
+
+/// Observed with 3.0.4. While `necessary` exists, the next run waits until no shard runs, and then assigns the shards again. Without it, a
+/// shard stays with its instance even if that is gone.
+fn stopped_shards(job: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    let Some(instances) = job
+        .znode
+        .child("instances")
+        .filter(|list| list.child_count() > 0)
+    else {
+        return;
+    };
+    let needs_assignment = !pattern::is_absent(job.znode, "leader/sharding/necessary");
+
+    let symptom = job.find("sharding/*").into_iter().find_map(|(path, shard)| {
+        let instance = str::from_utf8(shard.child("instance")?.data()).ok()?;
+        let is_alive = instances.child(instance).is_some();
+        let member = displayable(instance)?;
+
+        let (kind, cure) = if needs_assignment && shard.child("running").is_some() && is_alive {
+            let period_seconds = longest_pause(job.znode.child("config")?)?;
+            let cure = "No instance starts a run until then. Stop that process if it hangs.";
+            (SymptomKind::JobBlocked { member, period_seconds }, cure)
+        } else if !needs_assignment && !is_alive && shard.child("disabled").is_none() {
+            let cure = "The shard does not run. Start or restart an instance, which makes the leader assign the shards again.";
+            (SymptomKind::DeadMemberHasWork { member }, cure)
+        } else {
+            return None;
+        };
+
+        Some(job.symptom(job.path.clone(), path, kind, cure))
+    });
+    found.extend(symptom);
+}
+
+/// An upper bound for the seconds between two runs, from the Quartz expression in `cron`. `None` for a job without one.
+fn longest_pause(config: &Znode) -> Option<u64> {
+    const DAY: u64 = 86_400;
+
+    let mut lines = str::from_utf8(config.data()).ok()?.lines();
+    let cron = lines.find_map(|line| line.strip_prefix("cron: "))?;
+    let fields: Vec<&str> = cron.trim_matches(['\'', '"']).split_whitespace().collect();
+    let [_, minute, hour, days @ ..] = fields.as_slice() else {
+        return None;
+    };
+
+    let is_any = |field: &&str| matches!(*field, "*" | "?");
+    Some(match (is_any(minute), is_any(hour)) {
+        _ if !days.iter().all(is_any) => 31 * DAY,
+        (true, true) => 60,
+        (false, true) => 3_600,
+        (_, false) => DAY,
+    })
 }

@@ -1,6 +1,8 @@
 //! Apache HBase. The root is `zookeeper.znode.parent`.
 
-use super::{Evidence, Leadership, Mark, System};
+use zooscope_protocol::ZnodePath;
+
+use super::{Evidence, Leadership, Mark, Symptom, System, SystemRoot, pattern};
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe, Structure};
 
@@ -47,6 +49,7 @@ pub(super) const SYSTEM: System = System {
         ..Leadership::DEFAULT
     }],
     registries: &["rs"],
+    checks: &[replication_backlogs],
     ..System::DEFAULT
 };
 
@@ -88,3 +91,33 @@ const HBASE_BACKUP_MASTERS: Recipe = Recipe {
     layout: "`backup-masters/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
     ..REGISTRY
 };
+
+/// A region server lists the logs that it has not shipped to a peer. The log that it writes is always among them.
+fn replication_backlogs(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    let cure = "A replication peer has not received these logs. Check with `list_peers` and `status 'replication'` that it is enabled \
+                and reachable.";
+
+    let mut waiting = Vec::new();
+    for (path, queue) in root.find("replication/rs/*/*") {
+        // Each group has its own current log. The name of a log is that of its group and a time.
+        let mut logs = pattern::find(&path, queue, "*").into_iter().peekable();
+        let group = |log: &ZnodePath| {
+            log.name()
+                .rsplit_once('.')
+                .map(|(group, _)| group.to_owned())
+        };
+
+        while let Some(log) = logs.next() {
+            if logs
+                .peek()
+                .is_some_and(|(next, _)| group(next) == group(&log.0))
+            {
+                waiting.push(log);
+            }
+        }
+    }
+
+    let directory = root.find("replication/rs").pop();
+    found
+        .extend(directory.and_then(|(directory, _)| root.backlog(directory, waiting, "log", cure)));
+}

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{LockKind, LockMode};
 
-use super::{Evidence, Leadership, Mark, System};
+use super::{Evidence, Leadership, Mark, Symptom, System, SystemRoot, pattern};
 use crate::holders::lease_end;
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
@@ -41,6 +41,7 @@ pub(super) const SYSTEM: System = System {
         ..Leadership::DEFAULT
     }],
     registries: &["LIVEINSTANCES"],
+    checks: &[pending_messages],
     ..System::DEFAULT
 };
 
@@ -72,3 +73,13 @@ const HELIX_LOCK: Recipe = Recipe {
     matches: |directory| lease_end(directory.znode.data()).is_some(),
     ..Recipe::DEFAULT
 };
+
+/// A participant deletes a message when it has finished the transition.
+fn pending_messages(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    let cure = "This participant has not finished these messages. Read its log: a state transition may hang, or just take long.";
+
+    for (path, directory) in root.find("INSTANCES/*/MESSAGES") {
+        let messages = pattern::find(&path, directory, "*");
+        found.extend(root.backlog(path, messages, "message", cure));
+    }
+}

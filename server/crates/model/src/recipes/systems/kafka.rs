@@ -1,8 +1,9 @@
 //! Apache Kafka before KRaft. The root is the chroot of `zookeeper.connect`, often `/`.
 
-use super::{Evidence, Leadership, Mark, System};
+use super::{Evidence, Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
+use crate::saturating_u32;
 
 pub(super) const SYSTEM: System = System {
     name: "Kafka",
@@ -40,6 +41,7 @@ pub(super) const SYSTEM: System = System {
         ..Leadership::DEFAULT
     }],
     registries: &["brokers/ids"],
+    checks: &[pending_deletions, offline_partitions],
     ..System::DEFAULT
 };
 
@@ -64,3 +66,67 @@ const KAFKA_BROKERS: Recipe = Recipe {
     ),
     ..Recipe::DEFAULT
 };
+
+/// The controller deletes a topic only when all brokers with its replicas are alive (3.9.1).
+fn pending_deletions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    let cure = "These topics wait for their deletion, which needs all brokers with their replicas. Start those brokers.";
+
+    for (path, directory) in root.find("admin/delete_topics") {
+        let topics = pattern::find(&path, directory, "*");
+        found.extend(root.backlog(path, topics, "topic", cure));
+    }
+}
+
+/// The controller writes the leader -1 when no replica in sync is alive (3.9.1).
+fn offline_partitions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    /// This runs once a second.
+    const MAX_SCANNED: usize = 50_000;
+
+    // A cluster that was stopped has no leaders either.
+    let Some((path, topics)) = root.find("brokers/topics").pop() else {
+        return;
+    };
+    if pattern::is_absent(root.znode, "brokers/ids/*") {
+        return;
+    }
+
+    let partitions = topics.children().flat_map(|(topic, znode)| {
+        let partitions = znode
+            .child("partitions")
+            .into_iter()
+            .flat_map(|list| list.children());
+        partitions.map(move |(number, partition)| (topic, number, partition))
+    });
+
+    // The partitions of a deleted topic have no leader on purpose.
+    let deleted = root.find("admin/delete_topics").pop();
+    let is_deleted = |topic| {
+        deleted
+            .as_ref()
+            .is_some_and(|(_, list)| list.child(topic).is_some())
+    };
+    let mut offline = partitions
+        .take(MAX_SCANNED)
+        .filter(|(topic, _, partition)| {
+            let state = partition.child("state");
+            state.is_some_and(|state| state.data_contains("\"leader\":-1")) && !is_deleted(topic)
+        });
+
+    let Some((topic, number, _)) = offline.next() else {
+        return;
+    };
+    let Ok(first) = [topic, "partitions", number]
+        .iter()
+        .try_fold(path.clone(), |path, name| path.child(name))
+    else {
+        return;
+    };
+
+    let cure = "They can be neither read nor written. Start the brokers that `kafka-topics --describe --unavailable-partitions` names.";
+    let kind = SymptomKind::PartWithoutLeader { unit: "partition" };
+    found.push(Symptom {
+        count: saturating_u32(offline.count() + 1),
+        name: Some(format!("{topic}-{number}")),
+        ..root.symptom(path, first, kind, cure)
+    });
+}

@@ -2,9 +2,13 @@
 
 use zooscope_protocol::QueueKind;
 
-use super::{Evidence, Leadership, Mark, Publication, System};
+use super::{
+    Evidence, Leadership, Mark, Publication, Symptom, SymptomKind, System, SystemRoot, pattern,
+};
 use crate::members::{Directory, MemberKind};
 use crate::recipes::{QueueLayout, REGISTRY, Recipe, Structure};
+use crate::saturating_u32;
+use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "Solr",
@@ -81,6 +85,7 @@ pub(super) const SYSTEM: System = System {
         },
     ],
     registries: &["live_nodes"],
+    checks: &[shards_without_candidates],
     ..System::DEFAULT
 };
 
@@ -146,3 +151,50 @@ const SOLR_LOCK: Recipe = Recipe {
     layout: "`distributedapi/collectionlocks/<collection>/Locks/R_<seq>` and `W_<seq>` ephemeral, in one queue.",
     ..Recipe::DEFAULT
 };
+
+/// A replica stands for election while its node is alive (9.10.1).
+fn shards_without_candidates(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    if pattern::is_absent(root.znode, "live_nodes/*") {
+        return;
+    }
+
+    let mut shards = Vec::new();
+    for (path, collection) in root.find("collections/*") {
+        for (shard_path, shard) in pattern::find(&path, collection, "leader_elect/*") {
+            let name = shard_path.name();
+            let has_no_leader = shard.child("election").is_some()
+                && pattern::is_absent(shard, "election/*")
+                && pattern::is_absent(collection, &format!("leaders/{name}/leader"));
+
+            if has_no_leader && may_exist(collection, name) {
+                shards.push((format!("{}/{name}", path.name()), shard_path));
+            }
+        }
+    }
+
+    let count = saturating_u32(shards.len());
+    let Some(((name, first), (collections, _))) = shards
+        .into_iter()
+        .next()
+        .zip(root.find("collections").pop())
+    else {
+        return;
+    };
+
+    let cure = "No node with a replica of them is alive, so they take no updates or queries. Start those nodes; CLUSTERSTATUS names them.";
+    let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
+    found.push(Symptom {
+        count,
+        name: Some(name),
+        ..root.symptom(collections, first, kind, cure)
+    });
+}
+
+/// False if the state of the collection is mirrored completely, and lacks the shard.
+fn may_exist(collection: &Znode, shard: &str) -> bool {
+    collection.child("state.json").is_some_and(|state| {
+        let is_complete = usize::try_from(state.stat().data_length) == Ok(state.data().len());
+        let is_json = state.data().starts_with(b"{");
+        !(is_complete && is_json) || state.data_contains(&format!("\"{shard}\":"))
+    })
+}

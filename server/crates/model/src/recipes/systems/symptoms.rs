@@ -15,6 +15,10 @@ pub(crate) struct Symptom {
     /// The znode that shows it.
     pub(crate) evidence: ZnodePath,
     pub(crate) kind: SymptomKind,
+    /// The number of znodes like the evidence. The symptom lasts when it changes.
+    pub(crate) count: u32,
+    /// The system's name for the evidence, if that is not the name of its znode.
+    pub(crate) name: Option<String>,
     /// What to do, as sentences.
     pub(crate) cure: &'static str,
 }
@@ -39,13 +43,32 @@ pub(crate) enum SymptomKind {
         waiting: u32,
     },
     /// Registrations that should be ephemeral are persistent. The evidence is the first.
-    PersistentMembers { count: u32 },
+    PersistentMembers,
     /// A member is registered, but its ephemeral znode is missing.
     InactiveMember,
+    /// The evidence is the oldest piece of work.
+    Backlog { unit: &'static str },
+    /// The evidence is a shard.
+    DeadMemberHasWork { member: String },
+    /// The evidence is the shard that still runs. The next run is due within `period_seconds`.
+    JobBlocked { member: String, period_seconds: u64 },
+    /// The evidence is a consumer.
+    NoProvider,
+    /// The evidence is the first part.
+    PartWithoutLeader { unit: &'static str },
+}
+
+impl Symptom {
+    /// Whether work has left a backlog.
+    pub(crate) fn has_shrunk_since(&self, earlier: &Self) -> bool {
+        let is_backlog = matches!(self.kind, SymptomKind::Backlog { .. });
+        is_backlog && (self.count < earlier.count || self.evidence != earlier.evidence)
+    }
 }
 
 /// One root of a system.
 pub(super) struct SystemRoot<'a> {
+    pub(super) tree: &'a Tree,
     pub(super) path: &'a ZnodePath,
     pub(super) znode: &'a Znode,
     system: &'static System,
@@ -65,6 +88,7 @@ pub(crate) fn symptoms(
             continue;
         };
         let root = SystemRoot {
+            tree,
             path,
             znode,
             system,
@@ -103,8 +127,27 @@ impl<'a> SystemRoot<'a> {
             about,
             evidence,
             kind,
+            count: 1,
+            name: None,
             cure,
         }
+    }
+
+    /// The symptom of the work below `directory`, with the oldest piece as its evidence. `None` without work.
+    pub(super) fn backlog(
+        &self,
+        directory: ZnodePath,
+        work: Vec<(ZnodePath, &Znode)>,
+        unit: &'static str,
+        cure: &'static str,
+    ) -> Option<Symptom> {
+        let count = saturating_u32(work.len());
+        let (oldest, _) = work
+            .into_iter()
+            .min_by_key(|(_, znode)| znode.stat().czxid)?;
+        let symptom = self.symptom(directory, oldest, SymptomKind::Backlog { unit }, cure);
+
+        Some(Symptom { count, ..symptom })
     }
 
     fn missing_leaders(&self, leadership: &Leadership, found: &mut Vec<Symptom>) {
@@ -208,8 +251,13 @@ impl<'a> SystemRoot<'a> {
             };
 
             let count = saturating_u32(persistent.count() + 1);
-            let kind = SymptomKind::PersistentMembers { count };
-            found.push(self.symptom(path, first, kind, self.system.cure));
+            let symptom = self.symptom(
+                path,
+                first,
+                SymptomKind::PersistentMembers,
+                self.system.cure,
+            );
+            found.push(Symptom { count, ..symptom });
         }
     }
 }
