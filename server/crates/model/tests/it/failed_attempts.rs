@@ -90,6 +90,8 @@ const CASES: &[Case] = {
         case("zk-ruby.SharedLocker", Seen, "/_zklocking/a/sh{n}").against(&["/_zklocking/a/ex{n}"]),
         case("zk-ruby.Semaphore", Never, "/_zksemaphore/s/sem{n}"),
         case("unknown.PersistentLock", All, "+/l/mylock-{n}"),
+        case("accumulo.DistributedReadWriteLock", All, "+/a/table_locks/1/flock#{n} = WRITE:7").after(&["+/a/root_tablet", "+/a/tservers"]),
+        case("solr.ZkDistributedLock", All, "/s/distributedapi/collectionlocks/c/Locks/W_{n}").after(&["+/s/live_nodes", "+/s/collections"]),
         case("hbase.TableLockManager", All, "/hbase/table-lock/t/write-{n}"),
         case("hbase.TableLockManager", Seen, "/hbase/table-lock/t/read-{n}").against(&["/hbase/table-lock/t/write-{n}"]),
         case("hive.ZooKeeperHiveLockManager", All, "/h/db/t/LOCK-EXCLUSIVE-{n}").against(&["/h/db/t/LOCK-SHARED-{n}"]),
@@ -106,7 +108,9 @@ const CASES: &[Case] = {
 };
 
 /// These have no znode for each contender. Or, in `mixed.Lock`, each library has a holder of its own.
-const WITHOUT_CASE: [&str; 9] = [
+const WITHOUT_CASE: [&str; 11] = [
+    "helix.ZKDistributedNonblockingLock",
+    "shedlock.ZookeeperCuratorLockProvider",
     "k3zkutil.ZKLock",
     "kazoo.MultiNonBlockingLease",
     "kazoo.NonBlockingLease",

@@ -9,7 +9,7 @@ use serde_json::Value;
 use zooscope_model::{Record, Revision, Tree};
 use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
-use crate::support::{at, live_revision};
+use crate::support::{self, at, live_revision};
 
 /// A recorded tree with the reports of its clients.
 #[derive(Debug)]
@@ -88,7 +88,14 @@ fn folders() -> [PathBuf; 2] {
     })
 }
 
-fn record(node: &Value) -> Record {
+pub(crate) fn record(node: &Value) -> Record {
+    if node["unreadable"] == true {
+        return Record {
+            readable: false,
+            ..support::record(1, 0, b"")
+        };
+    }
+
     let data = match (&node["data_utf8"], &node["data_base64"]) {
         (Value::String(text), _) => text.clone().into_bytes(),
         (_, Value::String(text)) => base64::engine::general_purpose::STANDARD

@@ -690,7 +690,7 @@ fn pulsar_accumulo_vitess_and_helix() {
     );
     let path = "/vitess/global/keyspaces/k/locks";
     let lock = vitess.check_lock(path, "vitess.Lock", Certain, "0000000000 |");
-    assert_eq!(lock.holders[0].identity.as_deref(), Some("u@h"));
+    assert_eq!(lock.holders[0].identity.as_deref(), Some("u@h: Reshard"));
 
     let helix = LayoutTree::parse(r#"/pinot/CONTROLLER/LEADER @1 = {"id":"ctrl-1_9000"}"#);
     helix.check_lock(

@@ -20,6 +20,7 @@ mod layouts;
 mod lock_plans;
 mod missed_contenders;
 mod private_members;
+mod programs;
 mod properties;
 mod queue_growth;
 mod queue_rates;

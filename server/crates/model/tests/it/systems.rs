@@ -34,7 +34,7 @@ const SPECIMENS: &[Specimen] = &[
     },
     Specimen {
         name: "BookKeeper",
-        recipes: 1,
+        recipes: 2,
         leaders: &[],
         znodes: "LAYOUT
          available/h:3181 @1
@@ -169,7 +169,7 @@ const SPECIMENS: &[Specimen] = &[
     },
     Specimen {
         name: "Pulsar",
-        recipes: 1,
+        recipes: 2,
         leaders: &["loadbalance/leader"],
         znodes: "managed-ledgers/public
          loadbalance/brokers/h:8080 @1
@@ -197,7 +197,7 @@ const SPECIMENS: &[Specimen] = &[
     },
     Specimen {
         name: "Storm",
-        recipes: 1,
+        recipes: 2,
         leaders: &["leader-lock/_c_{a}-latch-0000000000"],
         znodes: "assignments/words
          supervisors/s1 @2
@@ -243,7 +243,7 @@ fn specimen(name: &str) -> &'static Specimen {
 }
 
 /// The revision after a tick now and one some seconds later.
-fn later(revision: &Revision, seconds: i64) -> Revision {
+pub(crate) fn later(revision: &Revision, seconds: i64) -> Revision {
     let times = [revision.at, Timestamp(revision.at.0 + seconds * 1_000)];
     times
         .into_iter()
