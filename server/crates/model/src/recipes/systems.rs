@@ -33,6 +33,7 @@ mod pulsar;
 mod solr;
 mod spark;
 pub(super) mod storm;
+mod vault;
 mod vitess;
 mod yarn;
 mod zuul;
@@ -64,6 +65,7 @@ pub(super) static SYSTEMS: &[&System] = &[
     &solr::SYSTEM,
     &spark::SYSTEM,
     &storm::SYSTEM,
+    &vault::SYSTEM,
     &vitess::SYSTEM,
     &yarn::SYSTEM,
     &zuul::SYSTEM,
