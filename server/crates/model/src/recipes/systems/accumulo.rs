@@ -43,6 +43,7 @@ pub(super) const SYSTEM: System = System {
     cure: "It belongs to Accumulo, which keeps the state of its tables and servers here. Use `accumulo admin` or the Accumulo \
            shell.",
     recipes: &[
+        ("", &ACCUMULO_SERVER),
         ("", &ACCUMULO_LOCK),
         ("table_locks/*", &ACCUMULO_TABLE_LOCK),
     ],
@@ -65,6 +66,15 @@ const ACCUMULO_LOCK: Recipe = Recipe {
         "It is the lock of an Accumulo server, which halts at once if it loses the lock. Use `accumulo admin stop` instead.",
     ),
     ..Recipe::DEFAULT
+};
+
+/// Each tablet server and scan server has a lock of its own, for which nobody waits.
+const ACCUMULO_SERVER: Recipe = Recipe {
+    names: &["accumulo.Servers"],
+    structure: Structure::group(MemberKind::AccumuloLock),
+    layout: "`tservers/<host>:<port>/zlock#<uuid>#<seq>` ephemeral while that server runs.",
+    matches: |directory| matches!(directory.parent_name(), "tservers" | "sservers"),
+    ..ACCUMULO_LOCK
 };
 
 /// The lock of a table or a namespace, 2.1.4. It belongs to a transaction of the manager (FATE), and survives a restart with it.
