@@ -1,6 +1,9 @@
 //! Decodes a printable client name from the data of a contender.
 
+use std::sync::LazyLock;
+
 use percent_encoding::percent_decode_str;
+use regex::bytes::Regex;
 use serde_json::Value;
 use zooscope_protocol::{Step, Timestamp};
 
@@ -84,6 +87,20 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         Some(inner) => displayable(&inner),
         None => displayable(text),
     }
+}
+
+/// The first `host:port` in a text or in binary data.
+pub(crate) fn address_in(bytes: &[u8]) -> Option<&str> {
+    static ADDRESS: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        let host = r"\b\d{1,3}(?:\.\d{1,3}){3}|\b[A-Za-z][A-Za-z0-9.-]*|\[[0-9A-Fa-f:]+\]";
+        Regex::new(&format!(
+            r"(?-u)((?:{host}):[1-9]\d{{1,4}})(?:[^0-9A-Za-z]|$)"
+        ))
+        .ok()
+    });
+
+    let address = ADDRESS.as_ref()?.captures(bytes)?.get(1)?;
+    str::from_utf8(address.as_bytes()).ok()
 }
 
 /// Whether data is one line that its program chose as a name.
@@ -327,6 +344,26 @@ pub(crate) fn displayable(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn addresses_are_found_but_no_times() {
+        for (text, expected) in [
+            (
+                "pekko.tcp://flink@10.0.0.1:6123/user",
+                Some("10.0.0.1:6123"),
+            ),
+            (
+                "72057-solr-2.example.org:8983_solr-n_1",
+                Some("solr-2.example.org:8983"),
+            ),
+            ("broker 1 ([2001:db8::1]:9092)", Some("[2001:db8::1]:9092")),
+            ("2026-12-26T19:36:12.339Z", None),
+            ("READ:5494f0e042897841", None),
+            ("10.0.0.1", None),
+        ] {
+            assert_eq!(address_in(text.as_bytes()), expected, "{text}");
+        }
+    }
 
     #[test]
     fn identity_is_decoded_and_escaped() {

@@ -11,6 +11,7 @@ use zooscope_protocol::{
     Member, MemberState, Session, SessionId, SessionSource, Timestamp, ZnodePath,
 };
 
+use super::processes::process_name;
 use super::{Query, stuck};
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -144,9 +145,7 @@ fn with_locks(revision: &Revision, session: Session) -> Session {
     const MAX_LOCKS: usize = 100;
 
     let memberships = memberships(revision, session.session);
-    let identity = memberships
-        .iter()
-        .find_map(|membership| membership.member.identity.clone());
+    let identity = process_name(revision, session.session);
     let held = memberships
         .into_iter()
         .filter(|membership| membership.member.state == MemberState::Holding);

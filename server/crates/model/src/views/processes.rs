@@ -1,0 +1,73 @@
+//! Names the process behind a session. A contender often lacks the host and port that another znode of its session has.
+
+use std::net::IpAddr;
+
+use zooscope_protocol::{Confidence, LockKind, Member, SessionId, ZnodePath};
+
+use crate::members::address_in;
+use crate::revision::Revision;
+
+/// A process registers soon after it connects, so its oldest znodes are enough.
+const MAX_SCANNED: usize = 32;
+
+/// Adds host and port to the names of members that lack them.
+pub(super) fn with_addresses(revision: &Revision, mut members: Vec<Member>) -> Vec<Member> {
+    for member in &mut members {
+        let has_others = |session: &SessionId| revision.catalog.ephemerals.count(*session) > 1;
+        if let Some(session) = member.session.filter(has_others) {
+            member.identity = with_address(revision, session, member.identity.take());
+        }
+    }
+    members
+}
+
+/// The best name that the znodes of a session give its process.
+pub(super) fn process_name(revision: &Revision, session: SessionId) -> Option<String> {
+    let znodes = revision.ephemerals(session).take(MAX_SCANNED);
+    let members = znodes.filter_map(|(_, path)| revision.full().contender(path));
+    let names = members.filter_map(|(.., member)| revision.visible_member(member)?.identity);
+
+    let best = names.min_by_key(|name| address_in(name.as_bytes()).is_none());
+    with_address(revision, session, best)
+}
+
+fn with_address(revision: &Revision, session: SessionId, name: Option<String>) -> Option<String> {
+    let has_address = |name: &String| address_in(name.as_bytes()).is_some();
+    if name.as_ref().is_some_and(has_address) {
+        return name;
+    }
+
+    let mut znodes = revision.ephemerals(session).take(MAX_SCANNED);
+    let Some(address) = znodes.find_map(|(_, path)| registered_address(revision, path)) else {
+        return name;
+    };
+
+    // Curator writes the IP address of its host if the program gives it no name.
+    let is_host =
+        |name: &String| name.parse::<IpAddr>().is_ok() || address.starts_with(&format!("{name}:"));
+    Some(match name.filter(|name| !is_host(name)) {
+        Some(name) => format!("{name} ({address})"),
+        None => address,
+    })
+}
+
+/// The address that a znode publishes for its owner.
+fn registered_address(revision: &Revision, path: &ZnodePath) -> Option<String> {
+    let znode = revision.tree.get(path).filter(|znode| znode.readable())?;
+    let is_of_system = revision.catalog.systems.owner(path).is_some();
+
+    if let Some((_, lock, member)) = revision.full().contender(path) {
+        let is_registry =
+            lock.kind == LockKind::Group && lock.recipe.confidence != Confidence::Likely;
+        if is_of_system || is_registry {
+            return address_in(member.identity?.as_bytes()).map(str::to_owned);
+        }
+    }
+
+    // An address within the data of an unknown program may be that of any server that it uses.
+    let texts = [path.name().as_bytes(), znode.data()];
+    texts.into_iter().find_map(|text| {
+        let address = address_in(text)?;
+        (is_of_system || address.as_bytes() == text).then(|| address.to_owned())
+    })
+}
