@@ -11,6 +11,7 @@ use zooscope_protocol::{Finding, Member, MemberState, ZnodePath};
 use crate::recipes::DetectedRecipe;
 use crate::revision::Revision;
 
+mod backlogs;
 mod causes;
 mod findings;
 mod frames;

@@ -18,7 +18,7 @@ pub(super) fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
         let about = symptom.about.clone();
         let scope = if state.lock(&about).is_some() {
             FindingScope::Lock(about)
-        } else if state.queue(&about).is_some() {
+        } else if state.queue(&about).is_some() || !symptom.work.is_empty() {
             FindingScope::Queue(about)
         } else {
             FindingScope::Directory(about)

@@ -122,6 +122,8 @@ pub(super) struct Leadership {
     members: &'static [&'static str],
     /// The znodes of which one exists while a member leads. `$1` and `$2` are the names at the wildcards of `groups`.
     leader: &'static [&'static str],
+    /// The subtrees with the queues that only the leader works off.
+    queues: &'static [&'static str],
     /// How long a normal election can take, if that is longer than the thresholds for waiting.
     grace_seconds: u64,
     /// Whether an operator has switched the election off.
@@ -189,6 +191,7 @@ impl Leadership {
         groups: "",
         members: &[],
         leader: &[],
+        queues: &[],
         grace_seconds: 0,
         is_suspended: |_| false,
         cure: "",

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
 use zooscope_protocol::problem::{Cause, ProblemKey};
-use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
+use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, ZnodePath};
 
 use super::Revision;
 use crate::findings::changes_hands;
@@ -39,6 +39,8 @@ struct Subjects<'a> {
     /// In the order of [`precedence`].
     by_key: BTreeMap<ProblemKey, Vec<usize>>,
     deadlocks: BTreeMap<&'a ZnodePath, ProblemKey>,
+    /// The subtrees of systems whose queues stand still because of another problem.
+    stalled: Vec<(&'a ZnodePath, ProblemKey)>,
 }
 
 impl Causes {
@@ -127,6 +129,7 @@ impl<'a> Subjects<'a> {
 
         let mut by_key: BTreeMap<ProblemKey, Vec<usize>> = BTreeMap::new();
         let mut deadlocks = BTreeMap::new();
+        let mut stalled = Vec::new();
         for (index, finding) in findings.iter().enumerate() {
             if !finding.paths().all(is_visible) {
                 continue;
@@ -135,6 +138,7 @@ impl<'a> Subjects<'a> {
             let key = ProblemKey::of(finding);
             let locks = finding.deadlocked_locks().into_iter();
             deadlocks.extend(locks.map(|lock| (lock, key.clone())));
+            stalled.extend(stalled_subtrees(revision, finding).map(|top| (top, key.clone())));
             by_key.entry(key).or_default().push(index);
         }
 
@@ -155,6 +159,7 @@ impl<'a> Subjects<'a> {
             findings,
             by_key,
             deadlocks,
+            stalled,
         }
     }
 
@@ -170,10 +175,16 @@ impl<'a> Subjects<'a> {
             || finding.severity == Severity::Info && finding.about.path().is_some_and(is_election)
     }
 
-    /// The other problem that explains the main finding of a lock: its deadlock, or the last problem in the chain of waiting holders.
+    /// The other problem that explains the main finding of a lock: its deadlock, or the last problem in the chain of waiting holders. For
+    /// the queue of a system, the missing leader that would work it off.
     fn root_of(&self, finding: &Finding) -> Option<ProblemKey> {
         /// A longer chain may be a cycle that is no deadlock, or not yet.
         const MAX_CHAIN: usize = 64;
+
+        if let FindingScope::Queue(queue) = &finding.about {
+            let (_, cause) = self.stalled.iter().find(|(top, _)| queue.is_within(top))?;
+            return Some(cause.clone());
+        }
 
         let FindingScope::Lock(start) = &finding.about else {
             return None;
@@ -250,6 +261,25 @@ pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
 
     causes.sort_by_key(|cause| Reverse(cause.harm));
     causes
+}
+
+fn stalled_subtrees<'a>(
+    revision: &'a Revision,
+    finding: &Finding,
+) -> impl Iterator<Item = &'a ZnodePath> {
+    let lacks_leader = matches!(
+        finding.code(),
+        FindingCode::NoLeader | FindingCode::PartWithoutLeader
+    );
+
+    let observed = revision
+        .observations
+        .symptoms
+        .iter()
+        .take_while(move |_| lacks_leader);
+    observed
+        .filter(|observed| finding.about.path() == Some(&observed.symptom.about))
+        .flat_map(|observed| &observed.symptom.stalled)
 }
 
 fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {

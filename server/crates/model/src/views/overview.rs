@@ -9,7 +9,7 @@ use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{FindingsQuery, Overview, OverviewQuery, StatusQuery};
 use zooscope_protocol::{ClusterInfo, Lock, LockKind, Queue, ZnodePath};
 
-use super::queues::item_count;
+use super::queues::{all_queues, item_count};
 use super::{Query, deadlocks, lock, queue, queue_paths};
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -101,7 +101,7 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         waiter_count: blocked
             .fold(0, u32::saturating_add)
             .saturating_sub(waits.repeated_waiters()),
-        queues: saturating_u32(revision.queues().count() + revision.queue_samples.len()),
+        queues: saturating_u32(all_queues(revision).count()),
         items: item_count(revision),
         findings: listed.rows,
         finding_counts: listed.counts,

@@ -9,6 +9,7 @@ use zooscope_protocol::view::{ItemStart, ListPage, QueueDetail, QueueQuery, Queu
 use zooscope_protocol::{Item, Queue, QueueKind, ZnodePath};
 
 use super::Query;
+use super::backlogs::{backlog_items, backlog_paths, backlog_queue};
 use super::list::{ListPosition, page};
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
@@ -61,7 +62,9 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         return Some(Queue::clone(sample));
     }
 
-    let queue = revision.queue(path)?;
+    let Some(queue) = revision.queue(path) else {
+        return backlog_queue(revision, path);
+    };
     // These would reveal how many items are hidden, and when they came.
     let has_hidden = revision.hidden_children(&queue.items) > 0;
     let flow = revision
@@ -93,6 +96,13 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     })
 }
 
+pub(super) fn all_queues(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
+    let detected = revision.queues().map(|(path, _)| path);
+    detected
+        .chain(revision.queue_samples.keys())
+        .chain(backlog_paths(revision))
+}
+
 /// The number of items in all queues.
 pub(super) fn item_count(revision: &Revision) -> u64 {
     let depths = revision
@@ -101,8 +111,11 @@ pub(super) fn item_count(revision: &Revision) -> u64 {
         .values()
         .map(|queue| visible_depth(revision, queue));
 
+    let backlogs = backlog_paths(revision).filter_map(|path| backlog_queue(revision, path));
+
     depths
         .chain(revision.queue_samples.values().map(|queue| queue.depth))
+        .chain(backlogs.map(|queue| queue.depth))
         .map(u64::from)
         .sum()
 }
@@ -144,10 +157,7 @@ pub fn queue_paths(revision: &Revision, query: &str, sort: QueueSort) -> Vec<Zno
 /// The sorted positions of the queues whose path contains the query, ignoring case.
 fn queue_positions(revision: &Revision, query: &str, sort: QueueSort) -> Vec<ListPosition> {
     let query = query.to_lowercase();
-    let paths = revision
-        .queues()
-        .map(|(path, _)| path)
-        .chain(revision.queue_samples.keys());
+    let paths = all_queues(revision);
     let matching =
         paths.filter(|path| query.is_empty() || path.as_str().to_lowercase().contains(&query));
     let position = |path: &ZnodePath| Some((queue(revision, path)?.sort_key(sort), path.clone()));
@@ -163,7 +173,14 @@ pub fn items(
     start: usize,
     limit: usize,
 ) -> Option<Vec<Item>> {
-    queue_items(revision, path, |items| items.window(start, limit))
+    queue_items(revision, path, |items| items.window(start, limit)).or_else(|| {
+        Some(
+            backlog_items(revision, path)?
+                .skip(start)
+                .take(limit)
+                .collect(),
+        )
+    })
 }
 
 /// The items after the one with the name `after`, or the first ones.
@@ -173,7 +190,12 @@ pub fn items_after(
     after: Option<&str>,
     limit: usize,
 ) -> Option<Vec<Item>> {
-    queue_items(revision, path, |items| items.after(after, limit))
+    queue_items(revision, path, |items| items.after(after, limit)).or_else(|| {
+        // If that item is gone, so are most of those before it.
+        let start = after
+            .and_then(|name| backlog_items(revision, path)?.position(|item| item.name == name));
+        items(revision, path, start.map_or(0, |index| index + 1), limit)
+    })
 }
 
 /// `None` if there is no queue at the path.

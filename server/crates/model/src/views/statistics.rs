@@ -6,7 +6,7 @@ use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::{LockKind, Timestamp};
 
 use super::Query;
-use super::queues::item_count;
+use super::queues::{all_queues, item_count};
 use crate::findings::contended_locks;
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -66,7 +66,7 @@ pub fn statistics(revision: &Revision) -> Statistics {
             .map(|(waiter_count, _)| waiter_count)
             .fold(0, u32::saturating_add),
         waiting_since: contended().filter_map(|(_, since)| since).min(),
-        queues: saturating_u32(revision.queues().count()),
+        queues: saturating_u32(all_queues(revision).count()),
         items: item_count(revision),
         znodes: revision.tree.len(),
     }

@@ -37,6 +37,7 @@ pub(super) const SYSTEM: System = System {
         role: "controller",
         members: &["brokers/ids/*"],
         leader: &["controller"],
+        queues: &["admin/delete_topics"],
         cure: "Partitions of a failed broker get no new leader. Read `controller.log` of the brokers, and restart one.",
         ..Leadership::DEFAULT
     }],
@@ -127,6 +128,8 @@ fn offline_partitions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
     found.push(Symptom {
         count: saturating_u32(offline.count() + 1),
         name: Some(format!("{topic}-{number}")),
+        // A deletion waits for the same dead brokers.
+        stalled: root.paths(&["admin/delete_topics"]),
         ..root.symptom(path, first, kind, cure)
     });
 }

@@ -53,6 +53,7 @@ pub(super) const SYSTEM: System = System {
             role: "overseer",
             members: &["*"],
             leader: &["overseer_elect/leader"],
+            queues: &["overseer"],
             cure: "Changes of collections are not processed. Restart the node of the first candidate.",
             groups: "overseer_elect/election",
             ..Leadership::DEFAULT

@@ -1,5 +1,7 @@
 //! Faults of systems as one tree shows them. A symptom becomes a finding when it lasts.
 
+use std::sync::Arc;
+
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use super::{Leadership, Publication, System, SystemRoots, pattern};
@@ -21,6 +23,10 @@ pub(crate) struct Symptom {
     pub(crate) name: Option<String>,
     /// What to do, as sentences.
     pub(crate) cure: &'static str,
+    /// The pieces of a backlog, the oldest first.
+    pub(crate) work: Arc<[ZnodePath]>,
+    /// The subtrees whose queues stand still because of it.
+    pub(crate) stalled: Vec<ZnodePath>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -130,6 +136,8 @@ impl<'a> SystemRoot<'a> {
             count: 1,
             name: None,
             cure,
+            work: Arc::default(),
+            stalled: Vec::new(),
         }
     }
 
@@ -137,17 +145,25 @@ impl<'a> SystemRoot<'a> {
     pub(super) fn backlog(
         &self,
         directory: ZnodePath,
-        work: Vec<(ZnodePath, &Znode)>,
+        mut work: Vec<(ZnodePath, &Znode)>,
         unit: &'static str,
         cure: &'static str,
     ) -> Option<Symptom> {
-        let count = saturating_u32(work.len());
-        let (oldest, _) = work
-            .into_iter()
-            .min_by_key(|(_, znode)| znode.stat().czxid)?;
-        let symptom = self.symptom(directory, oldest, SymptomKind::Backlog { unit }, cure);
+        work.sort_by_key(|(_, znode)| znode.stat().czxid);
+        let work: Arc<[ZnodePath]> = work.into_iter().map(|(path, _)| path).collect();
+        let oldest = work.first()?.clone();
 
-        Some(Symptom { count, ..symptom })
+        Some(Symptom {
+            count: saturating_u32(work.len()),
+            work,
+            ..self.symptom(directory, oldest, SymptomKind::Backlog { unit }, cure)
+        })
+    }
+
+    /// The paths that exist at these patterns.
+    pub(super) fn paths(&self, patterns: &[&str]) -> Vec<ZnodePath> {
+        let found = patterns.iter().flat_map(|pattern| self.find(pattern));
+        found.map(|(path, _)| path).collect()
     }
 
     fn missing_leaders(&self, leadership: &Leadership, found: &mut Vec<Symptom>) {
@@ -174,7 +190,10 @@ impl<'a> SystemRoot<'a> {
                     role,
                     grace_seconds,
                 };
-                found.push(self.symptom(group.clone(), member, kind, cure));
+                found.push(Symptom {
+                    stalled: self.paths(leadership.queues),
+                    ..self.symptom(group.clone(), member, kind, cure)
+                });
             }
         }
     }
