@@ -108,6 +108,8 @@ pub(crate) enum ViewCommand {
     Locks(ViewFlags),
     /// List the queues.
     Queues(ViewFlags),
+    /// List the programs that use ZooKeeper, and the other subtrees at the top.
+    Programs(ViewFlags),
     /// Show who holds a lock and who waits for it. With a running console, --at also works without files.
     Who(LockFlags),
     /// List the znodes below a path.
@@ -285,6 +287,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     let (flags, lookback) = match &view {
         ViewCommand::Locks(flags)
         | ViewCommand::Queues(flags)
+        | ViewCommand::Programs(flags)
         | ViewCommand::Problems { flags, .. } => (flags, Lookback::Recent),
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
         ViewCommand::Get(znode) => (&znode.flags, Lookback::None),

@@ -176,6 +176,8 @@ fn lock_and_queue_routes() -> Routes {
         .read::<request::QueueRequest>("Get a queue")
         .read::<request::QueueItemsRequest>("List the items of a queue")
         .read::<request::DeadlocksRequest>("List deadlocks")
+        .read::<request::ProgramsRequest>("List programs")
+        .read::<request::ProgramRequest>("Get a program")
 }
 
 fn session_routes() -> Routes {

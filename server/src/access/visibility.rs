@@ -432,7 +432,7 @@ mod tests {
                 prop_assert_eq!(leak(&findings), None, "{:?}", findings);
 
                 let list = ListQuery::first("canary", LockSort::Path, 1);
-                let found = visible.get(&LocksQuery { list, max_holders: 0, max_waiters: 0 });
+                let found = visible.get(&LocksQuery { list, without_groups: false, max_holders: 0, max_waiters: 0 });
                 prop_assert_eq!(found.total, 0, "found by masked data");
             }
         }

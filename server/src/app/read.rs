@@ -8,6 +8,7 @@ mod history;
 pub mod incidents;
 mod locks;
 mod problems;
+mod programs;
 mod queues;
 mod search;
 mod sessions;

@@ -14,8 +14,9 @@ use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{
     ChildrenRequest, LockRequest, LockTimelineRequest, LocksRequest, NodeDataRequest, NodeRequest,
-    ProblemsRequest, QueuesRequest, RecordedPeriodRequest,
+    ProblemsRequest, ProgramsRequest, QueuesRequest, RecordedPeriodRequest,
 };
+use zooscope_protocol::view::{Process, Program, ProgramList};
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{
     Child, Lock, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp, View, ZnodePath,
@@ -51,6 +52,7 @@ pub(super) async fn render(
         // Pages in this order don't skip or repeat rows that change meanwhile.
         ViewCommand::Locks(_) => {
             let page_after = |after| LocksRequest {
+                without_groups: true,
                 sort: LockSort::Path,
                 limit: Some(View::MAX_ROWS),
                 after,
@@ -66,6 +68,13 @@ pub(super) async fn render(
                 ..QueuesRequest::default()
             };
             format(client.read_all(page_after).await?, as_json, queues)?
+        }
+        ViewCommand::Programs(_) => {
+            let request = ProgramsRequest {
+                limit: Some(View::MAX_ROWS),
+                ..ProgramsRequest::default()
+            };
+            format(client.read_json(&request).await?, as_json, programs)?
         }
         ViewCommand::Who(lock) => {
             let at = recorded_time(client, &lock.flags.files)?;
@@ -326,6 +335,39 @@ fn queues(page: Page<QueueBody>) -> String {
         ],
         page.items.into_iter().map(row),
     )
+}
+
+fn programs(list: ProgramList) -> String {
+    let row = |program: Program| {
+        let usage = program.usage;
+        let problems = match program.severity {
+            Some(severity) => format!("{} ({})", program.problems, cell(severity)),
+            None => cell(0),
+        };
+
+        [
+            cell(program.name),
+            cell(program.root),
+            cell(program.leader.as_ref().map(Process::label)),
+            cell(program.members),
+            cell(usage.znodes),
+            cell(usage.bytes),
+            cell(usage.changes_per_second.map(|rate| format!("{rate:.1}"))),
+            problems,
+        ]
+    };
+
+    let headings = [
+        "PROGRAM",
+        "ROOT",
+        "LEADER",
+        "MEMBERS",
+        "ZNODES",
+        "BYTES",
+        "CHANGES/S",
+        "PROBLEMS",
+    ];
+    table(headings, list.items.into_iter().map(row))
 }
 
 fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {

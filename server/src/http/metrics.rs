@@ -382,6 +382,7 @@ impl ClusterGauges<'_> {
     fn add_paths(&mut self, revision: &VisibleRevision, paths: &[PathPattern]) {
         let paths = Some(paths);
         let locks = revision.get(&LocksQuery {
+            without_groups: false,
             list: ListQuery {
                 paths,
                 ..ListQuery::first("", LockSort::Worst, MAX_PATHS)

@@ -408,7 +408,9 @@ const MAX_QUERY_BYTES: usize = 1_000;
 /// Checks the limits on paths, rows and queries, and that a view of the past was recorded.
 fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> Result<(), Refusal> {
     let is_recorded = match view {
-        View::Children(_) | View::Node { .. } => capabilities.past_tree,
+        View::Children(_) | View::Node { .. } | View::Programs { .. } | View::Program { .. } => {
+            capabilities.past_tree
+        }
         View::Ensemble | View::Watchers { .. } | View::Journal { .. } | View::Operations { .. } => {
             false
         }
@@ -428,6 +430,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         | View::Queues { limit, query, .. }
         | View::Children(ChildRange { limit, query, .. })
         | View::Problems(ProblemFilter { limit, query, .. })
+        | View::Programs { limit, query }
         | View::Sessions { limit, query } => (*limit, query.as_str()),
         View::Operations { id } => (1, id.as_deref().unwrap_or_default()),
         View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
@@ -436,6 +439,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         | View::Lock { .. }
         | View::Session { .. }
         | View::Waits
+        | View::Program { .. }
         | View::Problem { .. }
         | View::Ensemble
         | View::Node { .. }

@@ -10,6 +10,7 @@ mod members;
 mod observations;
 mod plan;
 mod private_znodes;
+mod programs;
 mod queue_items;
 mod recipes;
 mod released_holders;

@@ -18,12 +18,14 @@ use crate::tree::{Difference, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
 use crate::{saturating_u32, set_entry};
 
+mod change_counts;
 mod failed_attempts;
 mod holds;
 mod missing_sessions;
 mod queue_growth;
 mod returning_items;
 
+pub(crate) use change_counts::ChangeCounts;
 pub(crate) use failed_attempts::FailedAttempts;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
@@ -49,6 +51,8 @@ pub(crate) struct Observations {
     /// By queue, with the time when each was first seen.
     pub(crate) orphans: OrdMap<ZnodePath, Arc<Vec<(OrphanedClaim, Timestamp)>>>,
     pub(crate) returning_items: OrdMap<ZnodePath, ReturningItems>,
+    /// `None` while the mirror is not live.
+    pub(crate) change_counts: Option<ChangeCounts>,
     /// The faults of systems at the last tick.
     pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
 }
@@ -150,6 +154,15 @@ impl Observations {
         self.observe_missed_holds(change);
         self.observe_items(change);
         self.observe_dead_letters(change);
+
+        if let Some(counts) = self.change_counts.as_mut().filter(|_| change.is_complete) {
+            counts.add(
+                change.old_tree,
+                change.tree,
+                change.differences,
+                &catalog.systems,
+            );
+        }
     }
 
     /// A returning item without a znode is expected back for a while, unless it has become a dead letter.
@@ -342,8 +355,20 @@ impl Observations {
         self.symptoms = Arc::new(observed);
     }
 
+    pub(crate) fn observe_status(&mut self, is_live: bool, at: Timestamp) {
+        if is_live {
+            self.change_counts
+                .get_or_insert_with(|| ChangeCounts::new(at))
+                .advance(at);
+        } else {
+            self.change_counts = None;
+        }
+    }
+
     /// Called once a second. `growing_s` is the threshold for the growth of queues.
     pub(crate) fn tick(&mut self, catalog: &Catalog, tree: &Tree, at: Timestamp, growing_s: u64) {
+        self.observe_status(true, at);
+
         for (path, attempts) in &self.failed_attempts.clone() {
             if attempts.have_stopped(at) {
                 self.failed_attempts.remove(path);

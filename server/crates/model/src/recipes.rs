@@ -38,7 +38,7 @@ pub(crate) use detected::{
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use shapes::{is_lease_directory, is_lease_name, may_be_watched_lock};
 pub use software::{RecipeAction, Software, known_software};
-pub(crate) use systems::{Symptom, SymptomKind, System, SystemRoots, symptoms, within};
+pub(crate) use systems::{Extent, Symptom, SymptomKind, System, SystemRoots, symptoms, within};
 
 /// The recipes that may be anywhere, in the order in which they are tried.
 /// Recipes that check subdirectories or siblings come before those that only check the
@@ -120,6 +120,8 @@ static SHAPES: &[&Recipe] = &[
 struct Recipe {
     /// The libraries and classes that create this layout.
     names: &'static [&'static str],
+    /// The program that it shows, if that is no system.
+    program: Option<&'static str>,
     structure: Structure,
     /// `Likely` if other programs may create the same layout. Actions are then disabled.
     confidence: Confidence,
@@ -214,6 +216,7 @@ const DEAD_LETTERS: Recipe = Recipe {
 impl Recipe {
     const DEFAULT: Self = Self {
         names: &[],
+        program: None,
         structure: Structure::Lock(LockKind::Mutex, HolderRule::KazooSemaphore),
         confidence: Confidence::Certain,
         layout: "",

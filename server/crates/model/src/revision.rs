@@ -90,6 +90,9 @@ impl Revision {
             revision: next.id,
             ..info
         };
+        let is_live = next.info.status == ClusterStatus::Live;
+        next.state.observations.observe_status(is_live, at);
+
         if self.tree.is_same(&tree) {
             return next;
         }
@@ -123,7 +126,9 @@ impl Revision {
 
         // The leases of a semaphore may be persistent, which matters once they are old.
         let mut locks = self.catalog.locks.values();
+        let change_counts = self.observations.change_counts.as_ref();
         let depends_on_time = self.queues().next().is_some()
+            || change_counts.is_some_and(|counts| counts.are_outdated(at))
             || !self.observations.failed_attempts.is_empty()
             || !self.observations.short_terms.is_empty()
             || self.observations.missing_sessions.depends_on_time(self.at)

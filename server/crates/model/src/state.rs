@@ -79,6 +79,12 @@ impl ClusterState {
         evidence == Some(KindEvidence::Missing)
     }
 
+    /// Whether the lock at a path is a group of members, who hold nothing.
+    pub(crate) fn is_group(&self, path: &ZnodePath) -> bool {
+        self.lock(path)
+            .is_some_and(|lock| lock.kind == LockKind::Group)
+    }
+
     /// Whether the waiters of a lock are standbys, which are not blocked.
     pub(crate) fn is_election(&self, path: &ZnodePath, lock: &DetectedLock) -> bool {
         lock.kind == LockKind::Election && self.kind_of(path, lock).0 == LockKind::Election

@@ -19,6 +19,7 @@ mod list;
 mod locks;
 mod overview;
 mod processes;
+mod programs;
 mod queues;
 mod recipe_trial;
 mod remedies;

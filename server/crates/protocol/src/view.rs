@@ -7,6 +7,7 @@ mod list;
 mod locks;
 mod overview;
 mod problems;
+mod programs;
 mod queues;
 mod sessions;
 mod waits;
@@ -28,6 +29,9 @@ pub use list::{ListCursor, ListPage, ListQuery, SortedList};
 pub use locks::{IsLockQuery, LockDetail, LockList, LockQuery, LocksQuery, MemberQuery};
 pub use overview::{Overview, OverviewQuery, StatusQuery};
 pub use problems::ProblemFilter;
+pub use programs::{
+    Process, Program, ProgramDetail, ProgramList, ProgramQuery, ProgramsQuery, Usage,
+};
 pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
 pub use sessions::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
@@ -45,6 +49,7 @@ pub enum View {
     Status,
     /// The most urgent problems, locks and queues.
     Overview,
+    /// The locks and elections. Groups of members belong to [`View::Program`].
     Locks {
         /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
         query: String,
@@ -84,6 +89,16 @@ pub enum View {
         session: SessionId,
     },
     Waits,
+    /// The known programs, then the other subtrees at the top.
+    Programs {
+        /// Only those whose name, root or leader contains this text, ignoring case. Empty for all.
+        query: String,
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    Program {
+        key: String,
+    },
     /// The open problems by harm, then the others, the most recent first. It also changes while ZooKeeper is down.
     Problems(ProblemFilter),
     /// One problem. The key of a symptom leads to its cause.
@@ -136,6 +151,8 @@ impl View {
             | Self::Sessions { .. }
             | Self::Session { .. }
             | Self::Waits
+            | Self::Programs { .. }
+            | Self::Program { .. }
             | Self::Problem { .. }
             | Self::Ensemble
             | Self::Operations { .. } => None,
@@ -151,6 +168,7 @@ impl View {
             | Self::Queue { limit, .. }
             | Self::Children(ChildRange { limit, .. })
             | Self::Sessions { limit, .. }
+            | Self::Programs { limit, .. }
             | Self::Problems(ProblemFilter { limit, .. })
             | Self::Journal { limit, .. } => *limit = max_rows,
             Self::Status
@@ -158,6 +176,7 @@ impl View {
             | Self::Lock { .. }
             | Self::Session { .. }
             | Self::Waits
+            | Self::Program { .. }
             | Self::Problem { .. }
             | Self::Ensemble
             | Self::Node { .. }
@@ -183,6 +202,9 @@ pub enum Content {
     Sessions(SessionList),
     Session(SessionDetail),
     Waits(WaitGraph),
+    Programs(ProgramList),
+    /// `None` if no program has the key.
+    Program(Option<Box<ProgramDetail>>),
     Problems(ProblemList),
     /// `None` if no problem has the key.
     Problem(Option<Box<ProblemRow>>),
@@ -209,6 +231,8 @@ impl Redact for Content {
             Self::Sessions(list) => list.redact(reader),
             Self::Session(detail) => detail.redact(reader),
             Self::Waits(graph) => graph.redact(reader),
+            Self::Programs(list) => list.redact(reader),
+            Self::Program(detail) => detail.redact(reader),
             Self::Node(node) => node.redact(reader),
             Self::Watchers(watchers) => watchers.redact(reader),
             // Not part of a revision. Their sources redact them.

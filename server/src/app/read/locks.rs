@@ -23,6 +23,7 @@ impl Read for LocksRequest {
                 after: after.as_ref(),
                 ..ListQuery::first(&self.q, self.sort, check_limit(self.limit, 500)?)
             },
+            without_groups: self.without_groups,
             max_holders: LISTED_MEMBERS,
             max_waiters: LISTED_MEMBERS,
         };

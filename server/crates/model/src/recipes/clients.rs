@@ -179,6 +179,7 @@ pub(super) const NODE_MASTER: Recipe = Recipe {
 /// ShedLock 4.42.0, with its default path. The znode has no owner, so it outlives a crash of the holder.
 pub(super) const SHEDLOCK: Recipe = Recipe {
     names: &["shedlock.ZookeeperCuratorLockProvider"],
+    program: Some("ShedLock"),
     structure: Structure::single(LockKind::Lease, LockMode::Lease),
     layout: "`shedlock/<task>` persistent, with a time as data: the task is locked until then.",
     release: ReleaseRule {

@@ -182,6 +182,7 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
 /// the group of the registry.
 pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
     names: &["dubbo.ServiceDiscovery", "curator.ServiceDiscovery"],
+    program: Some("Dubbo"),
     layout: "`<application>/<host>:<port>` ephemeral, with JSON that names a class of Dubbo.",
     protection: Some(
         "A Dubbo provider whose znode is deleted gets no more calls. Stop its process instead.",
@@ -198,6 +199,7 @@ pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
 /// Spring Cloud Zookeeper 5.0.1.
 pub(super) const SPRING_CLOUD_INSTANCES: Recipe = Recipe {
     names: &["spring-cloud.ServiceRegistry", "curator.ServiceDiscovery"],
+    program: Some("Spring Cloud"),
     layout: "`<application>/<id>` ephemeral, with JSON that names a class of Spring Cloud.",
     protection: Some(
         "An instance of Spring Cloud whose znode is deleted is no longer discovered, and does not register again. Stop its process instead.",

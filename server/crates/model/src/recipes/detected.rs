@@ -35,6 +35,8 @@ pub(crate) struct DetectedRecipe {
     protection: Option<&'static str>,
     /// The name of the system that owns it.
     pub(crate) system: Option<&'static str>,
+    /// See [`Recipe::program`].
+    pub(crate) program: Option<&'static str>,
     /// See [`Recipe::is_probed`].
     pub(crate) is_probed: bool,
     layout: &'static str,
@@ -117,6 +119,7 @@ impl DetectedRecipe {
             confidence,
             protection,
             system: None,
+            program: recipe.program,
             is_probed,
             layout,
         }

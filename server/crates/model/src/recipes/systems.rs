@@ -4,7 +4,8 @@
 //! All paths in a description are [patterns](pattern) relative to the root. The README explains how to add a system.
 
 use super::Recipe;
-use crate::tree::Znode;
+use crate::tree::{Tree, Znode};
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::fact::{RecipeText, Verbatim};
 use zooscope_protocol::protection::Protection;
 
@@ -85,16 +86,31 @@ pub(crate) struct System {
     shares_root: bool,
     /// The siblings of the root that it owns, too.
     beside: &'static [&'static str],
+    /// Which of its roots are one program.
+    pub(crate) extent: Extent,
+    /// The other systems that it uses in its own znodes.
+    embedded: &'static [&'static str],
     /// Why its znodes must not be changed and what to do instead, as sentences.
     pub(crate) cure: &'static str,
     /// Its locks and queues with their directories, in the order in which they are tried.
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
+    /// The main role first.
     pub(super) leaderships: &'static [Leadership],
     publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
     /// Further checks. They run once a second for each root.
     checks: &'static [fn(&SystemRoot<'_>, &mut Vec<Symptom>)],
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    /// Each root.
+    Root,
+    /// The roots with the same parent.
+    Siblings,
+    /// All roots, because nothing in the tree tells which of them belong together.
+    Tree,
 }
 
 /// How a layout is known.
@@ -151,6 +167,8 @@ impl System {
         children: &[],
         shares_root: false,
         beside: &[],
+        extent: Extent::Root,
+        embedded: &[],
         cure: "",
         recipes: &[],
         leaderships: &[],
@@ -165,6 +183,37 @@ impl System {
 
         let has = |mark: &Mark| pattern::any(znode, mark.pattern, MAX_SAMPLED, mark.test);
         self.signatures.iter().any(|marks| marks.iter().all(has))
+    }
+
+    /// Whether it owns only its `children` at this root.
+    fn is_guest_at(&self, root: &ZnodePath) -> bool {
+        self.shares_root || root.is_root()
+    }
+
+    /// Whether it owns the path `below` a root.
+    fn owns(&self, root: &ZnodePath, below: &str) -> bool {
+        let name = pattern::segments(below).next().unwrap_or_default();
+        let is_own = |child: &&str| pattern::matches_name(child, name);
+        !self.is_guest_at(root) || self.children.iter().any(is_own)
+    }
+
+    /// The tops of the subtrees that it owns. If the root `is_taken` by another system, they are its children.
+    pub(crate) fn subtrees(&self, tree: &Tree, root: &ZnodePath, is_taken: bool) -> Vec<ZnodePath> {
+        let mut subtrees = if is_taken || self.is_guest_at(root) {
+            pattern::paths(tree, root, self.children)
+        } else {
+            vec![root.clone()]
+        };
+
+        if let Some(parent) = root.parent() {
+            subtrees.extend(pattern::paths(tree, &parent, self.beside));
+        }
+        subtrees
+    }
+
+    /// The znodes of the candidates for its main role, or those in which the leader publishes itself. `None` if it names no role.
+    pub(crate) fn leader_znodes(&self, tree: &Tree, root: &ZnodePath) -> Option<Vec<ZnodePath>> {
+        Some(pattern::paths(tree, root, self.leaderships.first()?.leader))
     }
 
     pub(crate) fn protection(&self) -> Protection {

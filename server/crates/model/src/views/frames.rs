@@ -3,8 +3,9 @@
 use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
-    ItemStart, Journal, ListQuery, LockQuery, LocksQuery, NodeQuery, OverviewQuery, QueueQuery,
-    SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery, WatchersQuery,
+    ItemStart, Journal, ListQuery, LockQuery, LocksQuery, NodeQuery, OverviewQuery, ProgramQuery,
+    ProgramsQuery, QueueQuery, SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery,
+    WatchersQuery,
 };
 use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
 
@@ -31,6 +32,7 @@ impl Query for View {
             Self::Locks { query, sort, limit } => {
                 let query = LocksQuery {
                     list: ListQuery::first(query, *sort, *limit as usize),
+                    without_groups: true,
                     max_holders: MAX_LISTED_HOLDERS,
                     max_waiters: MAX_LISTED_WAITERS,
                 };
@@ -66,6 +68,16 @@ impl Query for View {
                 Content::Session(SessionQuery(*session).answer(revision, reader))
             }
             Self::Waits => Content::Waits(WaitsQuery.answer(revision, reader)),
+            Self::Programs { query, limit } => {
+                let query = ProgramsQuery {
+                    text: query,
+                    limit: *limit as usize,
+                };
+                Content::Programs(query.answer(revision, reader))
+            }
+            Self::Program { key } => {
+                Content::Program(ProgramQuery(key).answer(revision, reader).map(Box::new))
+            }
             Self::Problems(_) => Content::Problems(ProblemList {
                 incomplete: true,
                 ..ProblemList::default()

@@ -25,7 +25,10 @@ impl Query for LocksQuery<'_> {
     type Answer = ListPage<Lock>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        let positions = lock_positions(revision, self.list.text, self.list.sort);
+        let mut positions = lock_positions(revision, self.list.text, self.list.sort);
+        if self.without_groups {
+            positions.retain(|(_, path)| !revision.is_group(path));
+        }
 
         page(&self.list, positions, |path| {
             let mut lock = lock(revision, path, self.max_holders.max(self.max_waiters))?;

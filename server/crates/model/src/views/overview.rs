@@ -55,11 +55,10 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     let mut troubled: Vec<&ZnodePath> = causes.paths().collect();
     troubled.sort_by_cached_key(|path| Reverse((causes.level(path), waits.blocked_by_lock(path))));
 
-    let held = catalog.locks.iter().filter(|(path, lock)| {
-        revision.blocked_count(path, lock) == 0
-            && lock.counts.held_by > 0
-            && lock.kind != LockKind::Group
-    });
+    let held = catalog
+        .locks
+        .iter()
+        .filter(|(path, lock)| revision.blocked_count(path, lock) == 0 && lock.counts.held_by > 0);
 
     // Locks with problems, then those that block the most, then others that are held.
     let candidates = troubled.iter().copied();
@@ -67,7 +66,9 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     let candidates = candidates.chain(held.map(|(path, _)| path));
     let mut known = BTreeSet::new();
     let top = candidates
-        .filter(|path| revision.lock(path).is_some() && known.insert(*path))
+        .filter(|path| {
+            revision.lock(path).is_some() && !revision.is_group(path) && known.insert(*path)
+        })
         .take(MAX_ROWS);
     let mut top_locks: Vec<Lock> = top.filter_map(|path| lock(revision, path, 1)).collect();
 
@@ -95,8 +96,17 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     };
     let listed = query.answer(revision, reader);
 
+    let locks = || {
+        revision
+            .locks()
+            .filter(|(_, lock)| lock.kind != LockKind::Group)
+    };
+    let recipes = locks().map(|(_, lock)| &lock.recipe);
+    let mut recipes = recipes.chain(revision.queues().map(|(_, queue)| &queue.recipe));
+
     Overview {
-        locks: saturating_u32(revision.locks().count()),
+        locks: saturating_u32(locks().count()),
+        has_own_locks: recipes.any(|recipe| recipe.system.is_none()),
         contended: saturating_u32(contended.len()),
         waiter_count: blocked
             .fold(0, u32::saturating_add)

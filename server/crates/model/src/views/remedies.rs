@@ -16,7 +16,12 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
         return (Vec::new(), Vec::new());
     };
 
-    let holders = revision.visible_members(lock.rule.holders(&directory, MAX_HOLDERS));
+    let max_holders = if revision.is_group(path) {
+        0
+    } else {
+        MAX_HOLDERS
+    };
+    let holders = revision.visible_members(lock.rule.holders(&directory, max_holders));
     let mut remedies: Vec<HolderRemedies> = holders
         .iter()
         .map(|holder| holder_remedies(revision, holder))

@@ -17,6 +17,9 @@ pub struct LocksRequest {
     /// Only those whose path, identity or session contains this text, ignoring case.
     #[serde(default)]
     pub q: String,
+    /// Leave out the groups of members, which have nothing to hold.
+    #[serde(default)]
+    pub without_groups: bool,
     #[serde(default)]
     pub sort: LockSort,
     /// The maximum number of rows, 1 to 10,000. By default 500.

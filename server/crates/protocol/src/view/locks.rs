@@ -14,6 +14,7 @@ use crate::{Lock, Member, ZnodePath};
 #[derive(Debug, Clone, Copy)]
 pub struct LocksQuery<'a> {
     pub list: ListQuery<'a, LockSort>,
+    pub without_groups: bool,
     /// For each lock.
     pub max_holders: usize,
     /// For each lock.

@@ -18,7 +18,10 @@ pub struct OverviewQuery;
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Overview {
+    /// Without groups of members.
     pub locks: u32,
+    /// Whether a lock, an election or a queue belongs to no system.
+    pub has_own_locks: bool,
     /// The number of locks with waiting clients.
     pub contended: u32,
     /// The number of clients that wait, without the standbys of elections. One that waits for several locks counts once.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::{QueueKind, Timestamp};
 
-use super::{Evidence, Mark, Symptom, SymptomKind, System, SystemRoot};
+use super::{Evidence, Extent, Mark, Symptom, SymptomKind, System, SystemRoot};
 use crate::members::MemberKind;
 use crate::recipes::{QueueLayout, Recipe, Structure};
 use crate::saturating_u32;
@@ -50,6 +50,7 @@ pub(super) const SYSTEM: System = System {
         "table_shared_id",
         "temp",
     ],
+    extent: Extent::Tree,
     cure: "It belongs to ClickHouse: a change here can make a table read-only or let its replicas diverge. Use SYSTEM RESTART \
            REPLICA, SYSTEM RESTORE REPLICA or SYSTEM DROP REPLICA.",
     recipes: &[

@@ -1,7 +1,7 @@
 //! Apache Dubbo. Each interface is a root, and so is the parent of `mapping`, which names the applications that provide an interface.
 //! A provider with `dynamic=false` registers with a persistent znode.
 
-use super::{Evidence, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
+use super::{Evidence, Extent, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 use crate::saturating_u32;
@@ -22,6 +22,7 @@ pub(super) const SYSTEM: System = System {
         "providers",
         "routers",
     ],
+    extent: Extent::Tree,
     cure: "It belongs to Dubbo's registry, from which consumers learn whom to call. Disable or remove the provider in Dubbo Admin.",
     recipes: &[
         ("providers", &DUBBO_REGISTRY),

@@ -1,6 +1,8 @@
 //! Apache ShardingSphere ElasticJob. Each job is a root. Its `LeaderLatch` is held only during an election.
 
-use super::{Evidence, Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
+use super::{
+    Evidence, Extent, Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern,
+};
 use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 use crate::tree::Znode;
@@ -22,6 +24,7 @@ pub(super) const SYSTEM: System = System {
         ],
     ],
     children: &["config", "instances", "leader", "servers", "sharding"],
+    extent: Extent::Siblings,
     cure: "It belongs to a job of ElasticJob: a change here can run a shard twice or not at all. Use ElasticJob's console or its \
            operation API.",
     recipes: &[

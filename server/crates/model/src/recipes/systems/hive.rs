@@ -2,7 +2,7 @@
 
 use zooscope_protocol::LockKind;
 
-use super::{Evidence, Mark, System};
+use super::{Evidence, Extent, Mark, System};
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
@@ -18,6 +18,7 @@ pub(super) const SYSTEM: System = System {
     ],
     children: &["LOCK-*"],
     shares_root: true,
+    extent: Extent::Tree,
     cure: "It is a lock of Hive. Use UNLOCK TABLE, or end the query.",
     recipes: &[("", &HIVE_LOCK)],
     ..System::DEFAULT

@@ -3,7 +3,7 @@
 
 use zooscope_protocol::ZnodePath;
 
-use crate::tree::Znode;
+use crate::tree::{Tree, Znode};
 
 pub(super) fn segments(pattern: &str) -> impl Iterator<Item = &str> {
     pattern.split_terminator('/')
@@ -70,6 +70,18 @@ pub(super) fn find<'a>(
         found = next;
     }
     found
+}
+
+/// The paths at or below `top` that match one of the patterns.
+pub(super) fn paths(tree: &Tree, top: &ZnodePath, patterns: &[&str]) -> Vec<ZnodePath> {
+    let Some(znode) = tree.get(top) else {
+        return Vec::new();
+    };
+
+    let found = patterns
+        .iter()
+        .flat_map(|pattern| find(top, znode, pattern));
+    found.map(|(path, _)| path).collect()
 }
 
 fn children<'a: 's, 's>(

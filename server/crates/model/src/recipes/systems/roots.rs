@@ -134,6 +134,26 @@ impl SystemRoots {
             .flat_map(|(root, systems)| systems.iter().map(move |system| (root, SYSTEMS[*system])))
     }
 
+    /// The roots that are not part of another one, such as the locks in an instance of Accumulo. Parents come first.
+    pub(crate) fn outermost(&self) -> Vec<(ZnodePath, &'static System)> {
+        let is_part = |root: &ZnodePath, system: &System| {
+            self.around(root).any(|(outer, below, other)| {
+                let is_related = other.name == system.name || other.embedded.contains(&system.name);
+                outer != *root && is_related && other.owns(&outer, below)
+            })
+        };
+
+        let top = ZnodePath::root();
+        let roots = self
+            .within(&top)
+            .filter(|(root, system)| !is_part(root, system));
+        roots.map(|(root, system)| (root.clone(), system)).collect()
+    }
+
+    pub(crate) fn contains(&self, root: &ZnodePath) -> bool {
+        self.0.contains_key(root)
+    }
+
     /// Adds the directories of the recipes of the systems at or below a path. They may have no children.
     pub(crate) fn add_directories(
         &self,
@@ -155,11 +175,7 @@ impl SystemRoots {
     /// The system that owns a path, which need not exist. The nearest root decides.
     pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&'static System> {
         let mut around = self.around(path);
-        let owner = around.find(|(root, below, system)| {
-            let name = pattern::segments(below).next().unwrap_or_default();
-            let is_own = |child: &&str| pattern::matches_name(child, name);
-            (!system.shares_root && !root.is_root()) || system.children.iter().any(is_own)
-        });
+        let owner = around.find(|(root, below, system)| system.owns(root, below));
         owner
             .map(|(.., system)| system)
             .or_else(|| self.owner_beside(path))

@@ -162,8 +162,7 @@ impl<'a> SystemRoot<'a> {
 
     /// The paths that exist at these patterns.
     pub(super) fn paths(&self, patterns: &[&str]) -> Vec<ZnodePath> {
-        let found = patterns.iter().flat_map(|pattern| self.find(pattern));
-        found.map(|(path, _)| path).collect()
+        pattern::paths(self.tree, self.path, patterns)
     }
 
     fn missing_leaders(&self, leadership: &Leadership, found: &mut Vec<Symptom>) {

@@ -1,6 +1,6 @@
 //! Vitess' topology. The global root, each cell's root and each locked directory are roots.
 
-use super::{Evidence, Mark, System};
+use super::{Evidence, Extent, Mark, System};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 use crate::tree::Znode;
@@ -22,6 +22,7 @@ pub(super) const SYSTEM: System = System {
         "tablets",
     ],
     shares_root: true,
+    extent: Extent::Tree,
     cure: "It belongs to Vitess' topology, by which queries are routed. Use `vtctldclient`.",
     recipes: &[("locks", &VITESS_LOCK), ("elections/*", &VITESS_ELECTION)],
     ..System::DEFAULT

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{LockKind, LockMode};
 
-use super::{Evidence, Mark, System};
+use super::{Evidence, Extent, Mark, System};
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
@@ -17,6 +17,8 @@ pub(super) const SYSTEM: System = System {
     ],
     children: &["ZKRMStateRoot", "yarn-leader-election"],
     shares_root: true,
+    extent: Extent::Tree,
+    embedded: &["Hadoop"],
     cure: "It belongs to YARN's resource manager, which recovers its applications from it. Use `yarn resourcemanager \
            -remove-application-from-state-store`.",
     recipes: &[

@@ -24,6 +24,7 @@ reasons!(
         NoSuchSession { session: SessionId } => NotFound,
         NoSuchIncident => NotFound,
         NoSuchProblem => NotFound,
+        NoSuchProgram => NotFound,
         NoSuchRecipe => NoRecipe,
         NoSuchAuditAction => NotFound,
         AuditUnreadable => NoAudit,

@@ -145,6 +145,7 @@ fn read_refusals() {
         NoSuchSession { session: session() },
         NoSuchIncident,
         NoSuchProblem,
+        NoSuchProgram,
         NoSuchRecipe,
         NoSuchAuditAction,
         AuditUnreadable,
