@@ -20,6 +20,8 @@ mod node;
 pub(crate) mod overview;
 pub(crate) mod problem;
 pub(crate) mod problems;
+mod program;
+pub(crate) mod programs;
 mod queue;
 pub(crate) mod queues;
 mod recipe_form;

@@ -38,6 +38,9 @@ pub enum Page {
     Problems,
     /// The key of its cause.
     Problem(String),
+    Programs,
+    /// Its key.
+    Program(String),
     Recipes,
     Tree(Option<String>),
     Ensemble,
@@ -58,7 +61,7 @@ pub struct ListPage {
 }
 
 #[rustfmt::skip]
-pub static PAGES: [ListPage; 14] = [
+pub static PAGES: [ListPage; 15] = [
     ListPage { page: Page::Overview, name: "Overview", key: "o" },
     ListPage { page: Page::Problems, name: "Problems", key: "i" },
     ListPage { page: Page::Locks, name: "Locks", key: "l" },
@@ -66,6 +69,7 @@ pub static PAGES: [ListPage; 14] = [
     ListPage { page: Page::Waits, name: "Waits", key: "w" },
     ListPage { page: Page::Sessions, name: "Sessions", key: "s" },
     ListPage { page: Page::Recipes, name: "Recipes", key: "r" },
+    ListPage { page: Page::Programs, name: "Programs", key: "m" },
     ListPage { page: Page::Tree(None), name: "Tree", key: "t" },
     ListPage { page: Page::Ensemble, name: "Ensemble", key: "z" },
     ListPage { page: Page::Compare, name: "Compare", key: "c" },
@@ -94,6 +98,8 @@ impl Page {
             Self::Session(_) => "session",
             Self::Problems => "problems",
             Self::Problem(_) => "problem",
+            Self::Programs => "programs",
+            Self::Program(_) => "program",
             Self::Recipes => "recipes",
             Self::Tree(_) => "tree",
             Self::Ensemble => "ensemble",
@@ -110,7 +116,7 @@ impl Page {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Tree(Some(path)) => Some(("path", path)),
             Self::Session(id) | Self::Audit(Some(id)) => Some(("id", id)),
-            Self::Problem(key) => Some(("key", key)),
+            Self::Problem(key) | Self::Program(key) => Some(("key", key)),
             _ => None,
         }
     }
@@ -122,6 +128,7 @@ impl Page {
             Self::Queue(_) => Self::Queues,
             Self::Session(_) => Self::Sessions,
             Self::Problem(_) => Self::Problems,
+            Self::Program(_) => Self::Programs,
             Self::Tree(_) => Self::Tree(None),
             Self::Audit(_) => Self::Audit(None),
             other => other,
@@ -150,7 +157,9 @@ impl Page {
             | Self::Session(_)
             | Self::Problems
             | Self::Problem(_) => true,
-            Self::Recipes
+            Self::Programs
+            | Self::Program(_)
+            | Self::Recipes
             | Self::Tree(_)
             | Self::Ensemble
             | Self::Compare
@@ -220,6 +229,7 @@ impl Route {
             "queue" => Page::Queue(take("path")?),
             "session" => Page::Session(take("id")?),
             "problem" => Page::Problem(take("key")?),
+            "program" => Page::Program(take("key")?),
             "tree" => Page::Tree(take("path")),
             "audit" => Page::Audit(take("id")),
             _ => {
@@ -275,7 +285,7 @@ impl Route {
     /// Like [`Self::moment`], for a source that also knows the tree of the past.
     pub fn moment_with_past_tree(&self) -> Option<Timestamp> {
         match self.page {
-            Page::Tree(_) | Page::Search => self.rewound_to(),
+            Page::Tree(_) | Page::Search | Page::Programs | Page::Program(_) => self.rewound_to(),
             _ => self.moment(),
         }
     }
@@ -405,6 +415,8 @@ mod tests {
             Page::Queues,
             Page::Queue("/jobs/a+b=c?d#e%20".to_owned()),
             Page::Waits,
+            Page::Programs,
+            Page::Program("Kafka/prod/events".to_owned()),
             Page::Sessions,
             Page::Session("0x10000a1b2c30001".to_owned()),
             Page::Problems,

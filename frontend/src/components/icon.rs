@@ -22,6 +22,10 @@ impl Icon {
         "M6 3a2.5 2.5 0 1 0 0 5a2.5 2.5 0 1 0 0-5M1.75 13.25c.4-2.3 2-3.5 4.25-3.5s3.85 1.2 4.25 3.5M10.5 3.3a2.3 2.3 0 0 1 0 4.4M12 10c1.3.5 2 1.6 2.25 3.25",
     );
     pub(crate) const RECIPES: Self = Self("M3 2.5h7.5l2.5 2.5v8.5H3zM5.5 7h5M5.5 9.5h5M5.5 12h3");
+    pub(crate) const PROGRAMS: Self = Self(
+        "M2.5 2.5h4.25v4.25H2.5zM9.25 2.5h4.25v4.25H9.25zM2.5 9.25h4.25v4.25H2.5zM9.25 9.25h4.25v4.25H9.25z",
+    );
+    pub(crate) const FOLDER: Self = Self("M2 3.75h4.25l1.5 1.75H14v7H2z");
     pub(crate) const MORE: Self = Self("M3.5 8h.01M8 8h.01M12.5 8h.01");
     pub(crate) const PLUS: Self = Self("M8 3.25v9.5M3.25 8h9.5");
     pub(crate) const MINUS: Self = Self("M3.25 8h9.5");

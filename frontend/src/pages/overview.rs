@@ -16,6 +16,7 @@ use crate::pages::ensemble::health_panel;
 use crate::pages::files::files_summary;
 use crate::pages::first_steps::first_steps;
 use crate::pages::problem::problem_banner;
+use crate::pages::programs::program_section;
 use crate::pages::{events, oldest_item_age};
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, Rewind, capabilities, shows_files, use_view};
@@ -31,6 +32,10 @@ pub(crate) fn Overview() -> impl IntoView {
     let has_deadlocks = view.select(|summary: &Summary| !summary.deadlocks.is_empty());
 
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
+    // The programs of the past are not recorded.
+    let router = expect_context::<Router>();
+    let leads_with_programs = move || !summary.read().has_own_locks && !router.is_rewound();
+
     let body = move || {
         if !ready.get() {
             return loading_state(view, 10);
@@ -39,6 +44,7 @@ pub(crate) fn Overview() -> impl IntoView {
         view! {
             {is_files.then(files_summary)}
             {blind_spots()}
+            {when(leads_with_programs, program_section)}
             {first_steps(summary)}
             {when(is_used, move || totals(summary))}
             {contention_section(summary)}
@@ -50,7 +56,6 @@ pub(crate) fn Overview() -> impl IntoView {
     let problems = move || ready.get().then(|| verdict(has_deadlocks.get()));
 
     // While the page shows the past, the time bar has this control.
-    let router = expect_context::<Router>();
     let spans = when(move || !router.is_rewound(), span_control);
 
     view! {
