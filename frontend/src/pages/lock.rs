@@ -55,6 +55,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     let state = DetailState::follow(view, lock);
 
     let is_timeline = Memo::new(move |_| router.option("view", &VIEWS));
+    let is_group = is_group(lock);
     let content = move || match is_timeline.get() {
         true => untrack(|| lock_timeline(znode.to_string())),
         false => untrack(|| current_state(view, &znode, lock, holder, state)),
@@ -63,8 +64,8 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     // In the timeline this button would release a lock that the page does not show.
     let has_button = Memo::new(move |_| !is_timeline.get() && state.get() == DetailState::Found);
     let buttons = view! {
-        {option_control("View", "view", &VIEWS)}
-        {dynamic(move || has_button.get().then(|| release_lock(RELEASE_LOCK, lock, holder)))}
+        {when(move || !is_group.get() || is_timeline.get(), || option_control("View", "view", &VIEWS))}
+        {dynamic(move || (has_button.get() && !is_group.get()).then(|| release_lock(RELEASE_LOCK, lock, holder)))}
     };
 
     let title = view! { <h1 class="path-title">{path_links(&path)}</h1> };
@@ -77,6 +78,15 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         </section>
     }
     .into_any()
+}
+
+/// The members of a group hold nothing, so there is nothing to release.
+fn is_group(lock: Memo<Option<Lock>>) -> Memo<bool> {
+    Memo::new(move |_| {
+        lock.read()
+            .as_ref()
+            .is_some_and(|lock| lock.kind == LockKind::Group)
+    })
 }
 
 fn headline(lock: Memo<Option<Lock>>, holder: Memo<Option<Member>>) -> AnyView {
@@ -239,7 +249,7 @@ fn member_list(
     let several_holders = Memo::new(move |_| held_by.get() > 1);
 
     // Groups and barriers have no order, so an empty holder list means nothing.
-    let is_group = Memo::new(move |_| {
+    let is_unordered = Memo::new(move |_| {
         lock.read()
             .as_ref()
             .is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
@@ -281,20 +291,20 @@ fn member_list(
         })
     };
 
-    let holder_marker = move || match is_group.get() {
+    let holder_marker = move || match is_unordered.get() {
         true => "marker present",
         false => "marker holds",
     };
 
     view! {
-        <ol class="member-list panel" aria-label="Holders and waiters, in order" data-testid="chain">
-            {when(move || holders.with(Vec::is_empty) && !is_group.get(), no_holder_row)}
+        <ol class="member-list panel" aria-label=move || if is_unordered.get() { "Members" } else { "Holders and waiters, in order" } data-testid="chain">
+            {when(move || holders.with(Vec::is_empty) && !is_unordered.get(), no_holder_row)}
             {rows(holders)}
             {dynamic(move || more(holders, held_by, holder_marker()))}
             {rows(waiters)}
             {dynamic(move || more(waiters, waiter_count, "marker waits"))}
         </ol>
-        {dynamic(move || (waiter_count.get() == 0 && !is_group.get()).then(|| absence_note("No waiters")))}
+        {dynamic(move || (waiter_count.get() == 0 && !is_unordered.get()).then(|| absence_note("No waiters")))}
     }
 }
 
@@ -472,7 +482,8 @@ fn member_row(
 
     let client = move || Some(format!("@ {}", member.read().as_ref()?.client.as_ref()?));
     let mode = move || {
-        let mode = text::mode(member.read().as_ref()?.mode)?;
+        let mode = text::mode(member.read().as_ref()?.mode);
+        let mode = mode.filter(|_| row.lock_kind() != Some(LockKind::Group))?;
         Some(view! { <span class="chip">{mode}</span> })
     };
 

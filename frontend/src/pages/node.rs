@@ -166,7 +166,7 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
     let parent_recipe = parent.map(|part| {
         let label = match part.queue {
             true => "Part of the queue ",
-            false => "Part of the lock ",
+            false => "Part of ",
         };
         let href = router.href(page(&part.path, part.queue));
 
