@@ -17,6 +17,7 @@ pub mod policy;
 mod proxy;
 pub mod sessions;
 pub mod settings;
+mod system_secrets;
 mod throttle;
 pub mod visibility;
 

@@ -105,6 +105,7 @@ struct File {
     auth: auth::AuthTable,
     data_dir: Option<PathBuf>,
     read_only: bool,
+    show_system_secrets: bool,
     cluster: Vec<cluster::ClusterTable>,
     recipe: Vec<Declaration>,
     dead_letter: Vec<dead_letter::DeadLetterTable>,
@@ -234,7 +235,10 @@ impl Config {
             .map(Certificate::read)
             .transpose()?;
 
-        let policy = policy::parse_policy(file.policy, file.mask, auth.mode)?;
+        let policy = Policy {
+            shows_system_secrets: file.show_system_secrets,
+            ..policy::parse_policy(file.policy, file.mask, auth.mode)?
+        };
         policy::check_clusters(&policy, &clusters)?;
         Ok(Self {
             policy,

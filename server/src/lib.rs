@@ -304,6 +304,7 @@ async fn start_with(
         };
 
         recipes.add_mirror(cluster.mirror().clone());
+        authorizer.add_mirror(&settings.name, cluster.mirror().clone());
         mirrors.insert(settings.name.clone(), cluster.mirror().clone());
         clusters.push(MirroredCluster::new(settings.clone(), cluster));
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use zooscope_cluster::Mirror;
 use zooscope_protocol::action::refusal::{AccessRefusal, RequestRefusal};
 use zooscope_protocol::action::{Warning, WarningCode};
 use zooscope_protocol::fact::Statement;
@@ -17,11 +18,13 @@ use super::Principal;
 use super::freeze::FreezeSwitch;
 use super::permission::{Permission, written_paths};
 use super::policy::{Policy, RateLimit, Requirements, check_role};
+use super::system_secrets::SystemSecrets;
 use super::visibility::Visibility;
 
 #[derive(Debug)]
 pub struct Authorizer {
     policy: RwLock<Arc<Policy>>,
+    system_secrets: SystemSecrets,
     /// How often the policy was replaced.
     change_count: AtomicU64,
     read_only: bool,
@@ -134,6 +137,7 @@ impl Authorizer {
     ) -> Self {
         Self {
             policy: RwLock::new(Arc::new(policy)),
+            system_secrets: SystemSecrets::default(),
             change_count: AtomicU64::new(0),
             read_only,
             has_audit_log: true,
@@ -152,8 +156,20 @@ impl Authorizer {
         }
     }
 
+    /// Masks the secrets of the systems that a mirror recognises.
+    pub fn add_mirror(&self, cluster: &str, mirror: Mirror) {
+        self.system_secrets.follow(cluster, mirror);
+    }
+
+    /// The configured policy, with masks for the secrets of known systems.
     pub fn policy(&self) -> Arc<Policy> {
-        self.policy.read().clone()
+        let mut policy = self.policy.read().clone();
+
+        let masks = self.system_secrets.masks();
+        if !policy.shows_system_secrets && !masks.is_empty() {
+            Arc::make_mut(&mut policy).masks.extend(masks);
+        }
+        policy
     }
 
     /// Replaces the policy. Open streams follow within a second. Rate limits keep their counts.

@@ -21,6 +21,8 @@ pub struct Policy {
     /// In the order of the configuration.
     pub rules: Vec<Rule>,
     pub masks: Vec<Mask>,
+    /// Whether the keys and passwords of known systems get no masks of their own.
+    pub shows_system_secrets: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -76,6 +76,7 @@ pub(super) fn parse_policy(
             .into_iter()
             .map(parse_mask)
             .collect::<Result<_, Error>>()?,
+        ..Policy::default()
     })
 }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{
-    ClientInfo, ClusterInfo, LockKind, Member, MemberState, Queue, RevisionId, SessionId,
-    Timestamp, ZnodePath, Zxid,
+    ClientInfo, ClusterInfo, LockKind, Member, MemberState, PathPattern, Queue, RevisionId,
+    SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 use crate::catalog::Catalog;
@@ -16,7 +16,7 @@ use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
 use crate::observations::{Observations, ReturningItem, StalledWaiter, ZnodeId};
 use crate::queue_items::QueueItems;
-use crate::recipes::{DetectedLock, DetectedQueue, outer_directory};
+use crate::recipes::{DetectedLock, DetectedQueue, SystemRoots, outer_directory};
 use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
 use crate::thresholds::Thresholds;
@@ -49,6 +49,16 @@ impl ClusterState {
 
     pub fn usual_holds(&self) -> &UsualHolds {
         &self.observations.usual_holds
+    }
+
+    /// The znodes in which the recognised systems keep keys or passwords.
+    pub fn system_secrets(&self) -> impl Iterator<Item = PathPattern> {
+        self.catalog.systems.secrets()
+    }
+
+    /// Those that any known system would have at any root, for the time before the tree is known.
+    pub fn possible_secrets() -> impl Iterator<Item = PathPattern> {
+        SystemRoots::possible_secrets()
     }
 
     /// The kind of a lock by all the evidence, including its recent holds.

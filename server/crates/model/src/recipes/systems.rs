@@ -86,6 +86,8 @@ pub(crate) struct System {
     shares_root: bool,
     /// The siblings of the root that it owns, too.
     beside: &'static [&'static str],
+    /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree.
+    secrets: &'static [&'static str],
     /// Which of its roots are one program.
     pub(crate) extent: Extent,
     /// The other systems that it uses in its own znodes.
@@ -167,6 +169,7 @@ impl System {
         children: &[],
         shares_root: false,
         beside: &[],
+        secrets: &[],
         extent: Extent::Root,
         embedded: &[],
         cure: "",

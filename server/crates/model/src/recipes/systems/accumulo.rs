@@ -40,6 +40,7 @@ pub(super) const SYSTEM: System = System {
     ],
     // Clients find an instance by its name there.
     beside: &["instances"],
+    secrets: &["users/*", "delegation_token_keys/*"],
     cure: "It belongs to Accumulo, which keeps the state of its tables and servers here. Use `accumulo admin` or the Accumulo \
            shell.",
     recipes: &[

@@ -26,6 +26,8 @@ pub(super) const SYSTEM: System = System {
         "idgen",
         "underreplication",
     ],
+    // The metadata of a ledger has its password.
+    secrets: &["0*/*/**"],
     cure: "It belongs to BookKeeper: a ledger without its metadata is lost. Use `bookkeeper shell`.",
     recipes: &[
         ("underreplication/auditorelection", &BOOKKEEPER_AUDITOR),

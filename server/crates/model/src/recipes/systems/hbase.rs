@@ -34,6 +34,7 @@ pub(super) const SYSTEM: System = System {
         "table",
         "table-lock",
     ],
+    secrets: &["tokenauth/keys/*"],
     cure: "It belongs to HBase: a change here can lose regions or edits that are not replicated yet. Use the HBase shell or HBCK2.",
     recipes: &[
         ("table-lock/*", &HBASE_TABLE_LOCK),

@@ -27,6 +27,12 @@ pub(super) const SYSTEM: System = System {
         "migration",
     ],
     shares_root: true,
+    // SCRAM credentials, the passwords of keystores, and tokens.
+    secrets: &[
+        "config/users/*",
+        "config/brokers/*",
+        "delegation_token/tokens/*",
+    ],
     cure: "It belongs to Kafka, whose controller caches it: a change here can make partitions unavailable. Use `kafka-topics`, \
            `kafka-configs` or Kafka's other tools.",
     recipes: &[

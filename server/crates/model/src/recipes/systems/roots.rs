@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use imbl::OrdMap;
-use zooscope_protocol::ZnodePath;
+use imbl::{OrdMap, OrdSet};
+use zooscope_protocol::{PathPattern, ZnodePath};
 
 use super::{SYSTEMS, System, pattern};
 use crate::recipes::Recipe;
@@ -61,7 +61,11 @@ fn first_byte(name: &str) -> usize {
 
 /// The roots, each with the indexes of its systems in `SYSTEMS`. A clone costs a pointer.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct SystemRoots(OrdMap<ZnodePath, BTreeSet<usize>>);
+pub(crate) struct SystemRoots {
+    all: OrdMap<ZnodePath, BTreeSet<usize>>,
+    /// The roots of the systems that keep secrets. Each request asks for them.
+    with_secrets: OrdSet<(ZnodePath, usize)>,
+}
 
 impl SystemRoots {
     /// Adds the systems that a child with this name may show. The first scan calls it for each znode.
@@ -109,7 +113,7 @@ impl SystemRoots {
     /// Returns whether the index has changed.
     fn examine(&mut self, path: &ZnodePath, znode: Option<&Znode>, system: usize) -> bool {
         let is_root = znode.is_some_and(|znode| SYSTEMS[system].is_root(znode));
-        let known = self.0.get(path);
+        let known = self.all.get(path);
         if is_root == known.is_some_and(|systems| systems.contains(&system)) {
             return false;
         }
@@ -121,7 +125,17 @@ impl SystemRoots {
             systems.remove(&system);
         }
 
-        set_entry(&mut self.0, path, (!systems.is_empty()).then_some(systems));
+        if is_root && !SYSTEMS[system].secrets.is_empty() {
+            self.with_secrets.insert((path.clone(), system));
+        } else {
+            self.with_secrets.remove(&(path.clone(), system));
+        }
+
+        set_entry(
+            &mut self.all,
+            path,
+            (!systems.is_empty()).then_some(systems),
+        );
         true
     }
 
@@ -130,7 +144,7 @@ impl SystemRoots {
         &'a self,
         top: &'a ZnodePath,
     ) -> impl Iterator<Item = (&'a ZnodePath, &'static System)> {
-        within(&self.0, top)
+        within(&self.all, top)
             .flat_map(|(root, systems)| systems.iter().map(move |system| (root, SYSTEMS[*system])))
     }
 
@@ -150,8 +164,27 @@ impl SystemRoots {
         roots.map(|(root, system)| (root.clone(), system)).collect()
     }
 
+    /// The znodes in which the systems keep keys or passwords. They need not exist yet.
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = PathPattern> {
+        self.with_secrets.iter().flat_map(|(root, system)| {
+            // A star in a name would be part of the pattern.
+            let names = root
+                .segments()
+                .map(|name| if name.contains('*') { "*" } else { name });
+            let root: String = names.flat_map(|name| ["/", name]).collect();
+            secrets_below(root, SYSTEMS[*system])
+        })
+    }
+
+    /// Like [`Self::secrets`], for all systems at any root.
+    pub(crate) fn possible_secrets() -> impl Iterator<Item = PathPattern> {
+        SYSTEMS
+            .iter()
+            .flat_map(|system| secrets_below("/**".to_owned(), system))
+    }
+
     pub(crate) fn contains(&self, root: &ZnodePath) -> bool {
-        self.0.contains_key(root)
+        self.all.contains_key(root)
     }
 
     /// Adds the directories of the recipes of the systems at or below a path. They may have no children.
@@ -199,7 +232,7 @@ impl SystemRoots {
 
     /// A system at `/` that would own this path at any other root. Its list of children may be incomplete.
     pub(crate) fn neighbour(&self, path: &ZnodePath) -> Option<&'static System> {
-        let at_top = self.0.get(&ZnodePath::root())?.iter();
+        let at_top = self.all.get(&ZnodePath::root())?.iter();
         let mut systems = at_top.map(|system| SYSTEMS[*system]);
         systems.find(|system| !system.shares_root && self.owner(path).is_none())
     }
@@ -221,13 +254,18 @@ impl SystemRoots {
         &'a self,
         path: &'a ZnodePath,
     ) -> impl Iterator<Item = (ZnodePath, &'a str, &'static System)> {
-        let start = (!self.0.is_empty()).then(|| path.clone());
+        let start = (!self.all.is_empty()).then(|| path.clone());
         std::iter::successors(start, ZnodePath::parent).flat_map(move |root| {
             let below = path.as_str()[root.as_str().len()..].trim_start_matches('/');
-            let systems = self.0.get(&root).into_iter().flatten();
+            let systems = self.all.get(&root).into_iter().flatten();
             systems.map(move |system| (root.clone(), below, SYSTEMS[*system]))
         })
     }
+}
+
+fn secrets_below(root: String, system: &'static System) -> impl Iterator<Item = PathPattern> {
+    let patterns = system.secrets.iter();
+    patterns.filter_map(move |secret| PathPattern::parse(&format!("{root}/{secret}")).ok())
 }
 
 /// Each ancestor of a path with the rest of the path.

@@ -36,6 +36,7 @@ pub(super) const SYSTEM: System = System {
         "overseer_elect",
         "security.json",
     ],
+    secrets: &["security.json"],
     cure: "It belongs to Solr, whose nodes cache it and act on each change. Use the Collections API, the Configsets API or \
            `bin/solr zk`.",
     recipes: &[

@@ -29,6 +29,7 @@ pub(super) const SYSTEM: System = System {
         "supervisors",
         "workerbeats",
     ],
+    secrets: &["credentials/*", "secretkeys/**"],
     cure: "It belongs to Storm, which keeps its topologies and their assignments here. Use `storm kill` or `storm rebalance`.",
     recipes: &[
         ("leader-lock", &STORM_LEADER),

@@ -11,6 +11,15 @@ pub(super) const SYSTEM: System = System {
         &[Mark::at("core/_seal-config")],
     ],
     children: &["audit", "auth", "core", "logical", "sys"],
+    // Its other values are encrypted with these keys.
+    secrets: &[
+        "core/_keyring",
+        "core/_master",
+        "core/_shamir-kek",
+        "core/_index-header-hmac-key",
+        "core/hsm/*",
+        "core/wrapping/*",
+    ],
     cure: "It belongs to Vault, whose secrets are lost without its keyring. Use the `vault` command.",
     recipes: &[("core/_lock", &VAULT_ELECTION)],
     ..System::DEFAULT

@@ -19,6 +19,13 @@ pub(super) const SYSTEM: System = System {
     shares_root: true,
     extent: Extent::Tree,
     embedded: &["Hadoop"],
+    // The attempts of an application have the keys of its tokens.
+    secrets: &[
+        "ZKRMStateRoot/AMRMTokenSecretManagerRoot",
+        "ZKRMStateRoot/ProxyCARoot/caPrivateKey",
+        "ZKRMStateRoot/RMAppRoot/*/**",
+        "ZKRMStateRoot/RMDTSecretManagerRoot/*/*/**",
+    ],
     cure: "It belongs to YARN's resource manager, which recovers its applications from it. Use `yarn resourcemanager \
            -remove-application-from-state-store`.",
     recipes: &[
