@@ -6,6 +6,7 @@ use zooscope_protocol::{
 };
 
 use crate::directory_findings::lock_finding;
+use crate::members::sequence;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::watch_analysis::{SilentWaiter, WatchedLock};
@@ -131,11 +132,17 @@ pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
-    // The members of a system watch its leader to find it, as Accumulo's tablet servers do.
+    // Clients watch a leader to find it, as Accumulo's tablet servers do.
+    let is_followed = |lock: &WatchedLock<'_>| {
+        lock.lock.recipe.system.is_some() || state.is_election(lock.directory.path, lock.lock)
+    };
+
     let locks = state.watched_locks();
-    for lock in locks.filter(|lock| lock.lock.recipe.system.is_none()) {
+    for lock in locks.filter(|lock| !is_followed(lock)) {
         let is_current = |(path, session): &&(ZnodePath, SessionId)| {
-            lock.member(path).is_some() && !lock.has_znode_near(*session, path)
+            let watched = lock.member(path);
+            watched.is_some_and(|watched| has_lost_successor(&lock, &watched))
+                && !lock.has_znode_near(*session, path)
         };
         let phantoms = state
             .watch_analysis
@@ -156,6 +163,25 @@ pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
             ));
         }
     }
+}
+
+/// A waiter watches its predecessor. If the next number was never given out or is still there, a watcher without a znode is an observer.
+fn has_lost_successor(lock: &WatchedLock<'_>, watched: &Member) -> bool {
+    const MAX_SCANNED: usize = 1_000;
+
+    let directory = watched
+        .path
+        .parent()
+        .and_then(|path| lock.directory.tree.get(&path));
+    let next = watched.sequence.and_then(|number| number.checked_add(1));
+    let Some((directory, next)) = directory.zip(next) else {
+        return true;
+    };
+
+    let was_created = i64::from(directory.stat().children_created()) > i64::from(next);
+    let mut names = directory.children().take(MAX_SCANNED).map(|(name, _)| name);
+    was_created
+        && !names.any(|name| sequence::split(name).is_some_and(|(_, number)| number == next))
 }
 
 /// Many sessions that watch one znode.
