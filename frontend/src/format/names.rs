@@ -1,5 +1,6 @@
 //! Short names for paths, clients, recipes and browsers.
 
+use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::history::RecordedContender;
 use zooscope_protocol::{Member, RecipeNames, SessionId};
 
@@ -67,6 +68,14 @@ pub fn visible_name(text: &str) -> String {
     }
 
     visible
+}
+
+/// Like [`visible_name`], for a single name, which is decoded if it is URL-encoded.
+pub fn readable_name(name: &str) -> String {
+    match url_decoded(name) {
+        Some(decoded) => visible_name(&escape_invisible(&decoded).replace(['\n', '\r', '\t'], " ")),
+        None => visible_name(name),
+    }
 }
 
 pub fn short_session(session: SessionId) -> String {

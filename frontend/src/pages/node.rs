@@ -8,6 +8,7 @@ mod values;
 mod watchers;
 
 use leptos::prelude::*;
+use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{Node, Stat, Timestamp, View, ZnodePath, Zxid};
 
@@ -20,7 +21,7 @@ use crate::components::{
     footnote, is_too_long, loading_state, local_time, path_links, path_suffix, section,
     system_chip, too_long_state, when,
 };
-use crate::format::{UNKNOWN, format_number, format_size, recipe_summary};
+use crate::format::{UNKNOWN, escape_invisible, format_number, format_size, recipe_summary};
 use crate::pages::events;
 use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::back_link;
@@ -178,7 +179,28 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
         }
     });
 
-    view! { {system_chip(node.system.as_deref())} {own_recipe} {parent_recipe} }
+    view! { {system_chip(node.system.as_deref())} {own_recipe} {parent_recipe} {name_note(node)} }
+}
+
+/// Explains a name that is URL-encoded, or that has its owner's session as a decimal number.
+fn name_note(node: &Node) -> Option<AnyView> {
+    let name = node.path.name();
+    let owner = node
+        .stat
+        .owner()
+        .filter(|owner| name.contains(&owner.0.to_string()));
+
+    let (label, text) = match owner {
+        Some(owner) => (
+            format!("{} in its name is the session", owner.0),
+            owner.to_string(),
+        ),
+        None => (
+            "Decoded name:".to_owned(),
+            escape_invisible(&url_decoded(name)?),
+        ),
+    };
+    Some(view! { <p class="soft decoded-name" data-testid="decoded-name">{label} " " <span class="mono">{text}</span></p> }.into_any())
 }
 
 /// Folded, so that the ACL and the changes are near the top.

@@ -10,7 +10,7 @@ use crate::browser::{set_focus, sibling};
 use crate::components::{
     Icon, Point, dynamic, highlight_class, icon, is_too_long, latest, locked_chip, system_chip,
 };
-use crate::format::{format_size, recipe_title, short_session, visible_name};
+use crate::format::{format_size, readable_name, recipe_title, short_session, visible_name};
 use crate::lists::{ancestors, parent_path};
 use crate::router::{Page, Router};
 use crate::text;
@@ -145,7 +145,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         .rsplit('/')
         .next()
         .filter(|name| !name.is_empty())
-        .map_or_else(|| "/".to_owned(), visible_name);
+        .map_or_else(|| "/".to_owned(), readable_name);
 
     let position = Memo::new(move |_| {
         let row = tree.rows.read().rows(index.get()..index.get() + 1).pop();

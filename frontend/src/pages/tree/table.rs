@@ -9,7 +9,7 @@ use crate::components::{
     ListHandle, dynamic, elapsed, highlighted, latest, live_data_text, name_text, rows_box,
     section, text_of, when,
 };
-use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, visible_name};
+use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, readable_name};
 use crate::lists::join_path;
 use crate::pages::list::{
     Column, FIRST_ROWS, Row, RowCount, Table, cells, column_titles, grid, load_more_rows,
@@ -21,7 +21,7 @@ use crate::text;
 
 const COLUMNS: &[Column<Row<Child>>] = &[
     Column::new("c-name fill mono", "Name", |child| {
-        let name = Memo::new(move |_| Some(visible_name(&child.read().as_ref()?.name)));
+        let name = Memo::new(move |_| Some(readable_name(&child.read().as_ref()?.name)));
         dynamic(move || name.get().map(|name| name_text(&name))).into_any()
     }),
     Column::new("c-value fill mono soft", "Value", |child| {

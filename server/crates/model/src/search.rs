@@ -5,6 +5,8 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 use regex::bytes::{Match, Regex, RegexBuilder};
+use zooscope_protocol::escape::url_decoded;
+use zooscope_protocol::ids::ParseIdError;
 use zooscope_protocol::path_pattern::PatternProgress;
 use zooscope_protocol::search::{Excerpt, SearchMatch, SearchPage};
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath};
@@ -249,7 +251,7 @@ impl SearchQuery {
         } else if is_text {
             self.add_text(
                 key,
-                RegexBuilder::new(&regex::escape(word)).case_insensitive(true),
+                RegexBuilder::new(&word_pattern(word)).case_insensitive(true),
             )?;
         } else {
             self.conditions.push(Condition::parse(key, word)?);
@@ -309,12 +311,11 @@ impl SearchQuery {
             Some(excerpt(bytes, &found, max_before))
         };
 
+        let in_name = |name: &str| find(|text| text.in_names, name.as_bytes(), MAX_EXCERPT_CHARS);
+        let decoded = url_decoded(path.name()).and_then(|name| in_name(&name));
+
         SearchMatch {
-            name: find(
-                |text| text.in_names,
-                path.name().as_bytes(),
-                MAX_EXCERPT_CHARS,
-            ),
+            name: decoded.or_else(|| in_name(path.name())),
             data: data.and_then(|data| find(|text| text.in_data, data, 30)),
             size: stat.data_length,
             changed: stat.mtime,
@@ -325,7 +326,8 @@ impl SearchQuery {
 
 impl TextTerm {
     fn is_in_name(&self, name: &str) -> bool {
-        self.in_names && self.pattern.is_match(name.as_bytes())
+        let matches = |name: &str| self.pattern.is_match(name.as_bytes());
+        self.in_names && (matches(name) || url_decoded(name).is_some_and(|name| matches(&name)))
     }
 
     fn is_in_data(&self, data: &[u8]) -> bool {
@@ -364,9 +366,8 @@ impl Condition {
             "older" => age(Ordering::Greater),
             "newer" => age(Ordering::Less),
             _ => {
-                let session = value
-                    .parse::<SessionId>()
-                    .map_err(|error| error.to_string())?;
+                let session = SessionId::from_any_base(value)
+                    .ok_or_else(|| ParseIdError::SessionId.to_string())?;
                 Ok(Self {
                     number: owner,
                     expected: Ordering::Equal,
@@ -378,6 +379,17 @@ impl Condition {
 
     fn holds(&self, znode: &Znode, now: Timestamp) -> bool {
         (self.number)(znode, now).cmp(&self.limit) == self.expected
+    }
+}
+
+/// A session id also matches in the other base: Solr writes it as a decimal number into the names of its candidates.
+fn word_pattern(word: &str) -> String {
+    const MIN_SESSION_CHARS: usize = 16;
+
+    let literal = regex::escape(word);
+    match SessionId::from_any_base(word).filter(|_| word.len() >= MIN_SESSION_CHARS) {
+        Some(SessionId(id)) => format!("{literal}|{id}|{id:x}"),
+        None => literal,
     }
 }
 

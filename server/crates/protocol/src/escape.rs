@@ -1,5 +1,7 @@
 //! Shows untrusted text: characters that are invisible or change how other text looks are escaped.
 
+use percent_encoding::percent_decode_str;
+
 /// Whether a character is escaped: control characters, and those that change the direction of text, have no width or are drawn as
 /// nothing. Line breaks and tabs are not.
 pub fn is_invisible(c: char) -> bool {
@@ -43,6 +45,14 @@ pub fn escape_invisible(text: &str) -> String {
     }
 
     escaped
+}
+
+/// The text of a URL-encoded name, as Dubbo's registrations have. `None` if the name has no escapes, or is not UTF-8 without them.
+pub fn url_decoded(name: &str) -> Option<String> {
+    let decoded = name
+        .contains('%')
+        .then(|| percent_decode_str(name).decode_utf8().ok())??;
+    (decoded != name).then(|| decoded.into_owned())
 }
 
 #[cfg(test)]

@@ -27,6 +27,19 @@ pub struct Timestamp(pub i64);
 pub struct RevisionId(pub u64);
 
 impl SessionId {
+    /// Also accepts a decimal number, as Java prints it. It must be too long for a number of another kind.
+    pub fn from_any_base(text: &str) -> Option<Self> {
+        const MIN_DECIMAL_DIGITS: usize = 16;
+
+        let decimal = || {
+            text.parse()
+                .ok()
+                .filter(|_| text.len() >= MIN_DECIMAL_DIGITS)
+                .map(Self)
+        };
+        text.parse().ok().or_else(decimal)
+    }
+
     /// The last eight hexadecimal digits, which a user types to confirm an action on a session.
     pub fn last8(self) -> String {
         format!("{:08x}", self.0 as u32)

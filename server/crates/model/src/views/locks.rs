@@ -8,7 +8,7 @@ use zooscope_protocol::view::{
     IsLockQuery, ListPage, LockDetail, LockQuery, LocksQuery, MemberQuery,
 };
 use zooscope_protocol::{
-    Finding, FindingFact, Lock, LockKind, Member, MemberState, Severity, ZnodePath,
+    Finding, FindingFact, Lock, LockKind, Member, MemberState, SessionId, Severity, ZnodePath,
 };
 
 use super::list::{ListPosition, page};
@@ -235,9 +235,10 @@ fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &s
             .identity
             .as_ref()
             .is_some_and(|identity| identity.to_lowercase().contains(query))
-            || member
-                .session
-                .is_some_and(|session| session.to_string().contains(query))
+            || member.session.is_some_and(|session| {
+                session.to_string().contains(query)
+                    || SessionId::from_any_base(query) == Some(session)
+            })
     };
 
     let has_match = |members| revision.visible_members(members).iter().any(is_match);

@@ -218,6 +218,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
 fn matches(session: &Session, query: &str) -> bool {
     let contains = |text: &str| text.to_lowercase().contains(query);
     contains(&session.session.to_string())
+        || SessionId::from_any_base(query) == Some(session.session)
         || session.client_info.client.as_deref().is_some_and(contains)
         || session.identity.as_deref().is_some_and(contains)
         || session

@@ -1,5 +1,6 @@
 //! The views of one znode and of a range of its children.
 
+use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{ChildList, ChildPage, ChildPageQuery, NodeQuery, WatchersQuery};
 use zooscope_protocol::znode::{ChildSort, PartOf, Watcher, Watchers};
@@ -252,7 +253,10 @@ fn sort_key(sort: ChildSort, name: &str, znode: &Znode) -> i64 {
 
 fn matches(query: &str) -> impl Fn(&(&str, &Znode)) -> bool + use<> {
     let query = query.to_lowercase();
-    move |(name, _)| query.is_empty() || name.to_lowercase().contains(&query)
+    move |(name, _)| {
+        let matches = |name: &str| name.to_lowercase().contains(&query);
+        query.is_empty() || matches(name) || url_decoded(name).is_some_and(|name| matches(&name))
+    }
 }
 
 /// Whether the console may read a znode, whether or not its data is masked.
