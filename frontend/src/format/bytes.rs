@@ -1,8 +1,10 @@
 //! The data of znodes: its encodings, and the formats in which it can be shown.
 
+mod java;
 pub(super) mod json;
-mod layers;
+pub(super) mod layers;
 mod protobuf;
+mod thrift;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -18,6 +20,10 @@ pub enum DataFormat {
     Yaml,
     /// Numbered fields, because the schema is unknown.
     Protobuf,
+    /// Numbered fields, too.
+    Thrift,
+    /// The classes and strings of serialized objects.
+    Java,
     /// 16 bytes per line, with offset and ASCII characters.
     Hex,
     /// 76 characters per line.
@@ -32,6 +38,8 @@ impl DataFormat {
             Self::Xml => "XML",
             Self::Yaml => "YAML",
             Self::Protobuf => "protobuf",
+            Self::Thrift => "Thrift",
+            Self::Java => "classes and strings",
             Self::Hex => "hex",
             Self::Base64 => "base64",
         }
@@ -60,20 +68,26 @@ impl ZnodeData {
         let plain = text.map(text_format);
 
         let formats = if !self.is_printable() {
-            let protobuf = protobuf::is_message(&self.bytes).then_some(DataFormat::Protobuf);
-            [
-                protobuf,
-                Some(DataFormat::Hex),
-                Some(DataFormat::Base64),
-                plain,
-            ]
+            let plain = [Some(DataFormat::Hex), Some(DataFormat::Base64), plain];
+            [self.binary_formats(), plain.into()].concat()
         } else if text.is_some_and(|text| text.trim_start().starts_with(['{', '['])) {
-            [json, plain, Some(DataFormat::Hex), Some(DataFormat::Base64)]
+            vec![json, plain, Some(DataFormat::Hex), Some(DataFormat::Base64)]
         } else {
-            [plain, json, Some(DataFormat::Hex), Some(DataFormat::Base64)]
+            vec![plain, json, Some(DataFormat::Hex), Some(DataFormat::Base64)]
         };
 
         formats.into_iter().flatten().collect()
+    }
+
+    /// Short data may be valid in several formats.
+    fn binary_formats(&self) -> Vec<Option<DataFormat>> {
+        vec![
+            self.bytes
+                .starts_with(&java::STREAM)
+                .then_some(DataFormat::Java),
+            protobuf::is_message(&self.bytes).then_some(DataFormat::Protobuf),
+            thrift::fields(&self.bytes, 0).map(|_| DataFormat::Thrift),
+        ]
     }
 
     /// Whether it is UTF-8 without control characters.
@@ -93,6 +107,8 @@ impl ZnodeData {
             }
             DataFormat::Json => escape_invisible(&json::indent(text, max)),
             DataFormat::Protobuf => protobuf::fields(&self.bytes, max),
+            DataFormat::Thrift => thrift::fields(&self.bytes, max).unwrap_or_default(),
+            DataFormat::Java => java::classes_and_strings(&self.bytes, max),
             DataFormat::Hex => hex(&self.bytes, max),
             DataFormat::Base64 => {
                 let lines = self.bytes[..self.bytes.len().min(max)].chunks(57);
@@ -133,6 +149,20 @@ fn text_format(text: &str) -> DataFormat {
         DataFormat::Yaml
     } else {
         DataFormat::Text
+    }
+}
+
+/// A value that may be text. Of other bytes, at most `max` are shown.
+fn quoted_or_hex(bytes: &[u8], max: usize) -> String {
+    match str::from_utf8(bytes) {
+        Ok(string) if !string.contains(char::is_control) => {
+            format!("\"{}\"", escape_invisible(string))
+        }
+        _ => bytes
+            .iter()
+            .take(max)
+            .map(|byte| format!("{byte:02x}"))
+            .collect(),
     }
 }
 

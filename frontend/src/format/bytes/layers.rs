@@ -6,14 +6,13 @@ use miniz_oxide::inflate::core::inflate_flags::{
 };
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
 use zooscope_protocol::Item;
+use zooscope_protocol::codec::read_varint;
 
-use super::ZnodeData;
+use super::{ZnodeData, java, protobuf};
 
 /// Protects against decompression bombs.
 const MAX_DECOMPRESSED_BYTES: usize = 8 * 1024 * 1024;
 const MAX_LAYERS: usize = 4;
-
-const JAVA_STREAM: [u8; 4] = [0xac, 0xed, 0, 5];
 
 /// The content of one layer.
 struct Payload {
@@ -79,10 +78,10 @@ fn remove_layer(data: &[u8], truncated: bool) -> Option<Payload> {
         });
     }
 
-    let (layer, bytes) = match java_string(data) {
-        Some(string) => ("Java String", string),
-        None => ("HBase", hbase_message(data)?),
-    };
+    let (layer, bytes) = java_string(data)
+        .map(|string| ("Java String", string))
+        .or_else(|| Some(("HBase", hbase_message(data)?)))
+        .or_else(|| Some(("header", message_after_line(data)?)))?;
     Some(Payload {
         layer,
         bytes: bytes.to_vec(),
@@ -157,7 +156,7 @@ fn inflate(data: &[u8], flags: u32, truncated: bool) -> Option<Inflated> {
 }
 
 fn java_string(data: &[u8]) -> Option<&[u8]> {
-    let (length, text) = match data.strip_prefix(&JAVA_STREAM)?.split_first()? {
+    let (length, text) = match data.strip_prefix(&java::STREAM)?.split_first()? {
         (0x74, rest) => rest
             .split_first_chunk()
             .map(|(length, text)| (u64::from(u16::from_be_bytes(*length)), text)),
@@ -172,7 +171,7 @@ fn java_string(data: &[u8]) -> Option<&[u8]> {
 /// The class of a serialized object or array.
 fn java_class(data: &[u8]) -> Option<&str> {
     let ([0x73 | 0x75, 0x72, length @ ..], name) =
-        data.strip_prefix(&JAVA_STREAM)?.split_first_chunk::<4>()?
+        data.strip_prefix(&java::STREAM)?.split_first_chunk::<4>()?
     else {
         return None;
     };
@@ -189,7 +188,34 @@ fn hbase_message(data: &[u8]) -> Option<&[u8]> {
         }
         None => data,
     };
-    message.strip_prefix(b"PBUF")
+
+    // A namespace lacks the mark (2.6.4).
+    let has_header = message.len() < data.len();
+    let unmarked = (has_header && protobuf::is_message(message)).then_some(message);
+    message.strip_prefix(b"PBUF").or(unmarked)
+}
+
+/// BookKeeper 4 writes a line with the version of a ledger's metadata, and then the message with its length.
+fn message_after_line(data: &[u8]) -> Option<&[u8]> {
+    const MAX_LINE_BYTES: usize = 80;
+
+    let end = data
+        .iter()
+        .take(MAX_LINE_BYTES)
+        .position(|byte| *byte == b'\n')?;
+    let (line, mut message) = (&data[..end], &data[end + 1..]);
+    let is_line = !line.is_empty()
+        && line
+            .iter()
+            .all(|byte| byte.is_ascii_graphic() || b" \t".contains(byte));
+
+    let length = usize::try_from(read_varint(&mut message)?).ok()?;
+    let is_binary = message
+        .iter()
+        .any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace());
+    let is_message =
+        is_binary && protobuf::is_message(message.get(..length)?) && protobuf::is_message(message);
+    (is_line && is_message).then_some(message)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 
 use zooscope_protocol::codec::read_varint;
 
-use crate::format::escape_invisible;
+use super::quoted_or_hex;
 
 const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
 /// Deeper messages are shown as bytes.
@@ -47,23 +47,21 @@ fn write_fields(mut data: &[u8], depth: usize, max: usize, text: &mut String) ->
         match value {
             Value::Number(number) => write!(text, "{number}")?,
             Value::Bits(bytes) => write!(text, "0x{}", hex(bytes.iter().rev()))?,
-            Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
-                Ok(string) if !string.contains(char::is_control) => {
-                    write!(text, "\"{}\"", escape_invisible(string))?;
-                }
-                _ if depth < MAX_DEPTH && is_message(bytes) => {
-                    text.push_str("{\n");
-                    write_fields(bytes, depth + 1, max, text)?;
-                    write!(text, "{indent}}}")?;
-                }
-                _ => text.push_str(&hex(bytes.iter().take(max))),
-            },
+            Value::Bytes(bytes) if depth < MAX_DEPTH && !is_text(bytes) && is_message(bytes) => {
+                text.push_str("{\n");
+                write_fields(bytes, depth + 1, max, text)?;
+                write!(text, "{indent}}}")?;
+            }
+            Value::Bytes(bytes) => text.push_str(&quoted_or_hex(bytes, max)),
         }
-
         text.push('\n');
     }
 
     Ok(())
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control))
 }
 
 fn hex<'a>(bytes: impl Iterator<Item = &'a u8>) -> String {
