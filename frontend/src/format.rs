@@ -1,6 +1,7 @@
 //! Durations, numbers and timestamps as text.
 
 mod bytes;
+mod charset;
 mod diff;
 mod draft;
 mod names;
@@ -12,6 +13,7 @@ pub use zooscope_protocol::duration::format_duration;
 pub use zooscope_protocol::escape::escape_invisible;
 
 pub use self::bytes::*;
+pub use self::charset::*;
 pub use self::diff::*;
 pub use self::draft::*;
 pub use self::names::*;

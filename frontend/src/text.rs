@@ -86,8 +86,7 @@ pub const FIRST_SEEN: &str =
 pub const MEMBER_NOT_EDITABLE: &str =
     "This znode belongs to a lock or queue. Use the actions on its page.";
 pub const TOO_LARGE_TO_EDIT: &str = "Data of more than 16 MB cannot be edited.";
-pub const EDITED_AS_BASE64: &str =
-    "A text field would change this data, so it is edited as base64. You can also load a file.";
+pub const EDITED_AS_BASE64: &str = "A text field would change this data, so it is edited as base64. For text in another character set, choose that before you edit. You can also load a file.";
 pub const DISCARD_UNSAVED: &str = "Discard your unsaved changes?";
 pub const DELETED_MEANWHILE: &str = "This znode was deleted while you were editing it.";
 pub const RECREATED_MEANWHILE: &str =

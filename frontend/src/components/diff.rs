@@ -7,8 +7,8 @@ use zooscope_protocol::compare::ShownData;
 
 use crate::components::{data_text, dynamic, footnote, json_text};
 use crate::format::{
-    DataFormat, DiffKind, DiffLine, ZnodeData, diff_lines, format_size, looks_like_json,
-    truncated_text,
+    Charset, Compression, DataFormat, DiffKind, DiffLine, ZnodeData, diff_lines, format_size,
+    looks_like_json, truncated_text,
 };
 use crate::text;
 
@@ -54,10 +54,22 @@ pub(crate) fn diff_line(
     .into_any()
 }
 
-/// The differences of texts. For other data only the sizes are shown.
+/// The differences of texts, also compressed ones. For other data only the sizes are shown.
 pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
-    match (std::str::from_utf8(before), std::str::from_utf8(after)) {
-        (Ok(before), Ok(after)) => diff_view(before, after),
+    data_diff_in(Charset::Utf8, before, after)
+}
+
+pub(crate) fn data_diff_in(charset: Charset, before: &[u8], after: &[u8]) -> AnyView {
+    // If only one is compressed, equal texts would hide the change.
+    let texts = match (Compression::remove(before), Compression::remove(after)) {
+        (Some((old, before)), Some((new, after))) if old == new && before != after => {
+            (charset.decode(&before), charset.decode(&after))
+        }
+        _ => (charset.decode(before), charset.decode(after)),
+    };
+
+    match texts {
+        (Some(before), Some(after)) => diff_view(&before, &after),
         _ => {
             let [before, after] = [before, after].map(|data| format_size(data.len() as u64));
             footnote(format!("Binary data: {before} before, {after} after."))

@@ -2,7 +2,7 @@
 
 mod java;
 pub(super) mod json;
-pub(super) mod layers;
+mod layers;
 mod protobuf;
 mod thrift;
 
@@ -10,6 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 pub use self::json::{JsonToken, json_tokens, looks_like_json};
+pub use self::layers::Compression;
 use crate::format::{escape_invisible, truncated_text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

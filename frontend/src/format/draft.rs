@@ -5,12 +5,17 @@ use base64::engine::general_purpose::STANDARD;
 use serde::de::IgnoredAny;
 
 use crate::format::bytes::json;
-use crate::format::{MergeRegion, RegionText, format_size, merge_lines};
+use crate::format::{Charset, Compression, MergeRegion, RegionText, format_size, merge_lines};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// UTF-8 with uniform line ends. Browsers replace all line ends in text fields by LF.
-    Text { has_bom: bool, is_crlf: bool },
+    /// Text with uniform line ends. Browsers replace all line ends in text fields by LF.
+    Text {
+        has_bom: bool,
+        is_crlf: bool,
+        charset: Charset,
+        compression: Option<Compression>,
+    },
     /// For data that a text field would corrupt.
     Base64,
 }
@@ -29,26 +34,37 @@ impl Default for Draft {
 
 impl Draft {
     pub fn new(data: &[u8]) -> Self {
-        Self::as_text(data).unwrap_or_else(|| Self::as_base64(data))
+        Self::in_charset(data, Charset::Utf8)
     }
 
-    fn as_text(data: &[u8]) -> Option<Self> {
-        let stored = std::str::from_utf8(data).ok()?;
+    /// Compressed text is edited as text, too.
+    pub fn in_charset(data: &[u8], charset: Charset) -> Self {
+        let text = match Compression::remove(data) {
+            Some((compression, plain)) => Self::as_text(&plain, charset, Some(compression)),
+            None => Self::as_text(data, charset, None),
+        };
+        text.unwrap_or_else(|| Self::as_base64(data))
+    }
+
+    fn as_text(plain: &[u8], charset: Charset, compression: Option<Compression>) -> Option<Self> {
+        let stored = charset.decode(plain)?;
         let text = stored
             .strip_prefix(BOM)
-            .unwrap_or(stored)
+            .unwrap_or(&stored)
             .replace("\r\n", "\n");
         let encoding = Encoding::Text {
             has_bom: stored.starts_with(BOM),
             is_crlf: stored.contains("\r\n"),
+            charset,
+            compression,
         };
+
         let draft = Self { encoding, text };
         let is_binary = draft
             .text
             .contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t'));
-
-        // Mixed line ends would change.
-        (!is_binary && draft.data()? == data).then_some(draft)
+        // Mixed line ends and invalid bytes would change.
+        (!is_binary && draft.uncompressed_data()? == plain).then_some(draft)
     }
 
     fn as_base64(data: &[u8]) -> Self {
@@ -58,10 +74,38 @@ impl Draft {
         }
     }
 
-    /// `None` if the text is not valid base64.
+    /// `None` if the text is not valid base64, or has a character that its character set lacks.
     pub fn data(&self) -> Option<Vec<u8>> {
+        let plain = self.uncompressed_data()?;
         match self.encoding {
-            Encoding::Text { has_bom, is_crlf } => {
+            Encoding::Text {
+                compression: Some(compression),
+                ..
+            } => compression.apply(&plain),
+            _ => Some(plain),
+        }
+    }
+
+    /// Whether it has the content of this data, which another compressor may have packed differently.
+    pub fn is_same_as(&self, data: &[u8]) -> bool {
+        let stored = match self.encoding {
+            Encoding::Text {
+                compression: Some(_),
+                ..
+            } => Compression::remove(data).map(|(_, plain)| plain),
+            _ => Some(data.to_vec()),
+        };
+        stored.is_some() && stored == self.uncompressed_data()
+    }
+
+    fn uncompressed_data(&self) -> Option<Vec<u8>> {
+        match self.encoding {
+            Encoding::Text {
+                has_bom,
+                is_crlf,
+                charset,
+                ..
+            } => {
                 let mut text = self.text.clone();
                 if is_crlf {
                     text = text.replace('\n', "\r\n");
@@ -69,12 +113,31 @@ impl Draft {
                 if has_bom {
                     text.insert(0, BOM);
                 }
-                Some(text.into_bytes())
+                charset.encode(&text)
             }
             Encoding::Base64 => STANDARD
                 .decode(self.text.split_whitespace().collect::<String>())
                 .ok(),
         }
+    }
+
+    /// How the text is saved, such as `GB18030 and gzip`. `None` for plain UTF-8 and for base64.
+    pub fn stored_as(&self) -> Option<String> {
+        let Encoding::Text {
+            charset,
+            compression,
+            ..
+        } = self.encoding
+        else {
+            return None;
+        };
+
+        let charset = (charset != Charset::Utf8).then(|| charset.name());
+        let names: Vec<&str> = charset
+            .into_iter()
+            .chain(compression.map(Compression::name))
+            .collect();
+        (!names.is_empty()).then(|| names.join(" and "))
     }
 
     pub fn is_text(&self) -> bool {

@@ -82,7 +82,15 @@ pub(crate) fn node_panel(
     // ZooKeeper sends no events about a znode without READ permission.
     let has_events = move || source.events && stat.get().is_none_or(|stat| stat.is_known());
 
-    let data = move || data::data_section(node, fetched, load_rest, edit_button(editor, load_rest));
+    let data = move || {
+        data::data_section(
+            node,
+            fetched,
+            load_rest,
+            editor.charset,
+            edit_button(editor, load_rest),
+        )
+    };
     let body = move || match state.get() {
         DetailState::Loading => loading_state(view, 8),
         DetailState::Missing => absence_state(Icon::TREE, "Znode not found", absence),

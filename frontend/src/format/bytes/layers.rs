@@ -1,5 +1,8 @@
 //! Unwraps compression and serialization formats, layer by layer.
 
+use std::io::Read as _;
+
+use flate2::bufread::{GzEncoder, ZlibEncoder};
 use miniz_oxide::inflate::TINFLStatus;
 use miniz_oxide::inflate::core::inflate_flags::{
     TINFL_FLAG_PARSE_ZLIB_HEADER, TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF,
@@ -27,6 +30,41 @@ struct Inflated {
     is_cut: bool,
     /// How many bytes follow the compressed data.
     trailing_bytes: usize,
+}
+
+/// A compression that the editor can remove and apply again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compression {
+    Gzip,
+    Zlib,
+}
+
+impl Compression {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Gzip => "gzip",
+            Self::Zlib => "zlib",
+        }
+    }
+
+    /// `None` unless all of the data is one compressed stream.
+    pub fn remove(data: &[u8]) -> Option<(Self, Vec<u8>)> {
+        let payload = remove_layer(data, false).filter(|payload| !payload.is_cut)?;
+        let compression = [Self::Gzip, Self::Zlib]
+            .into_iter()
+            .find(|known| known.name() == payload.layer)?;
+        Some((compression, payload.bytes))
+    }
+
+    pub fn apply(self, data: &[u8]) -> Option<Vec<u8>> {
+        let level = flate2::Compression::default();
+        let mut compressed = Vec::new();
+        let result = match self {
+            Self::Gzip => GzEncoder::new(data, level).read_to_end(&mut compressed),
+            Self::Zlib => ZlibEncoder::new(data, level).read_to_end(&mut compressed),
+        };
+        result.ok().map(|_| compressed)
+    }
 }
 
 impl ZnodeData {
@@ -74,7 +112,7 @@ fn remove_layer(data: &[u8], truncated: bool) -> Option<Payload> {
         return Some(Payload {
             layer: "zlib",
             bytes: inflated.bytes,
-            is_cut: inflated.is_cut,
+            is_cut: inflated.is_cut || inflated.trailing_bytes > 0,
         });
     }
 

@@ -7,7 +7,7 @@ use zooscope_protocol::request::{NodeDataRequest, NodeRequest};
 use crate::components::{
     CopyButton, dynamic, footnote, live_data_text, section, segmented_control,
 };
-use crate::format::{DataFormat, ZnodeData};
+use crate::format::{Charset, DataFormat, ZnodeData};
 use crate::pages::node::{FetchedNode, data_size};
 use crate::router::Router;
 use crate::state::Stream;
@@ -16,45 +16,11 @@ use crate::{api, text};
 /// More text would slow down the page.
 const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Charset {
-    name: &'static str,
-    /// The label for the browser's `TextDecoder`.
-    encoding: &'static str,
-}
-
-const UTF_8: Charset = Charset {
-    name: "UTF-8",
-    encoding: "utf-8",
-};
-const CHARSETS: [Charset; 6] = [
-    UTF_8,
-    Charset {
-        name: "GB18030",
-        encoding: "gb18030",
-    },
-    Charset {
-        name: "Latin-1",
-        encoding: "latin1",
-    },
-    Charset {
-        name: "Shift-JIS",
-        encoding: "shift_jis",
-    },
-    Charset {
-        name: "UTF-16 LE",
-        encoding: "utf-16le",
-    },
-    Charset {
-        name: "UTF-16 BE",
-        encoding: "utf-16be",
-    },
-];
-
 pub(super) fn data_section(
     node: Memo<Option<Node>>,
     fetched: FetchedNode,
     load_rest: Callback<()>,
+    charset: RwSignal<Charset>,
     edit_button: AnyView,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
@@ -96,7 +62,7 @@ pub(super) fn data_section(
     let is_null = Memo::new(move |_| node.read().as_ref().is_some_and(|node| node.is_null));
     let content = move || match readable.get() {
         true if is_null.get() => footnote(text::NULL_DATA),
-        true => data_view(Signal::derive(stored), Some(load_rest)),
+        true => data_view_in(charset, Signal::derive(stored), Some(load_rest)),
         false => view! { <p class="warn footnote">{text::NOT_READABLE}</p> }.into_any(),
     };
     let head = view! { <span class="quiet num">{dynamic(length)}</span> {dynamic(download)} {edit_button} };
@@ -137,10 +103,9 @@ struct RenderedText {
 }
 
 impl ViewState {
-    fn new(stored: Signal<ZnodeData>) -> Self {
+    fn new(stored: Signal<ZnodeData>, charset: RwSignal<Charset>) -> Self {
         let stored = Memo::new(move |_| stored.get());
         let as_stored = RwSignal::new(false);
-        let charset = RwSignal::new(UTF_8);
 
         let data = Memo::new(move |_| {
             let data = stored.get();
@@ -187,19 +152,27 @@ impl ViewState {
     fn select_format(self, format: DataFormat) {
         self.selected_format.set(Some(format));
         if matches!(format, DataFormat::Hex | DataFormat::Base64) {
-            self.charset.set(UTF_8);
+            self.charset.set(Charset::Utf8);
         }
     }
 
     fn toggle_decoding(self) {
         self.as_stored.update(|as_stored| *as_stored = !*as_stored);
-        self.charset.set(UTF_8);
+        self.charset.set(Charset::Utf8);
     }
 }
 
 /// `load_rest` is called if the user wants to see more than the beginning.
 pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()>>) -> AnyView {
-    let state = ViewState::new(stored);
+    data_view_in(RwSignal::default(), stored, load_rest)
+}
+
+fn data_view_in(
+    charset: RwSignal<Charset>,
+    stored: Signal<ZnodeData>,
+    load_rest: Option<Callback<()>>,
+) -> AnyView {
+    let state = ViewState::new(stored, charset);
     let is_empty = Memo::new(move |_| state.stored.with(|stored| stored.bytes.is_empty()));
     let formats = Memo::new(move |_| state.data.with(ZnodeData::formats));
 
@@ -214,7 +187,7 @@ pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()
     };
 
     let has_charsets = Memo::new(move |_| {
-        state.charset.get() != UTF_8 || !state.data.with(ZnodeData::is_printable)
+        state.charset.get() != Charset::Utf8 || !state.data.with(ZnodeData::is_printable)
     });
     let text = Signal::derive(move || state.rendered.read().text.clone());
 
@@ -295,31 +268,29 @@ fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl I
 }
 
 fn charset_select(charset: RwSignal<Charset>) -> impl IntoView {
-    let option = move |Charset { name, .. }| {
-        view! { <option value=name selected=move || charset.get().name == name>{name}</option> }
+    let option = move |known: Charset| {
+        view! { <option value=known.name() selected=move || charset.get() == known>{known.name()}</option> }
     };
-
     let select = move |event| {
         let name = event_target_value(&event);
-        let chosen = CHARSETS.into_iter().find(|known| known.name == name);
-        charset.set(chosen.unwrap_or(UTF_8));
+        let chosen = Charset::ALL.into_iter().find(|known| known.name() == name);
+        charset.set(chosen.unwrap_or_default());
     };
 
     view! {
         <select aria-label="Character set" data-testid="charset" on:change=select>
-            {CHARSETS.map(option).into_iter().collect_view()}
+            {Charset::ALL.map(option).into_iter().collect_view()}
         </select>
     }
 }
 
 /// Replaces text in another character set by UTF-8.
 fn convert_charset(mut data: ZnodeData, charset: Charset) -> ZnodeData {
-    if charset != UTF_8
-        && let Ok(decoder) = web_sys::TextDecoder::new_with_label(charset.encoding)
-        && let Ok(text) = decoder.decode_with_u8_array(&data.bytes)
+    if charset != Charset::Utf8
+        && let Some(text) = charset.decode(&data.bytes)
     {
         data.bytes = text.into_bytes();
-        data.layers.push(charset.name.to_owned());
+        data.layers.push(charset.name().to_owned());
     }
     data
 }

@@ -14,10 +14,10 @@ use self::conflict::{Choice, conflict_banner, merge_view};
 use crate::api::ApiError;
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    EDIT, action_button, button, data_diff, dynamic, footnote, guarded_button, latest, level_mark,
-    prose, when,
+    EDIT, action_button, button, data_diff_in, dynamic, footnote, guarded_button, latest,
+    level_mark, prose, when,
 };
-use crate::format::{Draft, Level, Merge, MergeRegion};
+use crate::format::{Charset, Draft, Level, Merge, MergeRegion};
 use crate::pages::node::FetchedNode;
 use crate::router::Router;
 use crate::state::{ClusterState, Fetch, Load, Permissions, Reviews, expected_node, use_fetch};
@@ -37,6 +37,8 @@ pub(super) struct Editor {
     current: Memo<Option<Node>>,
     /// The author of the newest version, if it was saved with this console.
     author: Fetch<Option<String>>,
+    /// The one in which the page shows the data.
+    pub(super) charset: RwSignal<Charset>,
     draft: RwSignal<Draft>,
     is_edited: Memo<bool>,
     /// `None` if the znode has not changed since the user started to edit it.
@@ -53,6 +55,7 @@ impl Editor {
         let router = expect_context::<Router>();
         let is_open = RwSignal::new(false);
         let original = RwSignal::new(None::<Node>);
+        let charset = RwSignal::new(Charset::Utf8);
         let draft = RwSignal::new(Draft::default());
         let choices = RwSignal::new(Vec::<Choice>::new());
 
@@ -61,7 +64,7 @@ impl Editor {
         });
 
         let is_edited = Memo::new(move |_| {
-            let is_changed = |node: &Node| draft.read().data().as_ref() != Some(&node.data.0);
+            let is_changed = |node: &Node| !draft.read().is_same_as(&node.data.0);
             original.read().as_ref().is_some_and(is_changed)
         });
 
@@ -74,8 +77,8 @@ impl Editor {
                 return None;
             }
 
-            let original = Draft::new(&original.data.0);
-            let theirs = Draft::new(&current.data.0);
+            let original = Draft::in_charset(&original.data.0, charset.get());
+            let theirs = Draft::in_charset(&current.data.0, charset.get());
             Merge::new(&original, &theirs, &draft.read())
         });
 
@@ -92,11 +95,14 @@ impl Editor {
                 None => draft.get(),
             };
 
-            let data = draft.data().ok_or("This is not valid base64.")?;
+            let data = draft.data().ok_or(match draft.is_text() {
+                true => "This character set lacks a character of the text.",
+                false => "This is not valid base64.",
+            })?;
             let is_same = current
                 .read()
                 .as_ref()
-                .is_some_and(|node| node.data.0 == data);
+                .is_some_and(|node| draft.is_same_as(&node.data.0));
 
             match data.len() {
                 _ if is_same => Err("No changes."),
@@ -129,6 +135,7 @@ impl Editor {
             original,
             current,
             author,
+            charset,
             draft,
             is_edited,
             merge,
@@ -164,7 +171,10 @@ impl Editor {
         if self.reviewed.read_untracked().as_ref() == Some(&node.data.0) {
             self.close();
         } else if !self.is_edited.get_untracked() {
-            self.draft.set(Draft::new(&node.data.0));
+            self.draft.set(Draft::in_charset(
+                &node.data.0,
+                self.charset.get_untracked(),
+            ));
             self.original.set(Some(node));
         }
     }
@@ -308,11 +318,21 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
         request_animation_frame(|| set_focus(find_element("[data-key='e']")));
     };
 
-    let is_text = Memo::new(move |_| editor.draft.read().is_text());
+    let note = Memo::new(move |_| {
+        let draft = editor.draft.read();
+        let stored_as = draft
+            .stored_as()
+            .map(|names| format!("The text is saved with {names} again."));
+        stored_as.or_else(|| (!draft.is_text()).then(|| text::EDITED_AS_BASE64.to_owned()))
+    });
     let changes = move || {
         let current = editor.current.read();
         let result = editor.result.read();
-        Some(data_diff(&current.as_ref()?.data.0, result.as_ref().ok()?))
+        Some(data_diff_in(
+            editor.charset.get(),
+            &current.as_ref()?.data.0,
+            result.as_ref().ok()?,
+        ))
     };
 
     view! {
@@ -329,7 +349,7 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
                 prop:value=move || editor.draft.read().text.clone()
                 on:input=move |event| editor.draft.update(|draft| draft.text = event_target_value(&event))
             ></textarea>
-            {dynamic(move || (!is_text.get()).then(|| footnote(text::EDITED_AS_BASE64)))}
+            {dynamic(move || note.get().map(footnote))}
             {merge_view(editor)}
             {dynamic(changes)}
             <div class="sheet-actions">
@@ -356,7 +376,9 @@ fn json_tools(editor: Editor, field: NodeRef<Textarea>) -> AnyView {
     let draft = editor.draft;
     let format = move || {
         let original = editor.original.read();
-        let original = original.as_ref().map(|node| Draft::new(&node.data.0));
+        let original = original
+            .as_ref()
+            .map(|node| Draft::in_charset(&node.data.0, editor.charset.get()));
         draft.read().format(&original.unwrap_or_default())
     };
 

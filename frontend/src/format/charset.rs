@@ -1,0 +1,109 @@
+//! Text in other character sets. The browser has their tables, so the site need not carry them, but it can only decode.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
+pub enum Charset {
+    #[default]
+    Utf8,
+    /// It includes GBK.
+    Gb18030,
+    Latin1,
+    ShiftJis,
+    Utf16Le,
+    Utf16Be,
+}
+
+thread_local! {
+    /// The bytes of each character that takes one or two.
+    static CODES: RefCell<HashMap<Charset, HashMap<char, Vec<u8>>>> = RefCell::default();
+}
+
+impl Charset {
+    pub const ALL: [Self; 6] = [
+        Self::Utf8,
+        Self::Gb18030,
+        Self::Latin1,
+        Self::ShiftJis,
+        Self::Utf16Le,
+        Self::Utf16Be,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Utf8 => "UTF-8",
+            Self::Gb18030 => "GB18030",
+            Self::Latin1 => "Latin-1",
+            Self::ShiftJis => "Shift-JIS",
+            Self::Utf16Le => "UTF-16 LE",
+            Self::Utf16Be => "UTF-16 BE",
+        }
+    }
+
+    /// Invalid bytes become U+FFFD, except in UTF-8, which gives `None`. A byte order mark stays.
+    pub fn decode(self, bytes: &[u8]) -> Option<String> {
+        let units = |unit: fn([u8; 2]) -> u16| {
+            let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
+            Some(String::from_utf16_lossy(&units))
+        };
+
+        match self {
+            Self::Utf8 => str::from_utf8(bytes).ok().map(str::to_owned),
+            Self::Gb18030 => decode_in_browser("gb18030", bytes),
+            Self::Latin1 => decode_in_browser("latin1", bytes),
+            Self::ShiftJis => decode_in_browser("shift_jis", bytes),
+            Self::Utf16Le => units(u16::from_le_bytes),
+            Self::Utf16Be => units(u16::from_be_bytes),
+        }
+    }
+
+    /// `None` if the character set lacks a character. Of GB18030 it writes only the part that is GBK.
+    pub fn encode(self, text: &str) -> Option<Vec<u8>> {
+        match self {
+            Self::Utf8 => Some(text.into()),
+            Self::Utf16Le => Some(text.encode_utf16().flat_map(u16::to_le_bytes).collect()),
+            Self::Utf16Be => Some(text.encode_utf16().flat_map(u16::to_be_bytes).collect()),
+            Self::Gb18030 | Self::Latin1 | Self::ShiftJis => CODES.with_borrow_mut(|all| {
+                let codes = all.entry(self).or_insert_with(|| self.codes());
+
+                let mut bytes = Vec::new();
+                for character in text.chars() {
+                    bytes.extend(codes.get(&character)?);
+                }
+                Some(bytes)
+            }),
+        }
+    }
+
+    /// If a character has several codes, the lowest is used.
+    fn codes(self) -> HashMap<char, Vec<u8>> {
+        let single = (0..=u8::MAX).map(|byte| vec![byte]);
+        let double =
+            (0x81..=0xfe).flat_map(|first| (0x40..=0xfe).map(move |second| vec![first, second]));
+
+        let mut codes = HashMap::new();
+        for code in single.chain(double) {
+            let character = self
+                .decode(&code)
+                .and_then(|text| text.parse::<char>().ok());
+            if let Some(character) =
+                character.filter(|character| *character != char::REPLACEMENT_CHARACTER)
+            {
+                codes.entry(character).or_insert(code);
+            }
+        }
+        codes
+    }
+}
+
+#[cfg(target_arch = "wasm32")]
+fn decode_in_browser(label: &str, bytes: &[u8]) -> Option<String> {
+    let decoder = web_sys::TextDecoder::new_with_label(label).ok()?;
+    decoder.decode_with_u8_array(bytes).ok()
+}
+
+#[cfg(not(target_arch = "wasm32"))]
+fn decode_in_browser(_: &str, _: &[u8]) -> Option<String> {
+    None
+}
