@@ -1,9 +1,9 @@
 //! Faults of systems that have lasted: no leader or the wrong one, work that has stopped, and registrations without a session.
 
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
-use zooscope_protocol::finding::OwnedZnode;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
 
+use crate::members::address_in;
 use crate::observations::ObservedSymptom;
 use crate::recipes::{Symptom, SymptomKind};
 use crate::state::ClusterState;
@@ -93,14 +93,13 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
         SymptomKind::OtherLeader { role, session } => {
             let tenure = state.observations.tenures.get(&symptom.about);
             let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
+            let published = state.tree.get(&symptom.evidence);
+            let address = published.and_then(|znode| address_in(znode.data()));
 
             FindingFact::PublishedLeaderDiffers {
                 system,
                 role: Verbatim::new(*role),
-                published: OwnedZnode {
-                    znode: evidence,
-                    session: *session,
-                },
+                published: Client::new(&symptom.evidence, address, Some(*session)),
                 first_candidate: first.map(|(.., candidate)| Client::of(&candidate)),
                 since: first_seen,
                 cure,
@@ -130,6 +129,10 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             system,
             unit: Verbatim::new(*unit),
             oldest: evidence,
+            worker: symptom
+                .name
+                .as_ref()
+                .map(|name| Excerpt::new(&symptom.evidence, name)),
             count: symptom.count,
             since: first_seen,
             cure,

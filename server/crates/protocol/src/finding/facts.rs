@@ -15,6 +15,8 @@ fact!(
             /// The system's name for one piece of work, such as `ledger`.
             unit: Verbatim,
             oldest: FactPath,
+            /// The member or the peer that should take the work, if the tree names it.
+            worker: Option<Excerpt>,
             count: u32,
             /// Since when the console has seen no piece leave.
             since: Timestamp,
@@ -232,7 +234,8 @@ fact!(
             system: Verbatim,
             /// The system's name for its leader.
             role: Verbatim,
-            published: OwnedZnode,
+            /// With the znode in which it has published itself.
+            published: Client,
             /// `null` if the election has no candidate.
             first_candidate: Option<Client>,
             /// When the console first saw it.

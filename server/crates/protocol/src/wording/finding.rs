@@ -16,7 +16,7 @@ impl Wording for FindingFact {
     #[rustfmt::skip]
     fn sentence(&self) -> String {
         match self {
-            Self::Backlog { system, unit, oldest, count, since, cure } => system::backlog(system, unit, oldest, *count, *since, cure),
+            Self::Backlog { system, unit, oldest, worker, count, since, cure } => system::backlog(system, &system::backlog_size(*count, unit, worker.as_ref()), oldest, *since, cure),
             Self::BlockedQueue { item, host, since, is_running, waiting, cure, .. } => system::blocked_queue(item, host, *since, *is_running, *waiting, cure),
             Self::BlockedSemaphore { waiter, znode, since } => blocked_semaphore(waiter, znode, *since),
             Self::ConsumerDisconnected { claim } => taken_item(claim, "is not finished"),

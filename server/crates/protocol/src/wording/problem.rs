@@ -102,7 +102,7 @@ fn past_sentence(fact: &FindingFact) -> String {
     use FindingFact as Fact;
 
     match fact {
-        Fact::Backlog { system, unit, count, .. } => format!("{} had a backlog of {}.", system.text(), counted(*count, unit.text())),
+        Fact::Backlog { system, unit, count, worker, .. } => format!("{} had a backlog of {}.", system.text(), super::system::backlog_size(*count, unit, worker.as_ref())),
         Fact::BlockedQueue { item, host, .. } => format!("{} did not finish {}, so later items waited.", host.text(), item.name()),
         Fact::BlockedSemaphore { waiter, .. } => format!("{} did not take its turn, and blocked this semaphore.", waiter.label()),
         Fact::DeadMemberHasWork { shard, member, .. } => format!("{} was gone, but shard {} was still assigned to it.", member.text(), shard.name()),
@@ -136,7 +136,7 @@ fn past_sentence(fact: &FindingFact) -> String {
         Fact::PoisonLoop { min_retries, .. } => format!("An item was retried at least {min_retries} times."),
         Fact::PossiblyAbandoned { lease, .. } => format!("The persistent lease {} looked abandoned.", lease.name()),
         Fact::PredecessorGone { waiter, watched, .. } => format!("{} watched {}, which no longer existed.", waiter.label(), watched.name()),
-        Fact::PublishedLeaderDiffers { system, role, published, .. } => format!("Session {} acted as the {} of {}, but was not the first candidate.", published.session, role.text(), system.text()),
+        Fact::PublishedLeaderDiffers { system, role, published, .. } => format!("{} acted as the {} of {}, but was not the first candidate.", published.label(), role.text(), system.text()),
         Fact::QueueGrows { since, until, added, removed, .. } => format!("This queue grew by {}.", growth_rate(since.millis_until(*until), *added, *removed)),
         Fact::QuorumAtRisk { available, voters } => format!("Only {available} of {voters} voting servers were available."),
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} used {percent} % of its quota.", znode.text()),

@@ -66,14 +66,15 @@ impl Finding {
                 None => claim.session?.to_string(),
             },
             Fact::LeakedContender { session, .. } | Fact::PhantomWaiter { session, .. } | Fact::SelfWait { session, .. } => session.to_string(),
-            Fact::PublishedLeaderDiffers { published, .. } => published.session.to_string(),
+            Fact::PublishedLeaderDiffers { published, .. } => published.label(),
+            Fact::Backlog { worker, .. } => worker.as_ref()?.text().to_owned(),
             Fact::BlockedQueue { host, .. } | Fact::DeadMemberHasWork { member: host, .. } | Fact::JobBlocked { member: host, .. } => host.text().to_owned(),
             Fact::FollowerLags { server, .. } | Fact::RequestsPileUp { server, .. } | Fact::ServerUnavailable { server, .. } => server.text().to_owned(),
             Fact::EnsembleDown { .. } | Fact::Herd { .. } | Fact::HolderWaits { .. } | Fact::LeaderFlapping { .. } | Fact::LeaseEnded { .. }
             | Fact::LeaseValid { .. } | Fact::LeftOverDirectories { .. } | Fact::ListSize { .. } | Fact::MixedVersions { .. }
             | Fact::NoConsumer { .. } | Fact::NoLeader { .. } | Fact::OrphanedClaim { .. } | Fact::PersistentRegistration { .. }
             | Fact::QueueGrows { .. } | Fact::QuorumAtRisk { .. } | Fact::QuotaNearlyFull { .. } | Fact::SequenceEnd { .. }
-            | Fact::Backlog { .. } | Fact::NoProvider { .. } | Fact::PartWithoutLeader { .. }
+            | Fact::NoProvider { .. } | Fact::PartWithoutLeader { .. }
             | Fact::WaitingLong { .. } | Fact::ZxidWentBack { .. } => return None,
         })
     }
@@ -226,7 +227,7 @@ fn summary(fact: &FindingFact) -> String {
 
     match fact {
         Fact::BlockedQueue { item, host, .. } => format!("{} has not finished {}, so later items wait.", host.text(), item.name()),
-        Fact::Backlog { system, unit, count, .. } => format!("{} has a backlog of {}.", system.text(), counted(*count, unit.text())),
+        Fact::Backlog { system, unit, count, worker, .. } => format!("{} has a backlog of {}.", system.text(), super::system::backlog_size(*count, unit, worker.as_ref())),
         Fact::BlockedSemaphore { waiter, .. } => format!("{} does not take its turn, and blocks this semaphore.", waiter.label()),
         Fact::ConsumerDisconnected { claim } => format!("The consumer that took {} has no connection.", claim.item.name()),
         Fact::ContendersGiveUp { holder, .. } => format!("{} keeps this lock while other clients try it and give up.", holder.label()),
@@ -264,7 +265,7 @@ fn summary(fact: &FindingFact) -> String {
         Fact::PoisonLoop { item, min_retries, .. } => format!("{} has been retried at least {min_retries} times.", item.name()),
         Fact::PossiblyAbandoned { lease, .. } => format!("The persistent lease {} may be abandoned.", lease.name()),
         Fact::PredecessorGone { waiter, watched, .. } => format!("{} watches {}, which no longer exists.", waiter.label(), watched.name()),
-        Fact::PublishedLeaderDiffers { system, role, published, .. } => format!("Session {} acts as the {} of {}, but is not the first candidate.", published.session, role.text(), system.text()),
+        Fact::PublishedLeaderDiffers { system, role, published, .. } => format!("{} acts as the {} of {}, but is not the first candidate.", published.label(), role.text(), system.text()),
         Fact::QueueGrows { since, until, added, removed, .. } => format!("This queue grows by {}.", growth_rate(since.millis_until(*until), *added, *removed)),
         Fact::QuorumAtRisk { available, voters } => format!("Only {available} of {voters} voting servers are available."),
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} uses {percent} % of its quota.", znode.text()),

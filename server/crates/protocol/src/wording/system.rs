@@ -3,7 +3,6 @@
 use super::counted;
 use crate::Timestamp;
 use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
-use crate::finding::OwnedZnode;
 
 pub(super) fn no_leader(
     system: &Verbatim,
@@ -24,7 +23,7 @@ pub(super) fn no_leader(
 pub(super) fn published_leader_differs(
     system: &Verbatim,
     role: &Verbatim,
-    published: &OwnedZnode,
+    published: &Client,
     first_candidate: Option<&Client>,
     since: Timestamp,
     cure: &RecipeText,
@@ -38,11 +37,10 @@ pub(super) fn published_leader_differs(
     };
 
     format!(
-        "Session {} has published itself as the {} of {} in {}, but {election}, since at least {since:#}. {}",
-        published.session,
+        "{} has published itself as the {} of {}, but {election}, since at least {since:#}. {}",
+        published.text(),
         role.text(),
         system.text(),
-        published.znode.text(),
         cure.text()
     )
 }
@@ -107,18 +105,25 @@ pub(super) fn persistent_registration(
     )
 }
 
+/// `3 logs for archive`.
+pub(super) fn backlog_size(count: u32, unit: &Verbatim, worker: Option<&Excerpt>) -> String {
+    let size = counted(count, unit.text());
+    match worker {
+        Some(worker) => format!("{size} for {}", worker.text()),
+        None => size,
+    }
+}
+
 pub(super) fn backlog(
     system: &Verbatim,
-    unit: &Verbatim,
+    size: &str,
     oldest: &FactPath,
-    count: u32,
     since: Timestamp,
     cure: &RecipeText,
 ) -> String {
     format!(
-        "{} has a backlog of {}, which has not shrunk since {since:#}. The oldest is {}. {}",
+        "{} has a backlog of {size}, which has not shrunk since {since:#}. The oldest is {}. {}",
         system.text(),
-        counted(count, unit.text()),
         oldest.name(),
         cure.text()
     )

@@ -1,9 +1,11 @@
 //! Apache HBase. The root is `zookeeper.znode.parent`.
 
+use std::collections::BTreeSet;
+
 use zooscope_protocol::ZnodePath;
 
 use super::{Evidence, Leadership, Mark, Symptom, System, SystemRoot, pattern};
-use crate::members::MemberKind;
+use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
@@ -95,7 +97,7 @@ const HBASE_BACKUP_MASTERS: Recipe = Recipe {
 
 /// A region server lists the logs that it has not shipped to a peer. The log that it writes is always among them.
 fn replication_backlogs(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
-    let cure = "A replication peer has not received these logs. Check with `list_peers` and `status 'replication'` that it is enabled \
+    let cure = "That replication peer has not received these logs. Check with `list_peers` and `status 'replication'` that it is enabled \
                 and reachable.";
 
     let mut waiting = Vec::new();
@@ -118,7 +120,13 @@ fn replication_backlogs(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         }
     }
 
-    let directory = root.find("replication/rs").pop();
-    found
-        .extend(directory.and_then(|(directory, _)| root.backlog(directory, waiting, "log", cure)));
+    let peers = waiting
+        .iter()
+        .filter_map(|(log, _)| log.segments().rev().nth(1));
+    let peers: BTreeSet<&str> = peers.collect();
+    let name = displayable(&Vec::from_iter(peers).join(", "));
+
+    let directory = root.paths(&["replication/rs"]).pop();
+    let backlog = directory.and_then(|directory| root.backlog(directory, waiting, "log", cure));
+    found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));
 }

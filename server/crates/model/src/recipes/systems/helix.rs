@@ -80,6 +80,9 @@ fn pending_messages(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
 
     for (path, directory) in root.find("INSTANCES/*/MESSAGES") {
         let messages = pattern::find(&path, directory, "*");
-        found.extend(root.backlog(path, messages, "message", cure));
+        let name = path.segments().rev().nth(1).map(str::to_owned);
+
+        let backlog = root.backlog(path, messages, "message", cure);
+        found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));
     }
 }

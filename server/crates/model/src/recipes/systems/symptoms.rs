@@ -19,7 +19,7 @@ pub(crate) struct Symptom {
     pub(crate) kind: SymptomKind,
     /// The number of znodes like the evidence. The symptom lasts when it changes.
     pub(crate) count: u32,
-    /// The system's name for the evidence, if that is not the name of its znode.
+    /// The system's name for the evidence, if that is not the name of its znode. For a backlog, who should take the work.
     pub(crate) name: Option<String>,
     /// What to do, as sentences.
     pub(crate) cure: &'static str,

@@ -79,10 +79,11 @@ fn holders() -> Vec<FindingFact> {
     let published = |first_candidate| FindingFact::PublishedLeaderDiffers {
         system: Verbatim::new("Solr"),
         role: Verbatim::new("overseer"),
-        published: OwnedZnode {
-            znode: path("overseer_elect/leader"),
-            session: OTHER_SESSION,
-        },
+        published: Client::new(
+            &"/solr/overseer_elect/leader".parse().unwrap(),
+            Some("solr-2:8983"),
+            Some(OTHER_SESSION),
+        ),
         first_candidate,
         since: SINCE,
         cure: RecipeText::new("Restart its node."),
@@ -231,6 +232,7 @@ fn systems() -> Vec<FindingFact> {
             system: system(),
             unit: Verbatim::new("topic"),
             oldest: path("admin/delete_topics/orders"),
+            worker: None,
             count: 2,
             since: SINCE,
             cure: cure(),
