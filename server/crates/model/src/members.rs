@@ -3,7 +3,6 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
-use identity::decode_identity;
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::{LockMode, Member, MemberState, SessionId, ZnodePath};
 
@@ -18,7 +17,7 @@ pub(crate) mod sequence;
 
 pub(crate) use declared::invalid_regex;
 pub use declared::{DeclarationError, Declarations, DeclaredRecipe};
-pub(crate) use identity::{address_in, displayable, is_symfony_token};
+pub(crate) use identity::{address_in, decode_identity, displayable, is_symfony_token};
 pub(crate) use kind::{ClassifiedChild, ItemNameShape, MemberKind, Position};
 pub(crate) use names::{
     CLAIM_SUFFIXES, DEAD_LETTER_PREFIX, DELAY_QUEUE_TIMES, REQUESTS, claimed_item, is_uuid,

@@ -57,6 +57,15 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
             let (_, transaction) = as_text(data)?.split_once(':')?;
             return displayable(&format!("transaction {transaction}"));
         }
+        // A Nimbus of Storm appends its TLS port, which is 0 without TLS.
+        MemberKind::CuratorLatch => {
+            let address = data
+                .strip_suffix(b":0")
+                .and_then(|start| address_in(start).filter(|address| address.as_bytes() == start));
+            if let Some(address) = address {
+                return displayable(address);
+            }
+        }
         MemberKind::BookkeeperVote => {
             let text = as_text(data)?;
             return displayable(text.split('"').nth(1).unwrap_or(text));

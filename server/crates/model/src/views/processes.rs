@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
-use zooscope_protocol::{Confidence, LockKind, Member, SessionId, ZnodePath};
+use zooscope_protocol::{Confidence, LockKind, Member, MemberState, SessionId, ZnodePath};
 
-use crate::members::address_in;
+use crate::holders::HolderRule;
+use crate::members::{MemberKind, address_in, decode_identity, displayable};
 use crate::revision::Revision;
 
 /// A process registers soon after it connects, so its oldest znodes are enough.
@@ -13,6 +14,8 @@ const MAX_SCANNED: usize = 32;
 /// Adds host and port to the names of members that lack them.
 pub(super) fn with_addresses(revision: &Revision, mut members: Vec<Member>) -> Vec<Member> {
     for member in &mut members {
+        member.identity = own_name(revision, member);
+
         let has_others = |session: &SessionId| revision.catalog.ephemerals.count(*session) > 1;
         if let Some(session) = member.session.filter(has_others) {
             member.identity = with_address(revision, session, member.identity.take());
@@ -25,10 +28,34 @@ pub(super) fn with_addresses(revision: &Revision, mut members: Vec<Member>) -> V
 pub(super) fn process_name(revision: &Revision, session: SessionId) -> Option<String> {
     let znodes = revision.ephemerals(session).take(MAX_SCANNED);
     let members = znodes.filter_map(|(_, path)| revision.full().contender(path));
-    let names = members.filter_map(|(.., member)| revision.visible_member(member)?.identity);
+    let names =
+        members.filter_map(|(.., member)| own_name(revision, &revision.visible_member(member)?));
 
     let best = names.min_by_key(|name| address_in(name.as_bytes()).is_none());
     with_address(revision, session, best)
+}
+
+/// The name in the data of a member, or else one that its lock gives it.
+fn own_name(revision: &Revision, member: &Member) -> Option<String> {
+    if member.identity.is_some() {
+        return member.identity.clone();
+    }
+
+    let (path, lock) = revision.lock_around(&member.path)?;
+    let is_of_system = lock.recipe.system.is_some();
+    if is_of_system && lock.rule == HolderRule::Group(MemberKind::Ephemeral) {
+        return displayable(&member.name);
+    }
+
+    // The leader of valkeyrie writes its value into the directory. That of Vault writes only a random id.
+    let has_written =
+        lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock);
+    let directory = revision
+        .tree
+        .get(&path)
+        .filter(|_| has_written && !is_of_system)?;
+    let is_own = member.state == MemberState::Holding && directory.stat().mtime >= member.created;
+    is_own.then(|| decode_identity(MemberKind::GoLock, "", directory.data()))?
 }
 
 fn with_address(revision: &Revision, session: SessionId, name: Option<String>) -> Option<String> {

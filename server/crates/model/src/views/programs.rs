@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
@@ -198,26 +199,44 @@ fn summary(
     }
 }
 
-/// A process of a known program may have several sessions: a provider of Dubbo has one for each registry.
+/// A process of a known program may have several sessions. A provider of Dubbo has one for each registry, and a Nimbus of Storm has
+/// one that tells only its host name.
 fn members(
     revision: &Revision,
     program: &DetectedProgram,
     contents: &Contents<'_>,
 ) -> Vec<Process> {
+    let sessions = contents.sessions.iter();
+    let mut members: Vec<Process> = sessions
+        .map(|(session, since)| process(revision, *session, *since))
+        .collect();
+    if program.name.is_none() {
+        return members;
+    }
+
     let mut addresses = BTreeSet::new();
-    let is_new = |process: &Process| {
+    members.retain(|process| {
         let address = process
             .name
             .as_ref()
             .and_then(|name| address_in(name.as_bytes()));
-        program.name.is_none() || address.is_none_or(|address| addresses.insert(address.to_owned()))
-    };
+        address.is_none_or(|address| addresses.insert(address.to_owned()))
+    });
 
-    let sessions = contents.sessions.iter();
-    sessions
-        .map(|(session, since)| process(revision, *session, *since))
-        .filter(is_new)
-        .collect()
+    // Programs without a name write their IP address, so that one may stand for several processes.
+    let hosts = addresses
+        .iter()
+        .filter_map(|address| Some(address.rsplit_once(':')?.0));
+    let hosts: BTreeSet<&str> = hosts
+        .filter(|host| host.parse::<IpAddr>().is_err())
+        .collect();
+    members.retain(|process| {
+        process
+            .name
+            .as_deref()
+            .is_none_or(|name| !hosts.contains(name))
+    });
+    members
 }
 
 fn leader(
