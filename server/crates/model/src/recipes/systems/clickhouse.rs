@@ -1,12 +1,12 @@
 //! ClickHouse. Each replicated table, Replicated database and KeeperMap table is a root, and so is the queue of distributed DDL,
-//! because their paths are separate settings.
+//! because their paths are separate settings. So is the parent of `sessions`, in which each server has a persistent znode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::{QueueKind, Timestamp};
 
 use super::{Evidence, Extent, Mark, Symptom, SymptomKind, System, SystemRoot};
-use crate::members::MemberKind;
+use crate::members::{MemberKind, is_uuid};
 use crate::recipes::{QueueLayout, Recipe, Structure};
 use crate::saturating_u32;
 use crate::tree::Znode;
@@ -23,6 +23,7 @@ pub(super) const SYSTEM: System = System {
         &[Mark::with("query-*", is_query)],
         &[Mark::at("max_log_ptr"), Mark::at("logs_to_keep")],
         &[Mark::with("metadata", is_keeper_map)],
+        &[Mark::with("sessions/zookeeper/*", |name, _| is_uuid(name))],
     ],
     children: &[
         "alter_partition_version",
@@ -47,6 +48,7 @@ pub(super) const SYSTEM: System = System {
         "query-*",
         "quorum",
         "replicas",
+        "sessions",
         "table_shared_id",
         "temp",
     ],
