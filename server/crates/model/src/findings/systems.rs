@@ -86,7 +86,10 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
         SymptomKind::NoLeader { role, .. } => FindingFact::NoLeader {
             system,
             role: Verbatim::new(*role),
-            member: evidence,
+            member: match state.contender(&symptom.evidence) {
+                Some((.., member)) if member.identity.is_some() => Client::of(&member),
+                _ => Client::new(&symptom.evidence, None, None),
+            },
             since: first_seen,
             cure,
         },

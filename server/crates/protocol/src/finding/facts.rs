@@ -165,7 +165,7 @@ fact!(
             /// The system's name for its leader.
             role: Verbatim,
             /// One of the live members.
-            member: FactPath,
+            member: Client,
             /// When the console first saw it.
             since: Timestamp,
             cure: RecipeText,

@@ -7,7 +7,7 @@ use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 pub(super) fn no_leader(
     system: &Verbatim,
     role: &Verbatim,
-    member: &FactPath,
+    member: &Client,
     since: Timestamp,
     cure: &RecipeText,
 ) -> String {
@@ -15,7 +15,7 @@ pub(super) fn no_leader(
         "{} has had no {} since at least {since:#}, although members such as {} are alive. {}",
         system.text(),
         role.text(),
-        member.name(),
+        member.label_in_sentence(&[]),
         cure.text()
     )
 }

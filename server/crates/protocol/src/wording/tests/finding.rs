@@ -80,7 +80,7 @@ fn holders() -> Vec<FindingFact> {
         system: Verbatim::new("Solr"),
         role: Verbatim::new("overseer"),
         published: Client::new(
-            &"/solr/overseer_elect/leader".parse().unwrap(),
+            &znode("overseer_elect/leader"),
             Some("solr-2:8983"),
             Some(OTHER_SESSION),
         ),
@@ -270,7 +270,7 @@ fn systems() -> Vec<FindingFact> {
         FindingFact::NoLeader {
             system: system(),
             role: Verbatim::new("controller"),
-            member: path("brokers/ids/7"),
+            member: Client::new(&znode("brokers/ids/7"), Some("7 (kafka-1:9092)"), None),
             since: SINCE,
             cure: cure(),
         },
