@@ -12,7 +12,7 @@ use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
-use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom, SymptomKind};
+use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom};
 use crate::thresholds::Thresholds;
 use crate::tree::{Difference, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
@@ -348,10 +348,21 @@ impl Observations {
         let mut observed: Vec<ObservedSymptom> = symptoms.into_iter().map(observe).collect();
 
         let paused = known.into_values().filter(|earlier| {
-            matches!(earlier.symptom.kind, SymptomKind::OtherLeader { .. })
+            earlier.symptom.has_other_leader()
                 && earlier.last_seen.millis_until(at) < OTHER_LEADER_PAUSE_MS
         });
         observed.extend(paused.cloned());
+
+        // While Solr's old overseer stays published, the next candidate fails to take over and queues up again, 80 times a second
+        // (9.10.1). Those are no terms.
+        for lasting in observed
+            .iter()
+            .filter(|observed| observed.first_seen < observed.last_seen)
+        {
+            if lasting.symptom.has_other_leader() {
+                self.short_terms.remove(&lasting.symptom.about);
+            }
+        }
         self.symptoms = Arc::new(observed);
     }
 

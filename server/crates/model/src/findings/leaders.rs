@@ -1,12 +1,11 @@
 //! Leaders that change all the time, and released leaders and holders that may still be at work.
 
 use zooscope_protocol::fact::{Client, Verbatim};
-use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
 
 use crate::directory_findings::lock_finding;
 use crate::state::ClusterState;
 
-/// Runs after the checks of systems, whose findings it reads.
 pub(super) fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
     let threshold = state.thresholds.leader_changes.max(1);
 
@@ -19,12 +18,10 @@ pub(super) fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        // While Solr's old overseer stays published, each candidate fails to take over and queues up again.
-        let has_other_leader = found.iter().any(|finding| {
-            finding.code() == FindingCode::PublishedLeaderDiffers
-                && finding.about.path() == Some(path)
-        });
-        if has_other_leader {
+        let mut symptoms = state.observations.symptoms.iter();
+        if symptoms
+            .any(|observed| observed.symptom.about == *path && observed.symptom.has_other_leader())
+        {
             continue;
         }
 

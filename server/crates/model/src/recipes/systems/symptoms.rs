@@ -65,6 +65,10 @@ pub(crate) enum SymptomKind {
 }
 
 impl Symptom {
+    pub(crate) fn has_other_leader(&self) -> bool {
+        matches!(self.kind, SymptomKind::OtherLeader { .. })
+    }
+
     /// Whether work has left a backlog.
     pub(crate) fn has_shrunk_since(&self, earlier: &Self) -> bool {
         let is_backlog = matches!(self.kind, SymptomKind::Backlog { .. });
