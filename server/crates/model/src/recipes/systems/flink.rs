@@ -1,13 +1,11 @@
 //! Apache Flink with high availability. The root is the directory of one cluster.
 
-use super::{Evidence, Leadership, Mark, Publication, System};
+use super::{Leadership, Mark, Publication, System};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "Flink",
-    version: "1.5 to 1.17",
-    evidence: Evidence::Read,
     signatures: &[
         &[
             Mark::at("leader/latch"),
@@ -57,11 +55,13 @@ pub(super) const SYSTEM: System = System {
 };
 
 /// Observed with 2.3.0: after the leader's latch znode was deleted, both JobManagers led and kept replacing each other's address.
+/// When only the old leader was stopped, it took the job's address with it, and no checkpoint completed in four minutes.
 const PUBLISHED_ADDRESS: Publication = Publication {
     role: "JobManager",
     election: "leader/latch",
     published: "leader/*/connection_info",
-    cure: "Two JobManagers may lead at the same time. Restart the one that is not the first candidate.",
+    cure: "Two JobManagers may lead at the same time. Restart all JobManagers and TaskManagers: a restart of the old leader alone \
+           can leave a job without a leader.",
 };
 
 /// `ZooKeeperLeaderElectionDriver`, 1.5 to 1.17: a Curator `LeaderLatch` at `<root>/<cluster>/…/latch` or, before 1.15, below `leaderlatch`. The
