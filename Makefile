@@ -8,7 +8,7 @@ PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
 .PHONY: demo check check-dependencies check-advisories check-workflow site dist soak bench sbom
-.PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-programs test-campaigns test-packages test-dist test-all
+.PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-programs test-programs-short test-campaigns test-packages test-dist test-all
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -38,8 +38,12 @@ test-browser test-ecosystem: test-%:
 	cargo build --locked --bin zooscope
 	$(TEST) --test $*
 
-# All programs run at once, because they mostly wait for thresholds to pass.
-test-programs: THREADS := 4
+# The programs mostly wait for thresholds to pass. The short form replays their recordings instead of running them.
+test-programs test-programs-short: THREADS := 4
+test-programs-short:
+	.ci/install programs-short
+	cargo build --locked --bin zooscope
+	$(TEST) --test programs -- --skip runs::
 
 test-actions test-problems test-servers test-programs test-campaigns test-packages: test-%:
 	.ci/install $*

@@ -14,13 +14,14 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::score::Score;
+
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// More than twice the longest threshold of any fault.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// Scores one program. A trial is about the znodes whose paths contain its `scope`.
 pub(crate) struct Judge {
-    program: &'static str,
     samples: watch::Receiver<Vec<Alarm>>,
     score: Mutex<Score>,
     _sampler: AbortOnDropHandle<()>,
@@ -45,14 +46,6 @@ struct Alarm {
     json: String,
 }
 
-#[derive(Default)]
-struct Score {
-    healthy_trials: usize,
-    faulty_trials: usize,
-    false_alarms: Vec<String>,
-    missed_faults: Vec<String>,
-}
-
 impl Judge {
     pub(crate) fn start(program: &'static str, console: &ApiClient) -> Self {
         let (sender, samples) = watch::channel(Vec::new());
@@ -67,9 +60,11 @@ impl Judge {
         });
 
         Self {
-            program,
             samples,
-            score: Mutex::default(),
+            score: Mutex::new(Score {
+                title: program.to_owned(),
+                ..Score::default()
+            }),
             _sampler: AbortOnDropHandle::new(sampler),
         }
     }
@@ -137,33 +132,8 @@ impl Judge {
     /// Prints the score, and fails the test unless it is perfect.
     pub(crate) fn finish(self) {
         let score = self.score.into_inner();
-        let mut lines = vec![format!(
-            "{}: {} false alarms in {} healthy trials, {} of {} faults missed",
-            self.program,
-            score.false_alarms.len(),
-            score.healthy_trials,
-            score.missed_faults.len(),
-            score.faulty_trials,
-        )];
-        lines.extend(
-            score
-                .false_alarms
-                .iter()
-                .map(|text| format!("  false alarm: {text}")),
-        );
-        lines.extend(
-            score
-                .missed_faults
-                .iter()
-                .map(|text| format!("  missed fault: {text}")),
-        );
-
-        print_line(&lines.join("\n"));
-        assert!(
-            score.false_alarms.is_empty() && score.missed_faults.is_empty(),
-            "{}",
-            lines[0]
-        );
+        print_line(&score.to_string());
+        assert!(score.is_perfect(), "{score}");
     }
 
     /// The error has the alarms of the last sample.

@@ -3,4 +3,8 @@
 
 mod judge;
 mod libraries;
+mod recording;
+mod replays;
+mod runs;
+mod score;
 mod solr;

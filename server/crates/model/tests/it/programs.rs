@@ -1,10 +1,12 @@
-//! Trees that real programs have left, in `fixtures/programs`. Each file has its scenario, and what the program said of itself.
+//! Single trees that real programs have left, in `fixtures/programs`, with the default thresholds. Each file has its scenario, and what
+//! the program said of itself. Whole runs are in `tests/programs` at the top of the repository.
 
 use std::path::PathBuf;
 
 use serde_json::Value;
 use zooscope_model::{Record, Revision, Tree, check_change, views};
 use zooscope_protocol::action::Warning;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Action, FindingCode, Lock, Member, Severity, Timestamp};
 
 use crate::fixture::record;
@@ -12,24 +14,6 @@ use crate::support::{
     all_locks, assert_contains, at, codes, findings, live_revision, lock_at, try_plan, with_tree,
 };
 use crate::systems::later;
-
-const HEALTHY: [&str; 15] = [
-    "accumulo",
-    "bookkeeper",
-    "dubbo",
-    "elasticjob",
-    "flink",
-    "hbase",
-    "helix",
-    "kafka",
-    "pulsar",
-    "shedlock",
-    "solr",
-    "spring-cloud",
-    "storm",
-    "vitess",
-    "yarn",
-];
 
 struct Recording {
     nodes: Vec<(String, Record)>,
@@ -112,30 +96,6 @@ fn alarms(revision: &Revision) -> Vec<String> {
 }
 
 #[test]
-fn healthy_programs_side_by_side_have_no_problem() {
-    // Vitess was recorded while a command waited for a lock.
-    let idle = HEALTHY.into_iter().filter(|name| *name != "vitess");
-    let mut all = Recording::load("yarn-curator-elector").moved("", "/yarn-with-curator");
-
-    for (number, name) in (1..).zip(idle) {
-        let mut recording = Recording::load(name).moved("", &format!("/{name}"));
-        assert_eq!(findings(&later(&recording.revision(), 3_600)), []);
-
-        // Each was recorded on its own server, so their session ids may be the same.
-        for (_, record) in &mut recording.nodes {
-            let is_ephemeral = record.stat.owner().is_some();
-            if is_ephemeral && name != "solr" {
-                record.stat.ephemeral_owner += number << 16;
-            }
-        }
-        all.at = all.at.max(recording.at);
-        all.nodes.extend(recording.nodes);
-    }
-
-    assert_eq!(findings(&later(&all.revision(), 3_600)), []);
-}
-
-#[test]
 fn all_children_are_protected_at_the_top_and_after_a_stop() {
     for (name, root) in [
         ("accumulo", "/accumulo"),
@@ -186,7 +146,9 @@ fn unknown_znode_beside_a_system_gets_a_warning() {
         .unwrap()
         .try_into()
         .unwrap();
-    assert!(matches!(warning, Warning::BesideSystem { system } if system.to_string() == "Storm"));
+    assert!(
+        matches!(warning, Warning::BesideSystem { system } if system == Verbatim::new("Storm"))
+    );
 
     let mut elsewhere = Recording::load("storm");
     elsewhere.nodes.extend(Recording::load("shedlock").nodes);

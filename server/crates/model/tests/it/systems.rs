@@ -1,4 +1,4 @@
-//! Each known system below a root with an unrelated name: recognition, protection and findings.
+//! The systems without a recording in `tests/programs`, below a root with an unrelated name: recognition, protection and findings.
 
 use zooscope_model::{Revision, check_change, new_children, views};
 use zooscope_protocol::{Action, ChildRange, FindingCode, Severity, Timestamp};
@@ -25,32 +25,6 @@ struct Specimen {
 
 const SPECIMENS: &[Specimen] = &[
     Specimen {
-        name: "Accumulo",
-        recipes: 2,
-        leaders: &["managers/lock/zlock#{a}#0000000000"],
-        znodes: "root_tablet
-         managers/lock/zlock#{a}#0000000000 @1
-         tservers/h:9997/zlock#{b}#0000000000 @2",
-    },
-    Specimen {
-        name: "BookKeeper",
-        recipes: 2,
-        leaders: &[],
-        znodes: "LAYOUT
-         available/h:3181 @1
-         underreplication/auditorelection/V_0000000000 @1",
-    },
-    Specimen {
-        name: "ClickHouse",
-        recipes: 1,
-        leaders: &[],
-        znodes: "temp/abandonable_lock-insert
-         block_numbers
-         replicas/r1/host
-         replicas/r1/is_active @1
-         leader_election/leader_election-0000000000 @1",
-    },
-    Specimen {
         name: "Druid",
         recipes: 2,
         leaders: &[
@@ -64,31 +38,6 @@ const SPECIMENS: &[Specimen] = &[
          overlord/_OVERLORD/_c_{b}-latch-0000000000 @2",
     },
     Specimen {
-        name: "Dubbo",
-        recipes: 1,
-        leaders: &[],
-        znodes: "configurators
-         providers/dubbo%3A%2F%2F192.0.2.1%3A20880 @1",
-    },
-    Specimen {
-        name: "ElasticJob",
-        recipes: 2,
-        leaders: &["leader/election/instance"],
-        znodes: "sharding/0
-         config
-         servers/192.0.2.1 = ENABLED
-         instances/192.0.2.1@-@1 @1
-         leader/election/instance @1 = 192.0.2.1@-@1",
-    },
-    Specimen {
-        name: "Flink",
-        recipes: 1,
-        leaders: &["leader/dispatcher/connection_info"],
-        znodes: "jobs/7/checkpoint_id_counter
-         leader/latch/_c_{a}-latch-0000000000 @1
-         leader/dispatcher/connection_info @1",
-    },
-    Specimen {
         name: "Hadoop",
         recipes: 1,
         leaders: &[],
@@ -96,36 +45,10 @@ const SPECIMENS: &[Specimen] = &[
          ActiveStandbyElectorLock @1",
     },
     Specimen {
-        name: "HBase",
-        recipes: 2,
-        leaders: &["master"],
-        znodes: "replication/peers
-         hbaseid
-         master @1
-         rs/h,16020,1 @2",
-    },
-    Specimen {
-        name: "Helix",
-        recipes: 2,
-        leaders: &["CONTROLLER/LEADER"],
-        znodes: "IDEALSTATES/orders
-         CONTROLLER/LEADER @1
-         LIVEINSTANCES/Server_1 @2",
-    },
-    Specimen {
         name: "Hive",
         recipes: 1,
         leaders: &[],
         znodes: "LOCK-SHARED-0000000000 @1",
-    },
-    Specimen {
-        name: "Kafka",
-        recipes: 2,
-        leaders: &["controller"],
-        znodes: "config/topics/orders
-         controller_epoch = 3
-         controller @1
-         brokers/ids/7 @1",
     },
     Specimen {
         name: "Mesos",
@@ -168,53 +91,12 @@ const SPECIMENS: &[Specimen] = &[
          leader @1 = db0",
     },
     Specimen {
-        name: "Pulsar",
-        recipes: 2,
-        leaders: &["loadbalance/leader"],
-        znodes: "managed-ledgers/public
-         loadbalance/brokers/h:8080 @1
-         loadbalance/leader @1",
-    },
-    Specimen {
-        name: "Solr",
-        recipes: 3,
-        leaders: &["overseer_elect/leader", "collections/c/leaders/s2/leader"],
-        znodes: "configs/c/schema
-         overseer_elect/election/1-h:8983_solr-n_0000000000 @1
-         overseer_elect/leader @1
-         collections/c/leader_elect/s1/election/1-core_node1-n_0000000000 @1
-         collections/c/leader_elect/s2/election/1-core_node2-n_0000000000 @1
-         collections/c/leaders/s1/leader @1
-         collections/c/leaders/s2/leader @1",
-    },
-    Specimen {
         name: "Spark",
         recipes: 1,
         leaders: &[],
         znodes: "master_status/app_1
          leader_election/_c_{a}-latch-0000000000 @1
          leader_election/_c_{b}-latch-0000000001 @2",
-    },
-    Specimen {
-        name: "Storm",
-        recipes: 2,
-        leaders: &["leader-lock/_c_{a}-latch-0000000000"],
-        znodes: "assignments/words
-         supervisors/s1 @2
-         leader-lock/_c_{a}-latch-0000000000 @1",
-    },
-    Specimen {
-        name: "Vitess",
-        recipes: 1,
-        leaders: &[],
-        znodes: r#"keyspaces/k/Keyspace
-           keyspaces/k/locks/0000000000 @1 = {"HostName":"h"}"#,
-    },
-    Specimen {
-        name: "YARN",
-        recipes: 0,
-        leaders: &[],
-        znodes: "ZKRMStateRoot/RMAppRoot",
     },
     Specimen {
         name: "Zuul",
@@ -437,16 +319,22 @@ fn host_that_blocks_ddl_is_named() {
 
 #[test]
 fn registrations_without_a_session_are_reported() {
-    for (name, member) in [
-        ("Dubbo", "providers/dubbo%3A%2F%2F192.0.2.9%3A20880"),
-        ("Kafka", "brokers/ids/9"),
+    for (healthy, member) in [
+        (
+            "providers/dubbo%3A%2F%2F192.0.2.1%3A20880 @1",
+            "providers/dubbo%3A%2F%2F192.0.2.9%3A20880",
+        ),
+        ("controller @1\nbrokers/ids/7 @1", "brokers/ids/9"),
     ] {
-        let revision = below(ROOT, &format!("{}\n{member}", specimen(name).znodes));
+        let revision = below(ROOT, &format!("{healthy}\n{member}"));
         let finding = expect_finding(&later(&revision, 1), FindingCode::PersistentRegistration);
         assert_eq!(finding.members, [at(&format!("{ROOT}/{member}"))]);
     }
 
-    let table = below(ROOT, specimen("ClickHouse").znodes);
+    let table = below(
+        ROOT,
+        "block_numbers\nreplicas/r1/host\nreplicas/r1/is_active @1",
+    );
     let stopped = without(&table, "/team/blue/replicas/r1/is_active");
     assert_eq!(findings(&later(&stopped, 590)), []);
 

@@ -1,0 +1,20 @@
+<!-- Helix and its lock for programs/runs/helix.py. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>zooscope.tests</groupId>
+  <artifactId>helix</artifactId>
+  <version>0</version>
+
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.helix</groupId>
+      <artifactId>helix-core</artifactId>
+      <version>2.0.1</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.helix</groupId>
+      <artifactId>helix-lock</artifactId>
+      <version>1.4.3</version>
+    </dependency>
+  </dependencies>
+</project>
