@@ -1,7 +1,11 @@
 //! The table of known libraries and systems.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, DirEntry};
+use std::io;
 
+use harness::requirements::package_file;
+use serde_json::Value;
 use zooscope_model::{RecipeAction, Software, known_software};
 use zooscope_protocol::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
@@ -21,7 +25,31 @@ fn kind_name((kind, confidence): &(RecipeKind, Confidence)) -> String {
     }
 }
 
-fn row(software: &Software) -> String {
+/// The version in each recording of a run, by the name of its software as [`key`] writes it.
+fn recorded_versions() -> BTreeMap<String, String> {
+    let version = |file: io::Result<DirEntry>| {
+        let text = fs::read_to_string(file.unwrap().path()).unwrap();
+        let header: Value = serde_json::from_str(text.lines().next().unwrap()).unwrap();
+        let field = |name: &str| header[name].as_str().unwrap().to_owned();
+        (key(&field("software")), field("version"))
+    };
+
+    fs::read_dir(package_file("programs/recordings"))
+        .unwrap()
+        .map(version)
+        .collect()
+}
+
+fn key(name: &str) -> String {
+    name.to_lowercase().replace(' ', "-")
+}
+
+fn row(software: &Software, recorded: Option<&String>) -> String {
+    // A library also has the versions of its trees in the model's fixtures.
+    let recorded = recorded.filter(|_| software.is_system || software.version.is_empty());
+    let version = recorded.map_or(software.version, String::as_str);
+    let was_run = recorded.is_some() || software.was_run;
+
     let kinds: BTreeSet<String> = software.kinds.iter().map(kind_name).collect();
     let actions = software.actions.iter().map(|action| match action {
         RecipeAction::Release => "release",
@@ -36,8 +64,8 @@ fn row(software: &Software) -> String {
         } else {
             "library"
         },
-        software.version,
-        if software.was_run { "run" } else { "read" },
+        version,
+        if was_run { "run" } else { "read" },
         &Vec::from_iter(kinds).join(", "),
         &software.roles.join(", "),
         &Vec::from_iter(actions).join(", "),
@@ -47,6 +75,11 @@ fn row(software: &Software) -> String {
 }
 
 pub(super) fn generate() -> String {
-    let rows: String = known_software().iter().map(row).collect();
+    let versions = recorded_versions();
+    let all = known_software();
+    let rows: String = all
+        .iter()
+        .map(|software| row(software, versions.get(&key(software.name))))
+        .collect();
     format!("{HEADER}{rows}")
 }

@@ -15,8 +15,6 @@ const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("go-zookeeper", "1.0.4", Evidence::Run),
     ("kazoo", "2.8, 2.11", Evidence::Run),
     ("salt", "3008", Evidence::Read),
-    ("shedlock", "4.42.0", Evidence::Run),
-    ("spring-cloud", "5.0.1", Evidence::Run),
     ("symfony", "6", Evidence::Read),
     ("taskflow", "6.5", Evidence::Read),
     ("txzookeeper", "0.9.8", Evidence::Run),

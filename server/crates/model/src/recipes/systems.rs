@@ -75,7 +75,8 @@ pub(super) static SYSTEMS: &[&System] = &[
 /// The description of one system.
 pub(crate) struct System {
     pub(crate) name: &'static str,
-    /// The versions in which the layout was found. Empty if that is not known.
+    /// The versions in which the layout was found. Empty if that is not known. A system with a recording in `tests/programs` sets
+    /// neither this nor `evidence`.
     pub(super) version: &'static str,
     pub(super) evidence: Evidence,
     /// A znode is a root if it has all marks of one signature. Put the rarest mark first: the first scan looks for it.

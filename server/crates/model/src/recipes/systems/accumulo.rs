@@ -1,13 +1,11 @@
 //! Apache Accumulo. The root is the directory of an instance. A lock is also recognised on its own.
 
-use super::{Evidence, Leadership, Mark, System};
+use super::{Leadership, Mark, System};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "Accumulo",
-    version: "2",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("root_tablet"), Mark::at("tservers")],
         &[Mark::at("managers/lock/zlock#*")],

@@ -1,13 +1,11 @@
 //! Apache BookKeeper. The root is `zkLedgersRootPath`. The auditor is optional, so its absence is no problem.
 
-use super::{Evidence, Mark, Symptom, System, SystemRoot};
+use super::{Mark, Symptom, System, SystemRoot};
 use crate::members::MemberKind;
 use crate::recipes::{REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "BookKeeper",
-    version: "4",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("LAYOUT"), Mark::at("available")],
         &[Mark::at("underreplication/auditorelection")],

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::{QueueKind, Timestamp};
 
-use super::{Evidence, Extent, Mark, Symptom, SymptomKind, System, SystemRoot};
+use super::{Extent, Mark, Symptom, SymptomKind, System, SystemRoot};
 use crate::members::{MemberKind, is_uuid};
 use crate::recipes::{QueueLayout, Recipe, Structure};
 use crate::saturating_u32;
@@ -13,8 +13,6 @@ use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "ClickHouse",
-    version: "18.16",
-    evidence: Evidence::Run,
     signatures: &[
         &[Mark::at("block_numbers"), Mark::at("replicas")],
         &[Mark::at("replicas/*/log_pointer")],

@@ -1,7 +1,7 @@
 //! Apache Dubbo. Each interface is a root, and so is the parent of `mapping`, which names the applications that provide an interface.
 //! A provider with `dynamic=false` registers with a persistent znode.
 
-use super::{Evidence, Extent, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
+use super::{Extent, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 use crate::saturating_u32;
@@ -9,7 +9,6 @@ use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "Dubbo",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::with("providers/*", is_url)],
         &[Mark::with("consumers/*", is_url)],

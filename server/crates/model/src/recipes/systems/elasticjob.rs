@@ -1,15 +1,12 @@
 //! Apache ShardingSphere ElasticJob. Each job is a root. Its `LeaderLatch` is held only during an election.
 
-use super::{
-    Evidence, Extent, Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern,
-};
+use super::{Extent, Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "ElasticJob",
-    evidence: Evidence::Read,
     signatures: &[
         &[
             Mark::at("sharding"),

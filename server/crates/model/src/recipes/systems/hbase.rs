@@ -4,14 +4,12 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::ZnodePath;
 
-use super::{Evidence, Leadership, Mark, Symptom, System, SystemRoot, pattern};
+use super::{Leadership, Mark, Symptom, System, SystemRoot, pattern};
 use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "HBase",
-    version: "1",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("hbaseid")],
         &[Mark::at("table-lock/*/read-*")],

@@ -2,14 +2,13 @@
 
 use zooscope_protocol::{LockKind, LockMode};
 
-use super::{Evidence, Leadership, Mark, Symptom, System, SystemRoot, pattern};
+use super::{Leadership, Mark, Symptom, System, SystemRoot, pattern};
 use crate::holders::lease_end;
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "Helix",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("LIVEINSTANCES")],
         &[Mark::at("CONTROLLER/LEADER")],

@@ -1,13 +1,12 @@
 //! Apache Kafka before KRaft. The root is the chroot of `zookeeper.connect`, often `/`.
 
-use super::{Evidence, Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
+use super::{Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 use crate::saturating_u32;
 
 pub(super) const SYSTEM: System = System {
     name: "Kafka",
-    evidence: Evidence::Read,
     signatures: &[&[Mark::at("controller_epoch")], &[Mark::at("brokers/ids")]],
     children: &[
         "admin",

@@ -1,11 +1,10 @@
 //! Apache Pulsar. The root is the chroot of its metadata store, often `/`.
 
-use super::{Evidence, Leadership, Mark, System};
+use super::{Leadership, Mark, System};
 use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe};
 
 pub(super) const SYSTEM: System = System {
     name: "Pulsar",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("loadbalance/brokers")],
         &[Mark::at("loadbalance/leader")],

@@ -2,9 +2,7 @@
 
 use zooscope_protocol::QueueKind;
 
-use super::{
-    Evidence, Leadership, Mark, Publication, Symptom, SymptomKind, System, SystemRoot, pattern,
-};
+use super::{Leadership, Mark, Publication, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::{Directory, MemberKind};
 use crate::recipes::{QueueLayout, REGISTRY, Recipe, Structure};
 use crate::saturating_u32;
@@ -12,8 +10,6 @@ use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "Solr",
-    version: "8, 9",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("live_nodes"), Mark::at("collections")],
         &[Mark::at("overseer_elect")],

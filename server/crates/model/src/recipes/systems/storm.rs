@@ -2,13 +2,12 @@
 
 use zooscope_protocol::Confidence;
 
-use super::{Evidence, Leadership, Mark, System};
+use super::{Leadership, Mark, System};
 use crate::members::MemberKind;
 use crate::recipes::{REGISTRY, Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "Storm",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("leader-lock"), Mark::at("supervisors")],
         &[Mark::at("leader-lock"), Mark::at("storms")],

@@ -1,13 +1,12 @@
 //! Vitess' topology. The global root, each cell's root and each locked directory are roots.
 
-use super::{Evidence, Extent, Mark, System};
+use super::{Extent, Mark, System};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "Vitess",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("keyspaces/*/Keyspace")],
         &[Mark::at("tablets/*/Tablet")],

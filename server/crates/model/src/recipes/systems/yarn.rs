@@ -2,15 +2,13 @@
 
 use zooscope_protocol::{LockKind, LockMode};
 
-use super::{Evidence, Extent, Mark, System};
+use super::{Extent, Mark, System};
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
 pub(super) const SYSTEM: System = System {
     name: "YARN",
-    version: "3.2",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("ZKRMStateRoot")],
         &[Mark::at("yarn-leader-election")],
