@@ -11,7 +11,8 @@ use harness::browser::Browser;
 use harness::zookeeper::{self, Options, options};
 use serde_json::json;
 
-use crate::helpers::{open_screen, wait_for_focus};
+use crate::editor::{DIFF, EDITOR, wait_for_data};
+use crate::helpers::{confirm_plan, open_screen, wait_for_focus};
 
 const DATA: &str = "[data-testid=node-panel] pre.data";
 const LAYERS: &str = "[data-testid=layers]";
@@ -50,6 +51,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
         ("bomb", gzip(&vec![b'a'; 20_000_000])),
         ("large-bomb", gzip_bomb()),
         ("long", long.clone().into_bytes()),
+        ("http%3A%2F%2Fnode-1", Vec::new()),
         ("chinese", b"\xd6\xd0\xce\xc4".to_vec()),
     ] {
         zookeeper::put(&client, &format!("/data/{name}"), &data).await;
@@ -93,6 +95,34 @@ async fn data_is_decoded_and_loaded_in_parts() {
         .click_selector("[data-testid=charset] option[value=GB18030]")
         .await;
     browser.wait_for_exact_text(DATA, "中文").await;
+
+    // What is shown as text is edited as text, and saved in its old form.
+    browser.click("edit-button").await;
+    browser.fill("editor-text", "文中 2").await;
+    browser.click("editor-review").await;
+    confirm_plan(&browser, "swapped", "").await;
+    wait_for_data(&client, "/data/chinese", b"\xce\xc4\xd6\xd0 2").await;
+    browser.wait_until_gone(EDITOR).await;
+
+    open("gzip").await;
+    browser.click("edit-button").await;
+    browser.fill("editor-text", "{\"max_batch\":600}").await;
+    browser.wait_for_text(DIFF, "600").await;
+    browser.click("editor-review").await;
+    confirm_plan(&browser, "larger batches", "").await;
+    browser.wait_until_gone(EDITOR).await;
+
+    let mut saved = String::new();
+    let stored = client.get_data("/data/gzip").await.unwrap().0;
+    GzDecoder::new(stored.as_slice())
+        .read_to_string(&mut saved)
+        .unwrap();
+    assert_eq!(saved, "{\"max_batch\":600}");
+
+    open("http%253A%252F%252Fnode-1").await;
+    browser
+        .wait_for_text("[data-testid=decoded-name]", "http://node-1")
+        .await;
     browser.close().await;
 }
 

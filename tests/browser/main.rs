@@ -28,6 +28,7 @@ mod locks;
 mod outages;
 mod overview;
 mod problems;
+mod programs;
 mod queues;
 mod recipes;
 mod release;

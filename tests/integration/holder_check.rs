@@ -119,6 +119,11 @@ async fn persistent_waiters_and_processes_raise_no_alarm() {
     zookeeper::put(&waiter, &first, b"first").await;
     zookeeper::put(&waiter, &last, b"last").await;
 
+    // A watcher is a lost waiter only if a contender has left.
+    let lost = format!("{path}/{:032x}__lock__{:010}", 2, 2);
+    zookeeper::put(&stranger, &lost, b"lost").await;
+    stranger.delete(&lost, None).await.unwrap();
+
     // The real phantom comes last, so its finding shows that both watches were reported.
     let _waits = waiter.get_and_watch_data(&first).await.unwrap();
     let _strays = stranger.get_and_watch_data(&last).await.unwrap();

@@ -29,6 +29,7 @@ mod mirror;
 mod oidc;
 mod open_files;
 mod private_znodes;
+mod programs;
 mod recognition;
 mod reconnect;
 mod release_kazoo;

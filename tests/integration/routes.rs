@@ -35,6 +35,8 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/queues/at",
     "/api/v1/clusters/{cluster}/queues/items",
     "/api/v1/clusters/{cluster}/deadlocks",
+    "/api/v1/clusters/{cluster}/programs",
+    "/api/v1/clusters/{cluster}/programs/at",
     "/api/v1/clusters/{cluster}/sessions",
     "/api/v1/clusters/{cluster}/sessions/at",
     "/api/v1/clusters/{cluster}/sources",

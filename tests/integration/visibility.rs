@@ -135,6 +135,8 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/queues/at?path=/masked/queue",
         "/clusters/test/queues/items?path=/masked/queue",
         "/clusters/test/deadlocks",
+        "/clusters/test/programs",
+        "/clusters/test/programs/at?key=/masked",
         "/clusters/test/sessions",
         "/clusters/test/sources",
         "/clusters/test/ensemble",
@@ -203,6 +205,7 @@ async fn assert_hidden_paths_look_missing(vic: &ApiClient) {
         "/clusters/test/node/values?path=/hidden/lock",
         "/clusters/test/children?path=/hidden",
         "/clusters/test/locks/at?path=/hidden/lock",
+        "/clusters/test/programs/at?key=/hidden",
         "/clusters/test/queues/at?path=/hidden/queue",
         "/clusters/test/queues/items?path=/hidden/queue",
     ] {
@@ -252,7 +255,7 @@ async fn assert_counts_and_data_are_redacted(vic: &ApiClient, bob: &ApiClient) {
     }
 }
 
-fn views_of_secrets() -> [View; 17] {
+fn views_of_secrets() -> [View; 19] {
     let path = |path: &str| ZnodePath::parse(path).unwrap();
     [
         View::Overview,
@@ -293,6 +296,13 @@ fn views_of_secrets() -> [View; 17] {
             limit: 100,
         },
         View::Waits,
+        View::Programs {
+            query: String::new(),
+            limit: 100,
+        },
+        View::Program {
+            key: "/masked".to_owned(),
+        },
         View::Problems(ProblemFilter::first(100)),
         View::Ensemble,
         View::Node {

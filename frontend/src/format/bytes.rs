@@ -235,6 +235,60 @@ mod tests {
         }
     }
 
+    /// From runs of Storm 2.8.2, BookKeeper 4.18.2, HBase 2.6.4 and Flink 2.3.0.
+    #[test]
+    fn values_of_real_programs_are_readable() {
+        let storm = b"\x1f\x8b\x08\0\0\0\0\0\0\xff\xe3f`d``\xe0442\xd73\0BC\x0e\x06&\x06\x86x\x13\x0e\x06\xe6l\x03\x81\"&\x06\x16\x06n\x06V\xa0\n\
+                      V#=\x0b=#\x0e\x066\x06\x10\0\0 \x13_\x8c6\0\0\0";
+        let bookkeeper = b"BookieMetadataFormatVersion\t3\nI\x08\x03\x10\x03\x18\x05 \0(\x0325\n\x0f127.0.0.1:24332\n\x0f127.0.0.1:24333\n\
+                           \x0f127.0.0.1:24331\x10\x008\x01B\0H\x02`\0";
+        let hbase = b"\xff\0\0\0\x14master:24321\x9e\xbe\xb7\xdc~}\x83\xc2\n\x07default";
+        let flink = b"\xac\xed\0\x05w\x18\0\x16http://127.0.0.1:25311sr\0\x0ejava.util.UUID\xbc\x99\x03\xf7\x98m\x85/\x02\0\x02J\0\x0cleastSigBits\
+                      J\0\x0bmostSigBitsxp\x8at\xf5\x08\xa7Yh\xb6\x0f\x0c!\xc0\xfe\x11Kg";
+
+        for (data, format, start) in [
+            (
+                storm.as_slice(),
+                DataFormat::Thrift,
+                "1: \"127.0.0.1\"\n2: 24372\n",
+            ),
+            (bookkeeper, DataFormat::Protobuf, "1: 3\n2: 3\n3: 5\n"),
+            (hbase, DataFormat::Protobuf, "1: \"default\"\n"),
+            (
+                flink,
+                DataFormat::Java,
+                "\"http://127.0.0.1:25311\"\nclass java.util.UUID\n",
+            ),
+        ] {
+            let data = stored(data).decoded();
+            let text = data.render(format, 1_000);
+            assert_eq!(data.formats()[0], format);
+            assert!(text.starts_with(start), "{text}");
+        }
+    }
+
+    #[test]
+    fn compact_thrift_has_lists_and_maps() {
+        let data = stored(b"\x19\x25\x02\x04\x1b\x01\x81\x01k\x01\0");
+        assert_eq!(
+            data.render(DataFormat::Thrift, 1_000),
+            "1: [\n  1\n  2\n]\n2: [\n  \"k\": true\n]\n"
+        );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn any_bytes_give_a_bounded_text(
+            start in proptest::sample::select(vec![b"".as_slice(), &java::STREAM, b"\x0f\0\x01", b"\x19", b"header\n"]),
+            rest in proptest::collection::vec(proptest::prop_oneof![0..20_u8, 0x70..0x7d_u8, proptest::num::u8::ANY], 0..200),
+        ) {
+            let data = stored(&[start, &rest, &[0]].concat()).decoded();
+            for format in [DataFormat::Thrift, DataFormat::Java, DataFormat::Protobuf] {
+                assert!(data.render(format, 50).len() < 3_000);
+            }
+        }
+    }
+
     #[test]
     fn hex_shows_offset_and_characters() {
         let text = stored(b"0123456789abcdef\xff").render(DataFormat::Hex, usize::MAX);

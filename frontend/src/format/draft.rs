@@ -269,6 +269,24 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn compression_and_character_set_are_kept() {
+        let stored = Compression::Gzip.apply(b"\xff\xfea\0").unwrap();
+        let mut draft = Draft::in_charset(&stored, Charset::Utf16Le);
+        assert!(draft.text == "a" && draft.is_same_as(&stored));
+
+        draft.text.push('b');
+        let saved = Compression::remove(&draft.data().unwrap());
+        assert_eq!(saved, Some((Compression::Gzip, b"\xff\xfea\0b\0".to_vec())));
+        assert!(!draft.is_same_as(&stored));
+
+        let two_streams = Compression::Gzip.apply(b"a").unwrap().repeat(2);
+        assert!(
+            !Draft::new(&two_streams).is_text(),
+            "the second one would be lost"
+        );
+    }
+
     fn data() -> impl Strategy<Value = Vec<u8>> {
         let text = prop::sample::select(vec![
             "a", "\n", "\r\n", "\r", "\u{feff}", "\u{fc}", "\0", "\t", "{}",

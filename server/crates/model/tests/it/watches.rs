@@ -115,9 +115,18 @@ fn reader_that_watches_later_writer_is_reported() {
 #[test]
 fn watching_session_without_znode_is_reported() {
     let mut zk = TestTree::default();
-    zk.kazoo("/l", &[1, 2]);
-    let now = zk.revision();
+    zk.kazoo("/l", &[1, 9, 2]);
     let first = zk.nth_child("/l", 0);
+
+    let observed = with_same_reports(
+        &zk.revision(),
+        "/l",
+        &[(&first, &[9, 5]), (&zk.nth_child("/l", 1), &[2, 5])],
+    );
+    assert_eq!(findings(&observed), [], "no waiter has left");
+
+    zk.delete(&zk.nth_child("/l", 1));
+    let now = zk.revision();
     let watched: Watches<'_> = &[(&first, &[2, 9])];
     let finding = expect_finding(
         &with_same_reports(&now, "/l", watched),
@@ -141,7 +150,8 @@ fn watching_session_without_znode_is_reported() {
 #[test]
 fn persistent_waiter_is_no_phantom() {
     let mut zk = TestTree::default();
-    zk.kazoo("/l", &[0, 0]);
+    zk.kazoo("/l", &[0, 0, 9]);
+    zk.delete(&zk.nth_child("/l", 2));
     let first = zk.nth_child("/l", 0);
     let last = zk.nth_child("/l", 1);
 
@@ -287,7 +297,8 @@ fn observers_of_elections_are_not_phantoms() {
     );
 
     let mut zk = TestTree::default();
-    zk.semaphore("/s", &[1, 2], &[3, 4]);
+    zk.semaphore("/s", &[1, 2], &[3, 8, 4]);
+    zk.delete(&zk.nth_child("/s-__lock__", 1));
     let lease = zk.nth_child("/s", 0);
     let first = zk.nth_child("/s-__lock__", 0);
     let now = with_same_reports(&zk.revision(), "/s", &[(&lease, &[9]), (&first, &[4, 8])]);
