@@ -114,7 +114,7 @@ fn all_children_are_protected_at_the_top_and_after_a_stop() {
         ("kafka-stopped", "/prod/events"),
         ("solr", "/prod/search"),
         ("vitess", "/db/vt/global"),
-        ("yarn", ""),
+        ("yarn", "/rmstore"),
         ("yarn-curator-elector", ""),
     ] {
         for new_root in ["", "/team/blue"] {

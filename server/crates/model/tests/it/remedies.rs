@@ -428,8 +428,8 @@ fn likely_and_system_locks_have_no_remedies() {
             let (remedies, cures) = views::remedies(&revision, &path);
             assert_eq!(cures, [], "{file}: no lock is blocked");
 
-            let holders: BTreeSet<&ZnodePath> =
-                lock.holders.iter().map(|holder| &holder.path).collect();
+            let holders = lock.holders.iter().filter(|_| lock.kind != LockKind::Group);
+            let holders: BTreeSet<&ZnodePath> = holders.map(|holder| &holder.path).collect();
             assert_eq!(
                 remedies
                     .iter()
@@ -439,9 +439,7 @@ fn likely_and_system_locks_have_no_remedies() {
                 "{file}"
             );
 
-            let is_refused = lock.confidence == Confidence::Likely
-                || lock.protection.is_some()
-                || lock.kind == LockKind::Group;
+            let is_refused = lock.confidence == Confidence::Likely || lock.protection.is_some();
             for remedy in remedies.iter().flat_map(|holder| &holder.remedies) {
                 assert!(
                     remedy.why.to_string().ends_with('.') || !remedy.offered,

@@ -79,11 +79,7 @@ fn holders() -> Vec<FindingFact> {
     let published = |first_candidate| FindingFact::PublishedLeaderDiffers {
         system: Verbatim::new("Solr"),
         role: Verbatim::new("overseer"),
-        published: Client::new(
-            &znode("overseer_elect/leader"),
-            Some("solr-2:8983"),
-            Some(OTHER_SESSION),
-        ),
+        published: Client::new(&znode("overseer_elect/leader"), None, Some(OTHER_SESSION)),
         first_candidate,
         since: SINCE,
         cure: RecipeText::new("Restart its node."),
@@ -270,7 +266,7 @@ fn systems() -> Vec<FindingFact> {
         FindingFact::NoLeader {
             system: system(),
             role: Verbatim::new("controller"),
-            member: Client::new(&znode("brokers/ids/7"), Some("7 (kafka-1:9092)"), None),
+            member: Client::new(&znode("brokers/ids/7"), None, None),
             since: SINCE,
             cure: cure(),
         },
