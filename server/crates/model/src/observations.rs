@@ -338,7 +338,7 @@ impl Observations {
 
         let observe = |symptom: Symptom| {
             let earlier = known.remove(&(symptom.about.clone(), symptom.kind.clone()));
-            let earlier = earlier.filter(|earlier| !symptom.has_shrunk_since(&earlier.symptom));
+            let earlier = earlier.filter(|earlier| !symptom.has_moved_since(&earlier.symptom));
             ObservedSymptom {
                 symptom,
                 first_seen: earlier.map_or(at, |earlier| earlier.first_seen),

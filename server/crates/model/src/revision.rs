@@ -487,6 +487,11 @@ impl Revision {
         }
     }
 
+    pub(crate) fn hides_znodes_below(&self, path: &ZnodePath) -> bool {
+        let size = |revision: &Self| revision.tree.get(path).map(Znode::descendants);
+        size(self) != size(self.full())
+    }
+
     /// The number of hidden children of a directory.
     pub(crate) fn hidden_children(&self, directory: &ZnodePath) -> u32 {
         let Some(full) = &self.full else { return 0 };

@@ -128,7 +128,7 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             count: symptom.count,
             cure,
         },
-        SymptomKind::Backlog { unit } => FindingFact::Backlog {
+        SymptomKind::Backlog { unit, .. } => FindingFact::Backlog {
             system,
             unit: Verbatim::new(*unit),
             oldest: evidence,

@@ -16,13 +16,23 @@ pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Que
     let protection = revision.catalog.systems.owner(path)?.protection();
     let oldest = pieces(revision, backlog).next();
 
+    // Those that are not listed may be hidden.
+    let unlisted = backlog
+        .count
+        .saturating_sub(saturating_u32(backlog.work.len()));
+    let unlisted = if revision.hides_znodes_below(path) {
+        0
+    } else {
+        unlisted
+    };
+
     Some(Queue {
         path: path.clone(),
         kind: QueueKind::Fifo,
         recipe: RecipeNames::one(&format!("{}.Backlog", backlog.system)),
         system: Some(backlog.system.to_owned()),
         confidence: Confidence::Certain,
-        depth: saturating_u32(pieces(revision, backlog).count()),
+        depth: saturating_u32(pieces(revision, backlog).count()).saturating_add(unlisted),
         oldest: oldest.map(|(_, znode)| znode.stat().ctime),
         protection: Some(Box::new(protection.into())),
         findings: revision.findings().at(path),

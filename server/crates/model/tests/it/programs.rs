@@ -357,6 +357,45 @@ fn backlog_that_shrinks_is_only_information() {
 }
 
 #[test]
+fn healthy_peer_does_not_hide_the_backlog_of_another() {
+    let mut hbase = Recording::load("hbase-disabled-peer");
+    let disabled = hbase.revision().tree.clone();
+
+    let of_peer = hbase
+        .nodes
+        .iter()
+        .filter(|(path, _)| path.contains("/backup/"));
+    let of_other = of_peer.map(|(path, record)| {
+        let mut record = record.clone();
+        record.stat.czxid.0 += 1_000_000;
+        (path.replace("/backup/", "/healthy/"), record)
+    });
+    hbase.nodes.extend(of_other.collect::<Vec<_>>());
+
+    let before = later(&hbase.revision(), 290);
+    let shipped = later(&with_tree(&before, disabled), 10);
+    assert_contains(&alarms(&shipped)[0], "5 logs for backup");
+}
+
+#[test]
+fn services_of_one_dead_application_are_one_problem() {
+    let mut dubbo = Recording::load("dubbo-no-provider");
+    let of_service = dubbo
+        .nodes
+        .iter()
+        .filter(|(path, _)| path.contains("/com.example.Orders"));
+    let of_other =
+        of_service.map(|(path, record)| (path.replace(".Orders", ".Refunds"), record.clone()));
+    dubbo.nodes.extend(of_other.collect::<Vec<_>>());
+
+    let [cause] = views::causes(&later(&dubbo.revision(), 30))
+        .try_into()
+        .unwrap();
+    assert_eq!(cause.symptoms.len(), 1);
+    assert_contains(&cause.finding.statement.to_string(), "by orders");
+}
+
+#[test]
 fn long_run_of_a_daily_job_blocks_nothing() {
     let mut job = Recording::load("elasticjob-blocked");
     let (_, config) = job

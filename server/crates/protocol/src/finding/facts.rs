@@ -18,7 +18,7 @@ fact!(
             /// The member or the peer that should take the work, if the tree names it.
             worker: Option<Excerpt>,
             count: u32,
-            /// Since when the console has seen no piece leave.
+            /// Since when the console has seen no progress.
             since: Timestamp,
             cure: RecipeText,
         },

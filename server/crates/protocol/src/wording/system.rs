@@ -122,7 +122,7 @@ pub(super) fn backlog(
     cure: &RecipeText,
 ) -> String {
     format!(
-        "{} has a backlog of {size}, which has not shrunk since {since:#}. The oldest is {}. {}",
+        "{} has a backlog of {size}, which has been stuck since {since:#}. The oldest is {}. {}",
         system.text(),
         oldest.name(),
         cure.text()

@@ -1,8 +1,10 @@
 //! Apache BookKeeper. The root is `zkLedgersRootPath`. The auditor is optional, so its absence is no problem.
 
-use super::{Mark, Symptom, System, SystemRoot};
+use super::{Mark, Symptom, SymptomKind, System, SystemRoot};
 use crate::members::MemberKind;
 use crate::recipes::{REGISTRY, Recipe, Structure};
+use crate::saturating_u32;
+use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "BookKeeper",
@@ -71,10 +73,36 @@ const BOOKIES: Recipe = Recipe {
 
 /// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker deletes the mark after its repair.
 fn underreplicated_ledgers(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
+    /// This runs once a second.
+    const MAX_LISTED: usize = 2_000;
+
     let cure = "These ledgers lack a copy. Start the lost bookie or another one, and see `bookkeeper shell listunderreplicated`.";
 
-    for (directory, _) in root.find("underreplication/ledgers") {
-        let ledgers = root.find("underreplication/ledgers/*/*/*/*/urL*");
-        found.extend(root.backlog(directory, ledgers, "ledger", cure));
-    }
+    let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
+        return;
+    };
+
+    // Paths are expensive, so the ledgers after these are only counted.
+    let paths = root
+        .tree
+        .subtree(&directory)
+        .filter(|(path, _)| is_mark(path.name()));
+    let listed = paths.take(MAX_LISTED).collect();
+    let count = saturating_u32(count_marks(top));
+
+    let kind = SymptomKind::Backlog {
+        unit: "ledger",
+        is_ordered: false,
+    };
+    let backlog = root.backlog(directory, listed, kind, cure);
+    found.extend(backlog.map(|backlog| Symptom { count, ..backlog }));
+}
+
+fn is_mark(name: &str) -> bool {
+    name.starts_with("urL")
+}
+
+fn count_marks(directory: &Znode) -> usize {
+    let count = |(name, child)| if is_mark(name) { 1 } else { count_marks(child) };
+    directory.children().map(count).sum()
 }

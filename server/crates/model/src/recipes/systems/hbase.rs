@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::ZnodePath;
 
-use super::{Leadership, Mark, Symptom, System, SystemRoot, pattern};
+use super::{Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe, Structure};
 
@@ -125,6 +125,16 @@ fn replication_backlogs(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
     let name = displayable(&Vec::from_iter(peers).join(", "));
 
     let directory = root.paths(&["replication/rs"]).pop();
-    let backlog = directory.and_then(|directory| root.backlog(directory, waiting, "log", cure));
+    let backlog = directory.and_then(|directory| {
+        root.backlog(
+            directory,
+            waiting,
+            SymptomKind::Backlog {
+                unit: "log",
+                is_ordered: true,
+            },
+            cure,
+        )
+    });
     found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));
 }

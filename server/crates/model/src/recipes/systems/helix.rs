@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{LockKind, LockMode};
 
-use super::{Leadership, Mark, Symptom, System, SystemRoot, pattern};
+use super::{Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
 use crate::holders::lease_end;
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
@@ -81,7 +81,15 @@ fn pending_messages(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         let messages = pattern::find(&path, directory, "*");
         let name = path.segments().rev().nth(1).map(str::to_owned);
 
-        let backlog = root.backlog(path, messages, "message", cure);
+        let backlog = root.backlog(
+            path,
+            messages,
+            SymptomKind::Backlog {
+                unit: "message",
+                is_ordered: true,
+            },
+            cure,
+        );
         found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));
     }
 }

@@ -79,7 +79,15 @@ fn pending_deletions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
 
     for (path, directory) in root.find("admin/delete_topics") {
         let topics = pattern::find(&path, directory, "*");
-        found.extend(root.backlog(path, topics, "topic", cure));
+        found.extend(root.backlog(
+            path,
+            topics,
+            SymptomKind::Backlog {
+                unit: "topic",
+                is_ordered: false,
+            },
+            cure,
+        ));
     }
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct Symptom {
     pub(crate) name: Option<String>,
     /// What to do, as sentences.
     pub(crate) cure: &'static str,
-    /// The pieces of a backlog, the oldest first.
+    /// The pieces of a backlog, the oldest first. A long one may lack some.
     pub(crate) work: Arc<[ZnodePath]>,
     /// The subtrees whose queues stand still because of it.
     pub(crate) stalled: Vec<ZnodePath>,
@@ -52,8 +52,11 @@ pub(crate) enum SymptomKind {
     PersistentMembers,
     /// A member is registered, but its ephemeral znode is missing.
     InactiveMember,
-    /// The evidence is the oldest piece of work.
-    Backlog { unit: &'static str },
+    /// The evidence is the oldest piece of work. If it `is_ordered`, other pieces leave while that one is stuck.
+    Backlog {
+        unit: &'static str,
+        is_ordered: bool,
+    },
     /// The evidence is a shard.
     DeadMemberHasWork { member: String },
     /// The evidence is the shard that still runs. The next run is due within `period_seconds`.
@@ -69,10 +72,12 @@ impl Symptom {
         matches!(self.kind, SymptomKind::OtherLeader { .. })
     }
 
-    /// Whether work has left a backlog.
-    pub(crate) fn has_shrunk_since(&self, earlier: &Self) -> bool {
-        let is_backlog = matches!(self.kind, SymptomKind::Backlog { .. });
-        is_backlog && (self.count < earlier.count || self.evidence != earlier.evidence)
+    /// Whether a backlog has made progress.
+    pub(crate) fn has_moved_since(&self, earlier: &Self) -> bool {
+        let SymptomKind::Backlog { is_ordered, .. } = self.kind else {
+            return false;
+        };
+        self.evidence != earlier.evidence || !is_ordered && self.count < earlier.count
     }
 }
 
@@ -150,7 +155,7 @@ impl<'a> SystemRoot<'a> {
         &self,
         directory: ZnodePath,
         mut work: Vec<(ZnodePath, &Znode)>,
-        unit: &'static str,
+        kind: SymptomKind,
         cure: &'static str,
     ) -> Option<Symptom> {
         work.sort_by_key(|(_, znode)| znode.stat().czxid);
@@ -160,7 +165,7 @@ impl<'a> SystemRoot<'a> {
         Some(Symptom {
             count: saturating_u32(work.len()),
             work,
-            ..self.symptom(directory, oldest, SymptomKind::Backlog { unit }, cure)
+            ..self.symptom(directory, oldest, kind, cure)
         })
     }
 
