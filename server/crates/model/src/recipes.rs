@@ -38,7 +38,9 @@ pub(crate) use detected::{
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use shapes::{is_lease_directory, is_lease_name, may_be_watched_lock};
 pub use software::{RecipeAction, Software, known_software};
-pub(crate) use systems::{Extent, Symptom, SymptomKind, System, SystemRoots, symptoms, within};
+pub(crate) use systems::{
+    Extent, Symptom, SymptomKind, System, SystemRoots, mapping_of, symptoms, within,
+};
 
 /// The recipes that may be anywhere, in the order in which they are tried.
 /// Recipes that check subdirectories or siblings come before those that only check the

@@ -5,7 +5,7 @@ use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp}
 
 use crate::members::address_in;
 use crate::observations::ObservedSymptom;
-use crate::recipes::{Symptom, SymptomKind};
+use crate::recipes::{Symptom, SymptomKind, mapping_of};
 use crate::state::ClusterState;
 
 pub(super) fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
@@ -156,6 +156,11 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
         },
         SymptomKind::NoProvider => FindingFact::NoProvider {
             system,
+            applications: symptom
+                .name
+                .as_ref()
+                .zip(mapping_of(&symptom.about))
+                .map(|(names, mapping)| Excerpt::new(&mapping, names)),
             service: (&symptom.about).into(),
             consumer_count: symptom.count,
             since: first_seen,

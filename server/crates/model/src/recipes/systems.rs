@@ -39,6 +39,7 @@ mod vitess;
 mod yarn;
 mod zuul;
 
+pub(crate) use dubbo::mapping_of;
 pub(crate) use roots::{SystemRoots, within};
 pub(crate) use symptoms::{Symptom, SymptomKind, symptoms};
 

@@ -41,6 +41,8 @@ struct Subjects<'a> {
     deadlocks: BTreeMap<&'a ZnodePath, ProblemKey>,
     /// The subtrees of systems whose queues stand still because of another problem.
     stalled: Vec<(&'a ZnodePath, ProblemKey)>,
+    /// For the jobs and services of a process that is gone: the problem of its first one.
+    same_process: BTreeMap<ProblemKey, ProblemKey>,
 }
 
 impl Causes {
@@ -157,6 +159,7 @@ impl<'a> Subjects<'a> {
         Self {
             revision,
             findings,
+            same_process: same_process(revision, findings, &by_key),
             by_key,
             deadlocks,
             stalled,
@@ -181,6 +184,9 @@ impl<'a> Subjects<'a> {
         /// A longer chain may be a cycle that is no deadlock, or not yet.
         const MAX_CHAIN: usize = 64;
 
+        if let FindingScope::Directory(_) = &finding.about {
+            return self.same_process.get(&ProblemKey::of(finding)).cloned();
+        }
         if let FindingScope::Queue(queue) = &finding.about {
             let (_, cause) = self.stalled.iter().find(|(top, _)| queue.is_within(top))?;
             return Some(cause.clone());
@@ -261,6 +267,45 @@ pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
 
     causes.sort_by_key(|cause| Reverse(cause.harm));
     causes
+}
+
+fn same_process(
+    revision: &Revision,
+    findings: &[Finding],
+    by_key: &BTreeMap<ProblemKey, Vec<usize>>,
+) -> BTreeMap<ProblemKey, ProblemKey> {
+    let symptoms = revision
+        .observations
+        .symptoms
+        .iter()
+        .map(|observed| &observed.symptom);
+    let processes = symptoms
+        .filter_map(|symptom| Some((&symptom.about, (symptom.system, symptom.missing_process()?))));
+    let processes: BTreeMap<_, _> = processes.collect();
+
+    let mut firsts = BTreeMap::new();
+    let mut others = BTreeMap::new();
+    for (key, indexes) in by_key {
+        let finding = &findings[indexes[0]];
+        let is_missing = matches!(
+            finding.code(),
+            FindingCode::DeadMemberHasWork | FindingCode::NoProvider
+        );
+        let Some(process) = finding
+            .about
+            .path()
+            .filter(|_| is_missing)
+            .and_then(|path| processes.get(path))
+        else {
+            continue;
+        };
+
+        let first = *firsts.entry(process).or_insert(key);
+        if first != key {
+            others.insert(key.clone(), first.clone());
+        }
+    }
+    others
 }
 
 fn stalled_subtrees<'a>(

@@ -173,6 +173,8 @@ fact!(
         /// Clients of a system use a service that no member provides.
         NoProvider {
             system: Verbatim,
+            /// The applications that have provided it, if the registry names them.
+            applications: Option<Excerpt>,
             service: FactPath,
             consumer_count: u32,
             /// When the console first saw it.

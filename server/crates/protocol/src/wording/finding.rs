@@ -44,7 +44,7 @@ impl Wording for FindingFact {
             Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
             Self::NoConsumer { since, first_item, created, protection } => no_consumer(*since, first_item, *created, protection.as_ref()),
             Self::NoLeader { system, role, member, since, cure } => system::no_leader(system, role, member, *since, cure),
-            Self::NoProvider { service, consumer_count, since, cure, .. } => system::no_provider(service, *consumer_count, *since, cure),
+            Self::NoProvider { service, applications, consumer_count, since, cure, .. } => system::no_provider(service, applications.as_ref(), *consumer_count, *since, cure),
             Self::OrphanedClaim { count, example } => orphaned_claim(*count, example),
             Self::PartWithoutLeader { system, unit, name, count, since, cure, .. } => system::part_without_leader(system, unit, name, *count, *since, cure),
             Self::PersistentContender { znode } => persistent_contender(znode),

@@ -67,14 +67,14 @@ impl Finding {
             },
             Fact::LeakedContender { session, .. } | Fact::PhantomWaiter { session, .. } | Fact::SelfWait { session, .. } => session.to_string(),
             Fact::PublishedLeaderDiffers { published, .. } => published.label(),
-            Fact::Backlog { worker, .. } => worker.as_ref()?.text().to_owned(),
+            Fact::Backlog { worker, .. } | Fact::NoProvider { applications: worker, .. } => worker.as_ref()?.text().to_owned(),
             Fact::BlockedQueue { host, .. } | Fact::DeadMemberHasWork { member: host, .. } | Fact::JobBlocked { member: host, .. } => host.text().to_owned(),
             Fact::FollowerLags { server, .. } | Fact::RequestsPileUp { server, .. } | Fact::ServerUnavailable { server, .. } => server.text().to_owned(),
             Fact::EnsembleDown { .. } | Fact::Herd { .. } | Fact::HolderWaits { .. } | Fact::LeaderFlapping { .. } | Fact::LeaseEnded { .. }
             | Fact::LeaseValid { .. } | Fact::LeftOverDirectories { .. } | Fact::ListSize { .. } | Fact::MixedVersions { .. }
             | Fact::NoConsumer { .. } | Fact::NoLeader { .. } | Fact::OrphanedClaim { .. } | Fact::PersistentRegistration { .. }
             | Fact::QueueGrows { .. } | Fact::QuorumAtRisk { .. } | Fact::QuotaNearlyFull { .. } | Fact::SequenceEnd { .. }
-            | Fact::NoProvider { .. } | Fact::PartWithoutLeader { .. }
+            | Fact::PartWithoutLeader { .. }
             | Fact::WaitingLong { .. } | Fact::ZxidWentBack { .. } => return None,
         })
     }

@@ -161,14 +161,18 @@ pub(super) fn job_blocked(
 
 pub(super) fn no_provider(
     service: &FactPath,
+    applications: Option<&Excerpt>,
     consumer_count: u32,
     since: Timestamp,
     cure: &RecipeText,
 ) -> String {
+    let providers = applications.map(|names| format!(" It was provided by {}.", names.text()));
+
     format!(
-        "{} has {}, but has had no provider in this ZooKeeper since at least {since:#}. {}",
+        "{} has {}, but has had no provider in this ZooKeeper since at least {since:#}.{} {}",
         service.name(),
         counted(consumer_count, "consumer"),
+        providers.unwrap_or_default(),
         cure.text()
     )
 }

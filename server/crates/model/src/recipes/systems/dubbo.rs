@@ -1,8 +1,10 @@
 //! Apache Dubbo. Each interface is a root, and so is the parent of `mapping`, which names the applications that provide an interface.
 //! A provider with `dynamic=false` registers with a persistent znode.
 
+use zooscope_protocol::ZnodePath;
+
 use super::{Extent, Mark, Symptom, SymptomKind, System, SystemRoot, pattern};
-use crate::members::MemberKind;
+use crate::members::{MemberKind, displayable};
 use crate::recipes::{Recipe, Structure};
 use crate::saturating_u32;
 use crate::tree::Znode;
@@ -12,15 +14,20 @@ pub(super) const SYSTEM: System = System {
     signatures: &[
         &[Mark::with("providers/*", is_url)],
         &[Mark::with("consumers/*", is_url)],
+        &[Mark::at("configurators"), Mark::at("providers")],
         &[Mark::with("mapping/*", is_mapping)],
     ],
     children: &[
+        "config",
         "configurators",
         "consumers",
         "mapping",
+        "metadata",
         "providers",
         "routers",
     ],
+    // Another program may have a directory `mapping`, too.
+    shares_root: true,
     extent: Extent::Tree,
     cure: "It belongs to Dubbo's registry, from which consumers learn whom to call. Disable or remove the provider in Dubbo Admin.",
     recipes: &[
@@ -72,7 +79,24 @@ fn missing_provider(service: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
     let (first, _) = consumers.swap_remove(0);
     let cure = "Their calls fail, unless they use another registry, too. Start a provider.";
     let symptom = service.symptom(service.path.clone(), first, SymptomKind::NoProvider, cure);
-    found.push(Symptom { count, ..symptom });
+
+    let mapping = mapping_of(service.path).and_then(|path| service.tree.get(&path));
+    let name = mapping.and_then(|mapping| displayable(str::from_utf8(mapping.data()).ok()?));
+    found.push(Symptom {
+        count,
+        name,
+        ..symptom
+    });
+}
+
+/// The znode that names the applications of a service.
+pub(crate) fn mapping_of(service: &ZnodePath) -> Option<ZnodePath> {
+    service
+        .parent()?
+        .child("mapping")
+        .ok()?
+        .child(service.name())
+        .ok()
 }
 
 fn may_have_instances(service: &SystemRoot<'_>) -> bool {

@@ -19,7 +19,8 @@ pub(crate) struct Symptom {
     pub(crate) kind: SymptomKind,
     /// The number of znodes like the evidence. The symptom lasts when it changes.
     pub(crate) count: u32,
-    /// The system's name for the evidence, if that is not the name of its znode. For a backlog, who should take the work.
+    /// The system's name for the evidence, if that is not the name of its znode. For a backlog or a service, who should do
+    /// the work.
     pub(crate) name: Option<String>,
     /// What to do, as sentences.
     pub(crate) cure: &'static str,
@@ -68,6 +69,15 @@ pub(crate) enum SymptomKind {
 }
 
 impl Symptom {
+    /// The process that is gone. Its jobs or services have one cause.
+    pub(crate) fn missing_process(&self) -> Option<&str> {
+        match &self.kind {
+            SymptomKind::DeadMemberHasWork { member } => Some(member),
+            SymptomKind::NoProvider => self.name.as_deref(),
+            _ => None,
+        }
+    }
+
     pub(crate) fn has_other_leader(&self) -> bool {
         matches!(self.kind, SymptomKind::OtherLeader { .. })
     }
