@@ -36,7 +36,7 @@ pub(crate) use detected::{
     item_lock_holder,
 };
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
-pub(crate) use shapes::{is_lease_directory, is_lease_name, may_be_watched_lock};
+pub(crate) use shapes::{is_lease_directory, is_lease_name, is_presence_name, may_be_watched_lock};
 pub use software::{RecipeAction, Software, known_software};
 pub(crate) use systems::{
     Extent, Symptom, SymptomKind, System, SystemRoots, mapping_of, symptoms, within,

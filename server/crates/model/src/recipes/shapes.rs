@@ -201,6 +201,11 @@ fn is_watched(directory: &Directory<'_>) -> bool {
     is_known && may_be_watched_lock(directory.path, directory.znode)
 }
 
+/// Whether a name says that processes register there, such as `workers`.
+pub(crate) fn is_presence_name(name: &str) -> bool {
+    is_membership(name.trim_end_matches('s')) || has_word(name, &PRESENCE_WORDS)
+}
+
 /// Whether a znode is a lock if another session watches it. Clients also watch the addresses and the liveness of services.
 pub(crate) fn may_be_watched_lock(path: &ZnodePath, znode: &Znode) -> bool {
     let name = path.name();
@@ -209,11 +214,9 @@ pub(crate) fn may_be_watched_lock(path: &ZnodePath, znode: &Znode) -> bool {
         return znode.stat().children_created() == 0 && kind_of_name(name) == Some(LockKind::Mutex);
     }
 
-    let is_presence =
-        |name: &str| is_membership(name.trim_end_matches('s')) || has_word(name, &PRESENCE_WORDS);
     let is_registration = name.contains([':', '%'])
-        || is_presence(name)
-        || is_presence(parent_name)
+        || is_presence_name(name)
+        || is_presence_name(parent_name)
         || znode.data_contains("\"serviceType\"");
 
     !is_registration

@@ -6,6 +6,7 @@ use zooscope_protocol::{Confidence, LockKind, Member, MemberState, SessionId, Zn
 
 use crate::holders::HolderRule;
 use crate::members::{MemberKind, address_in, decode_identity, displayable};
+use crate::recipes::is_presence_name;
 use crate::revision::Revision;
 
 /// A process registers soon after it connects, so its oldest znodes are enough.
@@ -64,22 +65,33 @@ fn with_address(revision: &Revision, session: SessionId, name: Option<String>) -
         return name;
     }
 
+    let client = revision.session_report.client_address(session).map(host_of);
+    let hosts = [name.as_deref(), client];
+
     let mut znodes = revision.ephemerals(session).take(MAX_SCANNED);
-    let Some(address) = znodes.find_map(|(_, path)| registered_address(revision, path)) else {
+    let Some(address) = znodes.find_map(|(_, path)| registered_address(revision, path, hosts))
+    else {
         return name;
     };
 
     // Curator writes the IP address of its host if the program gives it no name.
-    let is_host =
-        |name: &String| name.parse::<IpAddr>().is_ok() || address.starts_with(&format!("{name}:"));
+    let is_host = |name: &String| name.parse::<IpAddr>().is_ok() || host_of(&address) == name;
     Some(match name.filter(|name| !is_host(name)) {
         Some(name) => format!("{name} ({address})"),
         None => address,
     })
 }
 
-/// The address that a znode publishes for its owner.
-fn registered_address(revision: &Revision, path: &ZnodePath) -> Option<String> {
+fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+/// The address that a znode publishes for its owner. `hosts` are known to be the owner's.
+fn registered_address(
+    revision: &Revision,
+    path: &ZnodePath,
+    hosts: [Option<&str>; 2],
+) -> Option<String> {
     let znode = revision.tree.get(path).filter(|znode| znode.readable())?;
     let is_of_system = revision.catalog.systems.owner(path).is_some();
 
@@ -91,10 +103,13 @@ fn registered_address(revision: &Revision, path: &ZnodePath) -> Option<String> {
         }
     }
 
-    // An address within the data of an unknown program may be that of any server that it uses.
+    // In an unknown program, it may be the address of any server that the owner uses, or a key such as `order:12345`.
+    let is_registration = path.segments().rev().skip(1).take(2).any(is_presence_name);
+    let is_own = |address: &str| is_registration || hosts.contains(&Some(host_of(address)));
+
     let texts = [path.name().as_bytes(), znode.data()];
     texts.into_iter().find_map(|text| {
         let address = address_in(text)?;
-        (is_of_system || address.as_bytes() == text).then(|| address.to_owned())
+        (is_of_system || address.as_bytes() == text && is_own(address)).then(|| address.to_owned())
     })
 }

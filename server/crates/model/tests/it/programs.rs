@@ -14,6 +14,7 @@ use crate::support::{
     all_locks, assert_contains, at, codes, findings, live_revision, lock_at, try_plan, with_tree,
 };
 use crate::systems::later;
+use crate::test_tree::{TestTree, hex};
 
 struct Recording {
     nodes: Vec<(String, Record)>,
@@ -221,6 +222,22 @@ fn members_are_named_by_host_and_port() {
         let lock = lock_ending_with(&revision(name), end);
         assert_eq!(names(&lock.holders), expected, "{end}");
         assert!(lock.protection.is_some(), "{end}");
+    }
+}
+
+#[test]
+fn holder_gets_only_the_address_of_its_own_registration() {
+    for (other, expected) in [
+        ("/app/workers/web-3:8080", Some("web-3:8080")),
+        ("/app/claims/order:12345", None),
+        ("/app/migrating/db-7:5432", None),
+    ] {
+        let mut zk = TestTree::default();
+        zk.create(&format!("/l/{}__lock__0000000000", hex(1)), 1, b"");
+        zk.ephemeral(other, 1);
+
+        let lock = lock_at(&zk.revision(), "/l");
+        assert_eq!(lock.holders[0].identity.as_deref(), expected);
     }
 }
 
