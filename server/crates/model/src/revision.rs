@@ -349,6 +349,12 @@ impl Revision {
         state.observations.idle_queues =
             visible_entries(&state, earlier, |state| &state.observations.idle_queues);
 
+        // They would show when hidden znodes come and go.
+        state
+            .observations
+            .change_counts
+            .take_if(|_| rules.may_hide_below());
+
         // A sample counts all items. If some of them may be hidden, nothing is known about the others.
         let samples = full
             .queue_samples

@@ -5,7 +5,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::recipes::SystemRoots;
 use crate::saturating_u32;
-use crate::tree::{Difference, Tree, Znode};
+use crate::tree::{Difference, DifferenceKind, Tree, Znode};
 
 const WINDOW_MS: u64 = 10_000;
 
@@ -64,15 +64,28 @@ impl ChangeCounts {
         differences: &[Difference],
         systems: &SystemRoots,
     ) {
-        for Difference { path, .. } in differences {
-            let (writes, child_changes) = changes(before.get(path), after.get(path));
-            self.count(path, child_changes);
+        // The children of these may belong to different programs, so each counts for itself.
+        let is_shared = |path: &ZnodePath| path.is_root() || systems.contains(path);
 
-            // The children of these may belong to different programs.
-            let is_shared = |parent: &ZnodePath| parent.is_root() || systems.contains(parent);
-            if writes > 0 {
-                let parent = path.parent().filter(|parent| !is_shared(parent));
-                self.count(parent.as_ref().unwrap_or(path), writes);
+        for Difference { path, kind } in differences {
+            let old = (*kind != DifferenceKind::Created)
+                .then(|| before.get(path))
+                .flatten();
+            let new = (*kind != DifferenceKind::Deleted)
+                .then(|| after.get(path))
+                .flatten();
+
+            let (writes, child_changes) = changes(old, new);
+            if child_changes > 0 && !is_shared(path) {
+                self.count(path, child_changes);
+            }
+
+            match path.parent().filter(|parent| !is_shared(parent)) {
+                Some(parent) => self.count(&parent, writes),
+                None => self.count(
+                    path,
+                    writes.saturating_add((*kind != DifferenceKind::Changed).into()),
+                ),
             }
         }
     }

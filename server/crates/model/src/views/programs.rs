@@ -167,12 +167,7 @@ fn summary(
     program: &DetectedProgram,
     contents: &Contents<'_>,
 ) -> Program {
-    let root = program.root();
-
-    // The rate would count the changes of hidden znodes.
-    let size = |revision: &Revision| revision.tree.get(&root).map(|znode| znode.descendants());
-    let has_rate =
-        revision.observations.change_counts.is_some() && size(revision) == size(revision.full());
+    let has_rate = revision.observations.change_counts.is_some();
     let rate = (contents.changes_per_second * 100.0).round() / 100.0;
 
     let member_count = match program.name {
@@ -195,7 +190,7 @@ fn summary(
         },
         problems: saturating_u32(contents.problems.len()),
         severity: contents.problems.iter().map(|cause| cause.severity).max(),
-        root,
+        root: program.root(),
     }
 }
 

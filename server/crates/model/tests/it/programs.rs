@@ -4,9 +4,12 @@
 use std::path::PathBuf;
 
 use serde_json::Value;
+use zooscope_model::views::Query as _;
 use zooscope_model::{Record, Revision, Tree, check_change, views};
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::ProgramsQuery;
 use zooscope_protocol::{Action, FindingCode, Lock, Member, Severity, Timestamp};
 
 use crate::fixture::record;
@@ -239,6 +242,35 @@ fn holder_gets_only_the_address_of_its_own_registration() {
         let lock = lock_at(&zk.revision(), "/l");
         assert_eq!(lock.holders[0].identity.as_deref(), expected);
     }
+}
+
+#[test]
+fn changes_count_for_their_program_and_fade() {
+    let rates = |revision: &Revision| {
+        let list = ProgramsQuery {
+            text: "",
+            limit: 10,
+        }
+        .answer(revision, &Unrestricted);
+        let rows = list.items.iter();
+        rows.map(|row| row.usage.changes_per_second.unwrap())
+            .collect::<Vec<_>>()
+    };
+
+    let mut zk = TestTree::default();
+    zk.dir("/app/jobs");
+    let before = zk.revision();
+
+    zk.advance(5);
+    for number in 0..10 {
+        zk.dir(&format!("/app/jobs/{number}"));
+    }
+    zk.delete("/app/jobs/0");
+    zk.ephemeral("/top", 1);
+
+    let after = zk.after(&before);
+    assert_eq!(rates(&after), [2.2, 0.2]);
+    assert_eq!(rates(&later(&later(&after, 10), 10)), [0.0, 0.0]);
 }
 
 #[test]

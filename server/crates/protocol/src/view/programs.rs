@@ -61,8 +61,8 @@ pub struct Usage {
     pub znodes: u64,
     /// The size of their data.
     pub bytes: u64,
-    /// Creations, deletions and writes in the last 10 to 20 seconds. `None` while the mirror is not live, and if znodes are hidden
-    /// from the caller.
+    /// Creations, deletions and writes in the last 10 to 20 seconds. `None` while the mirror is not live, and if a rule hides any
+    /// znodes from the caller.
     pub changes_per_second: Option<f64>,
 }
 
