@@ -339,6 +339,7 @@ async fn start_with(
     tasks.spawn(app.audit.clone().retry_outcomes(stop.clone()));
     tasks.spawn(retention.save_periodically(stop.clone()));
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
+    tasks.spawn(app.authorizer.clone().follow_system_secrets(stop.clone()));
     tasks.spawn(app.clone().drop_unused());
     Ok((app.clone(), Arc::new(Actions::new(app, mirrors))))
 }

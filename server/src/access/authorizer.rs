@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
+use tokio_util::sync::CancellationToken;
 use zooscope_cluster::Mirror;
 use zooscope_protocol::action::refusal::{AccessRefusal, RequestRefusal};
 use zooscope_protocol::action::{Warning, WarningCode};
@@ -161,9 +162,22 @@ impl Authorizer {
         self.system_secrets.follow(cluster, mirror);
     }
 
+    /// Keeps the masks of systems that come and go between two requests.
+    pub async fn follow_system_secrets(self: Arc<Self>, stop: CancellationToken) {
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
+        while stop.run_until_cancelled(seconds.tick()).await.is_some() {
+            self.system_secrets.remember();
+        }
+    }
+
+    /// Without the masks for the secrets of known systems.
+    pub fn configured_policy(&self) -> Arc<Policy> {
+        self.policy.read().clone()
+    }
+
     /// The configured policy, with masks for the secrets of known systems.
     pub fn policy(&self) -> Arc<Policy> {
-        let mut policy = self.policy.read().clone();
+        let mut policy = self.configured_policy();
 
         let masks = self.system_secrets.masks();
         if !policy.shows_system_secrets && !masks.is_empty() {

@@ -19,7 +19,7 @@ pub(super) struct SystemSecrets(Mutex<Vec<ClusterSecrets>>);
 struct ClusterSecrets {
     name: String,
     mirror: Mirror,
-    /// Also those of deleted systems, whose data may still be in events and in the audit log.
+    /// The oldest first. Also those of deleted systems, whose data may still be in events and in the audit log.
     remembered: Vec<PathPattern>,
 }
 
@@ -30,6 +30,14 @@ impl SystemSecrets {
             mirror,
             remembered: Vec::new(),
         });
+    }
+
+    /// Notes the systems that exist now, in case they are deleted before the next request.
+    pub(super) fn remember(&self) {
+        for cluster in self.0.lock().iter_mut() {
+            let revision = cluster.mirror.current();
+            cluster.remember(&revision);
+        }
     }
 
     pub(super) fn masks(&self) -> Vec<Mask> {
@@ -56,19 +64,28 @@ impl ClusterSecrets {
             return ClusterState::possible_secrets().collect();
         }
 
-        let known: HashSet<&PathPattern> = self.remembered.iter().collect();
-        let new = revision
-            .system_secrets()
-            .filter(|path| !known.contains(path));
-        let paths: Vec<PathPattern> = self.remembered.iter().cloned().chain(new).collect();
+        self.remember(&revision);
+        self.remembered.clone()
+    }
 
-        self.remembered.extend(
-            paths
-                .iter()
-                .take(MAX_REMEMBERED)
-                .skip(self.remembered.len())
-                .cloned(),
-        );
-        paths
+    fn remember(&mut self, state: &ClusterState) {
+        let current: Vec<PathPattern> = state.system_secrets().collect();
+        let known: HashSet<&PathPattern> = self.remembered.iter().collect();
+        let new: Vec<PathPattern> = current
+            .iter()
+            .filter(|path| !known.contains(path))
+            .cloned()
+            .collect();
+        self.remembered.extend(new);
+
+        let mut surplus = self
+            .remembered
+            .len()
+            .saturating_sub(current.len() + MAX_REMEMBERED);
+        self.remembered.retain(|path| {
+            let is_dropped = surplus > 0 && !current.contains(path);
+            surplus -= usize::from(is_dropped);
+            !is_dropped
+        });
     }
 }

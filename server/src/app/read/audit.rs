@@ -75,7 +75,24 @@ pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
     if policy.is_unrestricted(principal.role) {
         return;
     }
-    entry.plan = None;
+
+    // The masks of systems are not the administrator's choice, so they take away only the plans that touch their znodes.
+    let path = entry
+        .path
+        .as_deref()
+        .and_then(|path| ZnodePath::parse(path).ok());
+    let is_apart = |path: ZnodePath| {
+        let mut masked = policy.masks.iter().map(|mask| mask.path.literal_prefix());
+        !masked.any(|top| top.is_within(&path) || path.is_within(&top))
+    };
+    if !app
+        .authorizer
+        .configured_policy()
+        .is_unrestricted(principal.role)
+        || !path.is_some_and(is_apart)
+    {
+        entry.plan = None;
+    }
 
     // An entry for all clusters can name a znode of any of them.
     let clusters: Vec<&str> = match entry.cluster.as_str() {
@@ -149,7 +166,10 @@ pub fn parse_filter(
         from: query.from,
         to: query.to,
         text: text("q", query.q)?,
-        ignores_details: !app.authorizer.policy().is_unrestricted(principal.role),
+        ignores_details: !app
+            .authorizer
+            .configured_policy()
+            .is_unrestricted(principal.role),
         newest: query.each == Some(AuditGranularity::Action),
     })
 }

@@ -183,11 +183,17 @@ impl System {
     };
 
     fn is_root(&self, znode: &Znode) -> bool {
-        /// A wildcard in a mark tries only the first children, so that the cost of a change is bounded.
-        const MAX_SAMPLED: usize = 16;
+        self.signatures
+            .iter()
+            .any(|marks| Mark::are_all_in(marks, znode))
+    }
 
-        let has = |mark: &Mark| pattern::any(znode, mark.pattern, MAX_SAMPLED, mark.test);
-        self.signatures.iter().any(|marks| marks.iter().all(has))
+    /// False for a directory that is a root only because of its contenders, such as the lock of each server of Accumulo.
+    fn keeps_secrets_in(&self, znode: &Znode) -> bool {
+        let is_lock = |marks: &[Mark]| matches!(marks, [only] if only.pattern.ends_with('*') && !only.pattern.contains('/'));
+
+        let mut signatures = self.signatures.iter().filter(|marks| !is_lock(marks));
+        !self.secrets.is_empty() && signatures.any(|marks| Mark::are_all_in(marks, znode))
     }
 
     /// Whether it owns only its `children` at this root.
@@ -236,6 +242,15 @@ impl Mark {
 
     const fn with(pattern: &'static str, test: fn(&str, &Znode) -> bool) -> Self {
         Self { pattern, test }
+    }
+
+    fn are_all_in(marks: &[Self], znode: &Znode) -> bool {
+        /// A wildcard in a mark tries only the first children, so that the cost of a change is bounded.
+        const MAX_SAMPLED: usize = 16;
+
+        marks
+            .iter()
+            .all(|mark| pattern::any(znode, mark.pattern, MAX_SAMPLED, mark.test))
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) const SYSTEM: System = System {
         "underreplication",
     ],
     // The metadata of a ledger has its password.
-    secrets: &["0*/*/**"],
+    secrets: &["0*/*/**", "L0*"],
     cure: "It belongs to BookKeeper: a ledger without its metadata is lost. Use `bookkeeper shell`.",
     recipes: &[
         ("underreplication/auditorelection", &BOOKKEEPER_AUDITOR),

@@ -22,6 +22,8 @@ pub(super) const SYSTEM: System = System {
         "schemas",
         "stream",
     ],
+    // The credentials for replication to another cluster.
+    secrets: &["admin/clusters/*"],
     cure: "It belongs to Pulsar: a topic without its metadata is lost. Use `pulsar-admin`.",
     recipes: &[
         ("loadbalance/leader", &PULSAR_LEADER),

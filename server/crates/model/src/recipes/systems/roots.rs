@@ -112,6 +112,13 @@ impl SystemRoots {
 
     /// Returns whether the index has changed.
     fn examine(&mut self, path: &ZnodePath, znode: Option<&Znode>, system: usize) -> bool {
+        let entry = (path.clone(), system);
+        if !znode.is_some_and(|znode| SYSTEMS[system].keeps_secrets_in(znode)) {
+            self.with_secrets.remove(&entry);
+        } else if !self.with_secrets.contains(&entry) {
+            self.with_secrets.insert(entry);
+        }
+
         let is_root = znode.is_some_and(|znode| SYSTEMS[system].is_root(znode));
         let known = self.all.get(path);
         if is_root == known.is_some_and(|systems| systems.contains(&system)) {
@@ -123,12 +130,6 @@ impl SystemRoots {
             systems.insert(system);
         } else {
             systems.remove(&system);
-        }
-
-        if is_root && !SYSTEMS[system].secrets.is_empty() {
-            self.with_secrets.insert((path.clone(), system));
-        } else {
-            self.with_secrets.remove(&(path.clone(), system));
         }
 
         set_entry(

@@ -13,6 +13,8 @@ pub(super) const SYSTEM: System = System {
     signatures: &[
         &[Mark::at("live_nodes"), Mark::at("collections")],
         &[Mark::at("overseer_elect")],
+        // They are uploaded before the first node starts.
+        &[Mark::at("security.json"), Mark::at("configs")],
         &[Mark::at("collections/*/leader_elect")],
         &[Mark::at("overseer/collection-queue-work")],
         &[Mark::at("overseer/queue/qn-*")],
