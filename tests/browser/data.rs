@@ -98,10 +98,10 @@ async fn data_is_decoded_and_loaded_in_parts() {
 
     // What is shown as text is edited as text, and saved in its old form.
     browser.click("edit-button").await;
-    browser.fill("editor-text", "文中 2").await;
+    browser.fill("editor-text", "文中 €").await;
     browser.click("editor-review").await;
     confirm_plan(&browser, "swapped", "").await;
-    wait_for_data(&client, "/data/chinese", b"\xce\xc4\xd6\xd0 2").await;
+    wait_for_data(&client, "/data/chinese", b"\xce\xc4\xd6\xd0 \xa2\xe3").await;
     browser.wait_until_gone(EDITOR).await;
 
     open("gzip").await;

@@ -76,6 +76,15 @@ impl Charset {
         }
     }
 
+    /// Whether browsers read this code for a character that other programs write differently. Java 17 takes the byte 0x80 for invalid,
+    /// where browsers read the euro sign.
+    fn is_only_read(self, code: &[u8]) -> bool {
+        matches!(
+            (self, code),
+            (Self::Gb18030, [0x80]) | (Self::ShiftJis, [0xed | 0xee, _])
+        )
+    }
+
     /// If a character has several codes, the lowest is used.
     fn codes(self) -> HashMap<char, Vec<u8>> {
         let single = (0..=u8::MAX).map(|byte| vec![byte]);
@@ -83,7 +92,7 @@ impl Charset {
             (0x81..=0xfe).flat_map(|first| (0x40..=0xfe).map(move |second| vec![first, second]));
 
         let mut codes = HashMap::new();
-        for code in single.chain(double) {
+        for code in single.chain(double).filter(|code| !self.is_only_read(code)) {
             let character = self
                 .decode(&code)
                 .and_then(|text| text.parse::<char>().ok());
