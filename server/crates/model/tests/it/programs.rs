@@ -269,7 +269,8 @@ fn changes_count_for_their_program_and_fade() {
     zk.ephemeral("/top", 1);
 
     let after = zk.after(&before);
-    assert_eq!(rates(&after), [2.2, 0.2]);
+    assert_eq!(before.at.millis_until(after.at), 17_000);
+    assert_eq!(rates(&after), [0.65, 0.06]);
     assert_eq!(rates(&later(&later(&after, 10), 10)), [0.0, 0.0]);
 }
 

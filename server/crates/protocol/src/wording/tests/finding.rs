@@ -248,7 +248,7 @@ fn systems() -> Vec<FindingFact> {
             cure: cure(),
         },
         FindingFact::NoProvider {
-            applications: Some(excerpt()),
+            applications: Some(super::excerpt()),
             system: system(),
             service: path("com.example.Stock"),
             consumer_count: 1,
