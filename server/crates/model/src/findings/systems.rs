@@ -3,7 +3,6 @@
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
 
-use crate::members::address_in;
 use crate::observations::ObservedSymptom;
 use crate::recipes::{Symptom, SymptomKind, mapping_of};
 use crate::state::ClusterState;
@@ -96,13 +95,11 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
         SymptomKind::OtherLeader { role, session } => {
             let tenure = state.observations.tenures.get(&symptom.about);
             let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
-            let published = state.tree.get(&symptom.evidence);
-            let address = published.and_then(|znode| address_in(znode.data()));
 
             FindingFact::PublishedLeaderDiffers {
                 system,
                 role: Verbatim::new(*role),
-                published: Client::new(&symptom.evidence, address, Some(*session)),
+                published: Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session)),
                 first_candidate: first.map(|(.., candidate)| Client::of(&candidate)),
                 since: first_seen,
                 cure,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use super::{Leadership, Publication, System, SystemRoots, pattern};
-use crate::members::{MemberIndexes, MemberKind};
+use crate::members::{MemberIndexes, MemberKind, address_in};
 use crate::saturating_u32;
 use crate::tree::{Tree, Znode};
 
@@ -20,7 +20,7 @@ pub(crate) struct Symptom {
     /// The number of znodes like the evidence. The symptom lasts when it changes.
     pub(crate) count: u32,
     /// The system's name for the evidence, if that is not the name of its znode. For a backlog or a service, who should do
-    /// the work.
+    /// the work. For another leader, its address.
     pub(crate) name: Option<String>,
     /// What to do, as sentences.
     pub(crate) cure: &'static str,
@@ -236,12 +236,16 @@ impl<'a> SystemRoot<'a> {
                 .into_iter()
                 .find_map(|(path, published)| {
                     let session = published.stat().owner()?;
-                    (Some(session) != first_session).then_some((path, session))
+                    (Some(session) != first_session).then_some((path, session, published))
                 });
 
-            if let Some((published, session)) = other {
+            if let Some((path, session, published)) = other {
                 let kind = SymptomKind::OtherLeader { role, session };
-                found.push(self.symptom(election, published, kind, cure));
+                let name = address_in(published.data()).map(str::to_owned);
+                found.push(Symptom {
+                    name,
+                    ..self.symptom(election, path, kind, cure)
+                });
             }
         }
     }
