@@ -2,7 +2,7 @@
 
 use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::history::RecordedContender;
-use zooscope_protocol::{Member, RecipeNames, SessionId};
+use zooscope_protocol::{LockMode, Member, RecipeNames, SessionId};
 
 use crate::format::escape_invisible;
 
@@ -91,7 +91,9 @@ pub fn identity_name(identity: Option<&str>) -> Option<String> {
 
 /// The client's own name, its address, its session or its znode.
 pub fn member_name(member: &Member) -> String {
-    let unnamed = if member.has_stat() {
+    // The znode of a lease has the name of the lock.
+    let is_lease = member.mode == LockMode::Lease && member.sequence.is_none();
+    let unnamed = if member.has_stat() && !is_lease {
         &member.name
     } else {
         "owner unknown"

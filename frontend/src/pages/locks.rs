@@ -145,6 +145,8 @@ pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
 
 pub(crate) fn holder_names(lock: &Lock) -> String {
     match lock.holders.as_slice() {
+        // A lease that has ended keeps its last holder.
+        _ if lock.held_by == 0 => "free".to_owned(),
         [] => "free".to_owned(),
         [one] if lock.held_by <= 1 => member_name(one),
         [first, ..] => format!(

@@ -274,7 +274,7 @@ fn kind(lock: &Lock) -> String {
 pub(super) fn holder(lock: &Lock) -> String {
     let name = |member: &Member| {
         let unnamed = || {
-            if member.has_stat() {
+            if member.has_stat() && member.path != lock.path {
                 member.name.clone()
             } else {
                 "owner unknown".to_owned()
@@ -288,7 +288,8 @@ pub(super) fn holder(lock: &Lock) -> String {
             .unwrap_or_else(unnamed)
     };
 
-    let first = cell(lock.holders.first().map(name));
+    let first = lock.holders.first().filter(|_| lock.held_by > 0);
+    let first = cell(first.map(name));
     if lock.held_by > 1 {
         format!("{first} and {} more", lock.held_by - 1)
     } else {

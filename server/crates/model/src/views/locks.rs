@@ -8,7 +8,8 @@ use zooscope_protocol::view::{
     IsLockQuery, ListPage, LockDetail, LockQuery, LocksQuery, MemberQuery,
 };
 use zooscope_protocol::{
-    Finding, FindingFact, Lock, LockKind, Member, MemberState, SessionId, Severity, ZnodePath,
+    Finding, FindingFact, Lock, LockKind, LockMode, Member, MemberState, SessionId, Severity,
+    Timestamp, ZnodePath,
 };
 
 use super::list::{ListPosition, page};
@@ -135,6 +136,7 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         .get(path)
         // Listed holders share one znode, so their tenures cannot be told apart.
         .filter(|_| !has_ended && lock.rule != HolderRule::Listed);
+    let written = anonymous_lease_written(revision, path, lock);
     let waiter_count = revision.waiter_count(path, lock);
 
     Lock {
@@ -149,14 +151,33 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
             .max(revision.blocked_count(path, lock)),
         deadlocked: revision.causes().is_deadlocked(path),
         harm_level: revision.causes().level(path),
-        held_since: tenure.map(|tenure| tenure.since),
-        held_seen: tenure.is_some_and(|tenure| tenure.seen),
+        held_since: tenure.map(|tenure| written.unwrap_or(tenure.since)),
+        held_seen: written.is_none() && tenure.is_some_and(|tenure| tenure.seen),
         waiting_since: lock
             .counts
             .waiting_since
             .filter(|_| waiter_count > 0 && !revision.is_election(path, lock)),
         ..Lock::default()
     }
+}
+
+/// A lease that names no holder keeps its znode from one hold to the next, as ShedLock's does. So a hold begins with a write.
+fn anonymous_lease_written(
+    revision: &Revision,
+    path: &ZnodePath,
+    lock: &DetectedLock,
+) -> Option<Timestamp> {
+    if lock.rule
+        != (HolderRule::Znode {
+            mode: LockMode::Lease,
+        })
+    {
+        return None;
+    }
+
+    let directory = revision.full().directory(path)?;
+    let holder = lock.rule.holders(&directory, 1).pop()?;
+    (holder.identity.is_none() && holder.session.is_none()).then(|| directory.znode.stat().mtime)
 }
 
 /// Says when a lease ends or has ended.
