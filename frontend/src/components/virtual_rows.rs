@@ -145,7 +145,16 @@ pub(crate) struct ListKind {
     pub(crate) role: &'static str,
     pub(crate) class: &'static str,
     pub(crate) label: &'static str,
-    pub(crate) one_line: bool,
+    pub(crate) lines: Lines,
+}
+
+/// How many lines a row has.
+#[derive(Clone, Copy)]
+pub(crate) enum Lines {
+    One,
+    /// Two on a narrow screen.
+    ByWidth,
+    Two,
 }
 
 /// `slice` returns the keys of a range. Rows read their data from signals, so that they are rendered only once.
@@ -183,7 +192,11 @@ fn scroll_container(
     let top = RwSignal::new(0.0);
 
     let row_height = Memo::new(move |_| {
-        let has_two_lines = size.get().width < NARROW_WIDTH && !kind.one_line;
+        let has_two_lines = match kind.lines {
+            Lines::One => false,
+            Lines::ByWidth => size.get().width < NARROW_WIDTH,
+            Lines::Two => true,
+        };
         if has_two_lines {
             TWO_LINE_HEIGHT
         } else {

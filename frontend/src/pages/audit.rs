@@ -10,7 +10,7 @@ use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutc
 use zooscope_protocol::request::{AuditFormat, AuditGranularity, AuditRequest};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
+    FilterField, Icon, Lines, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
     local_seconds, path_text, segmented_control, skeleton,
 };
 use crate::format::escape_invisible;
@@ -220,6 +220,7 @@ pub(crate) fn Audit() -> impl IntoView {
         ),
         Content::Rows => {
             let table = Table {
+                lines: Lines::ByWidth,
                 class,
                 label: "Audit",
                 head: column_titles(COLUMNS),

@@ -7,7 +7,7 @@ use zooscope_protocol::view::Journal;
 use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListState, absence_note, absence_state, dynamic, icon,
+    FilterField, Icon, Lines, ListHandle, ListState, absence_note, absence_state, dynamic, icon,
     keyed_rows, loading_state, path_text, section, segmented_control, time_of_day, when,
 };
 use crate::format::{escape_invisible, format_number};
@@ -109,6 +109,7 @@ pub(crate) fn Events() -> impl IntoView {
         ListState::Rows => {
             let table = Table {
                 class: "t-events",
+                lines: Lines::ByWidth,
                 label: "Events",
                 head: column_titles(COLUMNS),
             };

@@ -8,8 +8,8 @@ use zooscope_protocol::View;
 
 use crate::browser::{after_dialog_closes, closest_target};
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, ListState, dynamic, focus_selected_row, icon, latest,
-    loading_state, no_matches, option_control, slice_rows, virtual_rows,
+    FilterField, Icon, Lines, ListHandle, ListKind, ListState, dynamic, focus_selected_row, icon,
+    latest, loading_state, no_matches, option_control, slice_rows, virtual_rows,
 };
 use crate::format::format_number;
 use crate::router::{Page, Router, UrlOption};
@@ -98,6 +98,7 @@ pub(crate) struct List<C, T: Send + Sync + 'static> {
     /// The placeholder of the filter.
     pub(crate) filter_hint: &'static str,
     pub(crate) filter_label: &'static str,
+    pub(crate) lines: Lines,
     pub(crate) columns: &'static [Column<Row<T>>],
     /// The keys of the loaded rows.
     pub(crate) keys: fn(&C) -> Vec<String>,
@@ -182,6 +183,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
             let table = Table {
                 class: list.class,
                 label: list.title,
+                lines: list.lines,
                 head: column_titles(list.columns),
             };
             grid(handle, table, ordered, row)
@@ -340,12 +342,18 @@ pub(crate) struct Table {
     pub(crate) label: &'static str,
     /// The row with the titles of the columns.
     pub(crate) head: AnyView,
+    pub(crate) lines: Lines,
 }
 
 /// A table with one row for each key. Only the visible rows are rendered.
 pub(crate) fn grid<K: Clone + Eq + Hash + Send + Sync + 'static>(
     handle: ListHandle,
-    Table { class, label, head }: Table,
+    Table {
+        class,
+        label,
+        head,
+        lines,
+    }: Table,
     keys: Memo<impl AsRef<[K]> + Send + Sync + 'static>,
     row: impl Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
 ) -> AnyView {
@@ -355,7 +363,7 @@ pub(crate) fn grid<K: Clone + Eq + Hash + Send + Sync + 'static>(
         role: "grid",
         class,
         label,
-        one_line: false,
+        lines,
     };
 
     virtual_rows(handle, kind, head, count, slice, row).into_any()

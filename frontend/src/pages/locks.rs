@@ -6,8 +6,8 @@ use zooscope_protocol::view::LockList;
 use zooscope_protocol::{Lock, LockKind, View};
 
 use crate::components::{
-    Icon, RELEASE, dynamic, highlighted, level_mark, lock_level, nothing_detected, path_text,
-    release_lock, text_of, when,
+    Icon, Lines, RELEASE, dynamic, highlighted, level_mark, lock_level, nothing_detected,
+    path_text, release_lock, text_of, when,
 };
 use crate::format::{Level, format_number, member_name, or_unknown, recipe_title};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
@@ -101,6 +101,7 @@ pub(crate) fn Locks() -> impl IntoView {
 
     let list = List {
         class: "t-locks",
+        lines: Lines::ByWidth,
         title: "Locks",
         row_testid: "lock-row",
         filter_hint: "path, holder or session",

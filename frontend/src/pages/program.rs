@@ -264,7 +264,7 @@ fn table(
         .map(|heading| view! { <th scope="col">{*heading}</th> });
 
     let table = view! {
-        <table class="summary program-part" aria-label=title>
+        <table class="program-part" aria-label=title>
             <thead><tr>{headings.collect_view()}</tr></thead>
             <tbody>{rows}</tbody>
         </table>
@@ -289,10 +289,7 @@ fn table_row(
 
     view! {
         <tr>
-            <td class="o-path">
-                <span class="o-mark">{dynamic(move || level_mark(level.get()))}</span>
-                <a class="row-link" href=href>{label}</a>
-            </td>
+            <td><a class="row-link" href=href>{dynamic(move || level_mark(level.get()))} <span>{label}</span></a></td>
             {cells.collect_view()}
         </tr>
     }

@@ -7,8 +7,8 @@ use zooscope_protocol::View;
 use zooscope_protocol::view::{Program, ProgramList, Usage};
 
 use crate::components::{
-    Icon, absence_state, dynamic, icon, keyed_rows, latest, level_class, level_mark, level_of,
-    option_control, text_of, when,
+    Icon, Lines, absence_state, dynamic, icon, keyed_rows, latest, level_class, level_mark,
+    level_of, option_control, text_of, when,
 };
 use crate::format::{UNKNOWN, format_number, format_rate, format_size, or_unknown, visible_name};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
@@ -73,6 +73,7 @@ pub(crate) fn Programs() -> impl IntoView {
 
     let list = List {
         class: "t-programs",
+        lines: Lines::Two,
         title: "Programs",
         row_testid: "program-row",
         filter_hint: "name, root or leader",
@@ -193,7 +194,7 @@ fn leader_name(program: &Program) -> String {
 }
 
 fn member_count(program: &Program) -> String {
-    format_number(program.members.into())
+    or_unknown((program.members > 0).then(|| format_number(program.members.into())))
 }
 
 fn znode_count(program: &Program) -> String {

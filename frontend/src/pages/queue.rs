@@ -16,12 +16,12 @@ use zooscope_protocol::{
 
 use crate::browser::{has_modifier, is_narrow};
 use crate::components::{
-    ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, ListHandle, ListState, REPLAY, REQUEUE,
-    absence_state, age, countdown, date_and_time, detection_note, dynamic, elapsed, empty_state,
-    error_state, figure, finding_list, icon, item_button, latest, level_class, level_mark,
-    level_of, live_data_text, loading_state, local_and_utc, lower_bound_sign, name_text,
-    no_matches, path_links, path_suffix, problem_level, protection_note, recipe_disabled_reason,
-    recipe_facts, span_control, system_chip, text_of, when, worst_level,
+    ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, Lines, ListHandle, ListState, REPLAY,
+    REQUEUE, absence_state, age, countdown, date_and_time, detection_note, dynamic, elapsed,
+    empty_state, error_state, figure, finding_list, icon, item_button, latest, level_class,
+    level_mark, level_of, live_data_text, loading_state, local_and_utc, lower_bound_sign,
+    name_text, no_matches, path_links, path_suffix, problem_level, protection_note,
+    recipe_disabled_reason, recipe_facts, span_control, system_chip, text_of, when, worst_level,
 };
 use crate::format::{
     UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size, or_unknown,
@@ -200,6 +200,7 @@ fn item_list(
             let head = table_head(context, keys, is_dead_letter_queue.get());
             let table = Table {
                 class: "t-items",
+                lines: Lines::ByWidth,
                 label: "Items in processing order",
                 head,
             };

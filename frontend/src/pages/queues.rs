@@ -6,7 +6,8 @@ use zooscope_protocol::view::QueueList;
 use zooscope_protocol::{Queue, View};
 
 use crate::components::{
-    Icon, dynamic, highlighted, level_mark, nothing_detected, path_text, text_of, worst_level,
+    Icon, Lines, dynamic, highlighted, level_mark, nothing_detected, path_text, text_of,
+    worst_level,
 };
 use crate::format::{Level, format_number, format_rate, recipe_title};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
@@ -100,6 +101,7 @@ pub(crate) fn Queues() -> impl IntoView {
 
     let list = List {
         class: "t-queues",
+        lines: Lines::ByWidth,
         title: "Queues",
         row_testid: "queue-row",
         filter_hint: "path",

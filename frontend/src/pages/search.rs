@@ -7,8 +7,8 @@ use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, absence_state, age, button, dynamic, focus_next_row,
-    path_text, skeleton, slice_rows, virtual_rows, when,
+    FilterField, Icon, Lines, ListHandle, ListKind, absence_state, age, button, dynamic,
+    focus_next_row, path_text, skeleton, slice_rows, virtual_rows, when,
 };
 use crate::format::format_size;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
@@ -121,7 +121,7 @@ pub(crate) fn Search() -> impl IntoView {
                 role: "grid",
                 class: "t-search",
                 label: "Matches",
-                one_line: false,
+                lines: Lines::ByWidth,
             };
             let slice = move |range| found.with(|found| slice_rows(&found.items, range));
             let row = move |found, index| row(search, selection, found, index);

@@ -5,7 +5,7 @@ use zooscope_protocol::view::SessionList;
 use zooscope_protocol::{Session, View, ZnodePath};
 
 use crate::components::{
-    Icon, absence_state, dynamic, harm_level, highlighted, level_mark, path_text, text_of,
+    Icon, Lines, absence_state, dynamic, harm_level, highlighted, level_mark, path_text, text_of,
 };
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
@@ -128,6 +128,7 @@ pub(crate) fn Sessions() -> impl IntoView {
 
     let list = List {
         class: "t-sessions",
+        lines: Lines::ByWidth,
         title: "Sessions",
         row_testid: "session-row",
         filter_hint: "ID, address, name or path",

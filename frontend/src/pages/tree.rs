@@ -18,8 +18,8 @@ use self::menu::{menu_button, menu_dialog};
 use self::row::{focus_row, tree_row};
 use self::table::children_table;
 use crate::components::{
-    FilterField, Icon, ListHandle, ListKind, Point, dynamic, empty_state, icon, loading_state_of,
-    popup_menu_at, virtual_rows,
+    FilterField, Icon, Lines, ListHandle, ListKind, Point, dynamic, empty_state, icon,
+    loading_state_of, popup_menu_at, virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::pages::node::{export_dialog, node_panel};
@@ -422,7 +422,7 @@ fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
         role: "tree",
         class: "t-tree",
         label: "Znodes",
-        one_line: true,
+        lines: Lines::One,
     };
     let row = move |key: String, index: Signal<usize>| tree_row(tree, key, index);
     virtual_rows(handle, kind, ().into_any(), count, slice, row).into_any()

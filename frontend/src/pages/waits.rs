@@ -5,8 +5,8 @@ use zooscope_protocol::view::{WaitEdge, WaitGraph};
 use zooscope_protocol::{SessionId, View};
 
 use crate::components::{
-    Icon, ListHandle, ListState, absence_state, dynamic, elapsed, latest, loading_state, path_text,
-    rows_box,
+    Icon, Lines, ListHandle, ListState, absence_state, dynamic, elapsed, latest, loading_state,
+    path_text, rows_box,
 };
 use crate::format::format_number;
 use crate::pages::deadlocks::{deadlock_list, session_cell};
@@ -102,6 +102,7 @@ fn edge_table(waits: Memo<WaitGraph>) -> impl IntoView {
     let row = move |key: EdgeKey, index: Signal<usize>| edge_row(waits, key, index);
     let table = Table {
         class: "t-waits",
+        lines: Lines::ByWidth,
         label: "All waits",
         head: head(),
     };

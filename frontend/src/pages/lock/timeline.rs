@@ -7,8 +7,8 @@ use zooscope_protocol::history::{LockTimeline, Percentiles, RecordedContender};
 use zooscope_protocol::request::{AuditGranularity, AuditRequest, RecordedPeriodRequest};
 
 use crate::components::{
-    ChartMark, Icon, ListHandle, ListKind, PAN_SHARE, ZOOM_FACTOR, chart, cursor_lines, dynamic,
-    empty_state, error_state, gap_legend, icon_button, latest, legend_entry, name_text,
+    ChartMark, Icon, Lines, ListHandle, ListKind, PAN_SHARE, ZOOM_FACTOR, chart, cursor_lines,
+    dynamic, empty_state, error_state, gap_legend, icon_button, latest, legend_entry, name_text,
     option_control, reset_zoom_button, rows_box, short_time, skeleton, slice_rows, text_of,
     time_shapes, virtual_rows, when,
 };
@@ -337,7 +337,7 @@ fn chart_with_lanes(state: TimelineState) -> AnyView {
         role: "group",
         class: "t-lanes",
         label: "Clients, in queue order",
-        one_line: true,
+        lines: Lines::One,
     };
 
     let slice = move |range| clients.with(|clients| slice_rows(clients, range));
@@ -518,6 +518,7 @@ fn contender_table(state: TimelineState) -> AnyView {
     let head = column_titles(COLUMNS);
     let table = Table {
         class: "t-contenders",
+        lines: Lines::ByWidth,
         label: "Holders and waiters",
         head,
     };

@@ -6,7 +6,7 @@ use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
 
 use super::sort_order;
 use crate::components::{
-    ListHandle, dynamic, elapsed, highlighted, latest, live_data_text, name_text, rows_box,
+    Lines, ListHandle, dynamic, elapsed, highlighted, latest, live_data_text, name_text, rows_box,
     section, text_of, when,
 };
 use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, readable_name};
@@ -136,6 +136,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let rows = move || {
         let table = Table {
             class: "t-children",
+            lines: Lines::ByWidth,
             label: "Children",
             head: column_titles(COLUMNS),
         };
