@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use zooscope_protocol::{
-    ClusterInfo, ClusterStatus, Member, RevisionId, SessionId, Timestamp, ZnodePath,
+    ClusterInfo, ClusterStatus, LockKind, Member, RevisionId, SessionId, Timestamp, ZnodePath,
 };
 
 use crate::catalog::Catalog;
@@ -125,15 +125,17 @@ impl Revision {
         let has_symptoms = !symptoms.is_empty() || !self.observations.symptoms.is_empty();
 
         // The leases of a semaphore may be persistent, which matters once they are old.
-        let mut locks = self.catalog.locks.values();
+        let mut locks = self.catalog.locks.iter();
         let change_counts = self.observations.change_counts.as_ref();
         let depends_on_time = self.queues().next().is_some()
             || change_counts.is_some_and(|counts| counts.are_outdated(at))
             || !self.observations.failed_attempts.is_empty()
             || !self.observations.short_terms.is_empty()
             || self.observations.missing_sessions.depends_on_time(self.at)
-            || locks.any(|lock| {
-                lock.counts.waiter_count > 0 || lock.rule == HolderRule::KazooSemaphore
+            || locks.any(|(path, lock)| {
+                lock.counts.waiter_count > 0
+                    || lock.rule == HolderRule::KazooSemaphore
+                    || self.lease_ends_by(path, lock, at)
             });
         if !depends_on_time && !has_symptoms {
             return None;
@@ -148,6 +150,15 @@ impl Revision {
             next.wait_analysis.take();
         }
         Some(next)
+    }
+
+    /// Whether a lease that is valid in this revision has ended at a later time.
+    fn lease_ends_by(&self, path: &ZnodePath, lock: &DetectedLock, at: Timestamp) -> bool {
+        let directory = (lock.kind == LockKind::Lease)
+            .then(|| self.directory(path))
+            .flatten();
+        let end = directory.and_then(|directory| lock.rule.lease_ended_at(&directory, at));
+        end.is_some_and(|end| end > self.at)
     }
 
     /// The next revision, with a new report about sessions. Its watches may show that a directory is a lock.

@@ -99,6 +99,8 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     let shown = |members| with_addresses(revision, revision.visible_members(members));
     let mut holders = shown(lock.rule.holders(&directory, max_members));
     if lock.rule.lease_ended_at(&directory, revision.at).is_some() {
+        // The last holder is worth showing only by its name.
+        holders.retain(|holder| holder.identity.is_some());
         holders
             .iter_mut()
             .for_each(|holder| holder.state = MemberState::Present);

@@ -16,7 +16,8 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
         return (Vec::new(), Vec::new());
     };
 
-    let max_holders = if revision.is_group(path) {
+    let has_ended = lock.rule.lease_ended_at(&directory, revision.at).is_some();
+    let max_holders = if revision.is_group(path) || has_ended {
         0
     } else {
         MAX_HOLDERS

@@ -14,7 +14,8 @@ use zooscope_protocol::{Action, FindingCode, Lock, Member, Severity, Timestamp};
 
 use crate::fixture::record;
 use crate::support::{
-    all_locks, assert_contains, at, codes, findings, live_revision, lock_at, try_plan, with_tree,
+    all_locks, assert_contains, at, codes, findings, live_revision, lock_at, target, try_plan,
+    with_tree,
 };
 use crate::systems::later;
 use crate::test_tree::{TestTree, hex};
@@ -306,9 +307,22 @@ fn shedlock_shows_its_end_and_can_be_released() {
     );
     assert_eq!(held.holders[0].identity, None);
 
-    let release = |lock: &Lock| try_plan(&revision, &Action::Release((&lock.holders[0]).into()));
-    assert!(codes(&release(&held).unwrap().effects).contains(&"late_release"));
-    assert!(release(&free).is_err());
+    assert_eq!(free.holders, []);
+
+    let release = |task: &str| {
+        try_plan(
+            &revision,
+            &Action::Release(target(&revision, &format!("/shedlock/{task}"))),
+        )
+    };
+    assert!(codes(&release("report").unwrap().effects).contains(&"late_release"));
+    assert!(release("mail").is_err());
+
+    // No znode changes when it ends.
+    assert_eq!(
+        lock_at(&later(&revision, 3_600), "/shedlock/report").held_by,
+        0
+    );
 }
 
 #[test]

@@ -428,7 +428,10 @@ fn likely_and_system_locks_have_no_remedies() {
             let (remedies, cures) = views::remedies(&revision, &path);
             assert_eq!(cures, [], "{file}: no lock is blocked");
 
-            let holders = lock.holders.iter().filter(|_| lock.kind != LockKind::Group);
+            let holders = lock
+                .holders
+                .iter()
+                .filter(|holder| holder.state != MemberState::Present);
             let holders: BTreeSet<&ZnodePath> = holders.map(|holder| &holder.path).collect();
             assert_eq!(
                 remedies
