@@ -4,6 +4,7 @@ use super::{Leadership, Mark, Symptom, SymptomKind, System, SystemRoot, pattern}
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 use crate::saturating_u32;
+use crate::tree::Znode;
 
 pub(super) const SYSTEM: System = System {
     name: "Kafka",
@@ -123,7 +124,7 @@ fn offline_partitions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         .take(MAX_SCANNED)
         .filter(|(topic, _, partition)| {
             let state = partition.child("state");
-            state.is_some_and(|state| state.data_contains("\"leader\":-1")) && !is_deleted(topic)
+            state.is_some_and(has_no_leader) && !is_deleted(topic)
         });
 
     let Some((topic, number, _)) = offline.next() else {
@@ -145,4 +146,9 @@ fn offline_partitions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         stalled: root.paths(&["admin/delete_topics"]),
         ..root.symptom(path, first, kind, cure)
     });
+}
+
+/// Kafka writes no space, but a tool that has edited the state may.
+fn has_no_leader(state: &Znode) -> bool {
+    state.data_contains("\"leader\":-1") || state.data_contains("\"leader\": -1")
 }
