@@ -183,8 +183,11 @@ async fn character_set_does_not_damage_edited_bytes() {
     browser.find(TEXT).await;
     assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
 
-    // The same bytes and two more.
-    browser.fill("editor-text", "1tDOxA==").await;
+    browser.fill("editor-text", "中한").await;
+    browser.wait_for_text(EDITOR, "lacks a character").await;
+    assert!(!browser.is_enabled(REVIEW).await);
+
+    browser.fill("editor-text", "中文").await;
     browser.click("editor-review").await;
     confirm_plan(&browser, "another character", "").await;
     wait_for_data(&client, PATH, b"\xd6\xd0\xce\xc4").await;
