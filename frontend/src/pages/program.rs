@@ -201,7 +201,7 @@ fn problem_list(causes: &[Finding]) -> Option<AnyView> {
         let href = router.live_href(Page::Problem(ProblemKey::of(cause).0));
         finding_item(
             cause,
-            view! { <a class="link" href=href>"Open problem"</a> },
+            view! { <p class="open-problem"><a class="button small" href=href>"Open problem"</a></p> },
         )
     };
 
