@@ -7,7 +7,7 @@ use zooscope_protocol::action::{EffectCode, SessionTarget};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{
-    Action, ClientInfo, Confidence, FindingCode, LockKind, MemberState, Plan, Refusal, RefusalCode,
+    Action, ClientInfo, Confidence, FindingCode, MemberState, Plan, Refusal, RefusalCode,
     SessionId, Step, Timestamp, ZnodePath,
 };
 
