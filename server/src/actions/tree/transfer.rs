@@ -188,7 +188,8 @@ impl<'a> TransferPlanner<'a> {
             );
         }
 
-        let policy = context.app.authorizer.policy();
+        // A copy of a system gets the masks of its secrets only when it is there, so they must not keep these out of it.
+        let policy = context.app.authorizer.configured_policy();
         let audit_masks = &context.app.config.audit.masks;
         // A file can name any cluster.
         let origin = side.cluster.as_deref();
