@@ -6,11 +6,11 @@ use zooscope_protocol::{Confidence, LockKind, Member, MemberState, SessionId, Zn
 
 use crate::holders::HolderRule;
 use crate::members::{MemberKind, address_in, decode_identity, displayable};
-use crate::recipes::is_presence_name;
+use crate::recipes::{DetectedLock, is_presence_name};
 use crate::revision::Revision;
 
-/// A process registers soon after it connects, so its oldest znodes are enough.
-const MAX_SCANNED: usize = 32;
+/// A process registers soon after it connects, so its oldest znodes are enough. Lists read them for each member in each update.
+const MAX_SCANNED: usize = 4;
 
 /// Adds host and port to the names of members that lack them.
 pub(super) fn with_addresses(revision: &Revision, mut members: Vec<Member>) -> Vec<Member> {
@@ -92,6 +92,16 @@ fn registered_address(
     path: &ZnodePath,
     hosts: [Option<&str>; 2],
 ) -> Option<String> {
+    // Most other znodes of a contender's session are contenders, too.
+    let is_plain_lock =
+        |lock: &DetectedLock| lock.kind != LockKind::Group && lock.recipe.system.is_none();
+    if revision
+        .lock_around(path)
+        .is_some_and(|(_, lock)| is_plain_lock(lock))
+    {
+        return None;
+    }
+
     let znode = revision.tree.get(path).filter(|znode| znode.readable())?;
     let is_of_system = revision.catalog.systems.owner(path).is_some();
 
