@@ -30,7 +30,7 @@ use crate::access::policy::Policy;
 use crate::access::settings::Auth;
 use crate::alerts::Receiver;
 
-pub use cluster::Cluster;
+pub use cluster::{Cluster, LoginFlags};
 pub use dead_letter::DeadLetters;
 pub use limits::{Audit, History, Limits};
 pub use listen::{Certificate, Listen};
@@ -48,6 +48,8 @@ pub struct Flags {
         value_delimiter = ';'
     )]
     pub zookeeper: Vec<String>,
+    #[command(flatten)]
+    pub login: LoginFlags,
     /// The address to listen on. Default: 127.0.0.1:9180.
     #[arg(long, value_name = "ADDR", env = "ZOOSCOPE_LISTEN")]
     pub listen: Option<String>,
@@ -214,13 +216,15 @@ impl Config {
     fn merge(flags: &Flags, file: File) -> Result<Self, Error> {
         let listen = Listen::parse(flags.listen.as_deref(), &file)?;
         let read_only = flags.read_only || file.read_only;
+
+        flags.login.check(flags.zookeeper.len())?;
         let clusters = if flags.zookeeper.is_empty() {
             cluster::parse_clusters("cluster", file.cluster, read_only)?
         } else {
             let tables = flags
                 .zookeeper
                 .iter()
-                .map(|text| cluster::ClusterTable::from_flag(text))
+                .map(|text| cluster::ClusterTable::from_flag(text).with_login(&flags.login))
                 .collect();
             cluster::parse_clusters("--zookeeper", tables, read_only)?
         };

@@ -236,6 +236,9 @@ fn print_summary(config: &Config) {
             "cluster `{}` at {}",
             cluster.name, cluster.mirror_access.connect
         );
+        if let Some(server) = cluster.unencrypted_server() {
+            println!("its password travels unencrypted to {server}");
+        }
     }
 
     if config.read_only {

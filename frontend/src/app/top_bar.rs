@@ -41,6 +41,7 @@ pub(crate) fn TopBar(
             <EnvironmentLabel/>
             <ConnectionIndicator/>
             <FallbackButton/>
+            {unencrypted_button()}
             <RewindButton/>
             {dynamic(move || read_only.get().map(read_only_chip))}
             <div class="bar-search"><GlobalSearch/></div>
@@ -103,6 +104,44 @@ fn FallbackButton() -> impl IntoView {
             </button>
             {when(move || is_open.get(), dialog)}
         })
+    })
+}
+
+fn unencrypted_button() -> impl IntoView {
+    const TITLE: &str = "Unencrypted password";
+
+    let info = expect_context::<ClusterState>().info;
+    let is_unencrypted = move || {
+        info.read()
+            .as_ref()
+            .is_some_and(|info| info.has_unencrypted_password)
+    };
+
+    let is_open = RwSignal::new(false);
+    let dialog = move || {
+        let content = view! { <p>{notice::UNENCRYPTED_PASSWORD}</p> };
+        card_dialog(
+            TITLE,
+            "unencrypted-dialog",
+            move || is_open.set(false),
+            content,
+        )
+    };
+
+    when(is_unencrypted, move || {
+        view! {
+            <button
+                type="button"
+                class="chip fallback warn"
+                title=notice::UNENCRYPTED_PASSWORD
+                aria-label=TITLE
+                data-testid="unencrypted"
+                on:click=move |_| is_open.set(true)
+            >
+                {icon(Icon::WARN)} <span class="bar-label">{TITLE}</span>
+            </button>
+            {when(move || is_open.get(), dialog)}
+        }
     })
 }
 

@@ -53,6 +53,8 @@ pub(super) struct ConnectionFlags {
     /// Read this ZooKeeper directly, as HOST:PORT[,HOST:PORT…][/chroot].
     #[arg(long, value_name = "CONNECT")]
     zookeeper: Option<String>,
+    #[command(flatten)]
+    login: config::LoginFlags,
     /// Read ZooKeeper directly, with the address, credentials and recipes in this configuration.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -76,7 +78,14 @@ impl ConnectionFlags {
 /// For commands that need a console. They still accept these flags, to say why they cannot use them.
 pub(super) fn hide_direct_flags(flag: Arg) -> Arg {
     match flag.get_long() {
-        Some("zookeeper" | "config") => flag.hide(true),
+        Some(
+            "zookeeper"
+            | "config"
+            | "user"
+            | "password-file"
+            | "scheme"
+            | "allow-unencrypted-password",
+        ) => flag.hide(true),
         _ => flag,
     }
 }
@@ -154,6 +163,9 @@ impl Client {
                 .collect();
             source.config = variable("ZOOSCOPE_CONFIG").map(PathBuf::from);
         }
+
+        flags.login.check(source.zookeeper.len())?;
+        source.login = flags.login.clone();
 
         if source != config::Flags::default() {
             if needs_console {

@@ -117,6 +117,10 @@ impl Source {
             .has_private_znodes
             .then(|| notice::PRIVATE_ZNODES.to_owned());
 
+        let password = info
+            .has_unencrypted_password
+            .then(|| notice::UNENCRYPTED_PASSWORD.to_owned());
+
         let rollback = info.rollback.map(|rollback| {
             format!(
                 "Warning: ZooKeeper went back at {:#}. {}",
@@ -125,7 +129,7 @@ impl Source {
             )
         });
 
-        [fallback, keeper, private, rollback]
+        [fallback, keeper, private, password, rollback]
             .into_iter()
             .flatten()
             .collect()

@@ -6,9 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::{Args, ValueEnum};
 use serde::Deserialize;
 use zooscope_cluster::zookeeper::{
-    ConnectOptions, ConnectString, Credentials, KerberosLogin, TlsFiles,
+    ConnectOptions, ConnectString, Credentials, KerberosLogin, Server, TlsFiles,
 };
 use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_host::secret::Secret;
@@ -34,7 +35,60 @@ pub struct Cluster {
     pub learn_addresses: bool,
 }
 
+/// The credentials for the ensemble of `--zookeeper`. No flag takes a password, because other users can read the arguments of a process.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub struct LoginFlags {
+    /// Sign in to the ensemble of --zookeeper as this user.
+    #[arg(long, value_name = "NAME", requires = "password_file")]
+    user: Option<String>,
+    /// A file with the password of --user, in one line (chmod 600).
+    #[arg(long, value_name = "FILE", requires = "user")]
+    password_file: Option<PathBuf>,
+    /// How --user signs in. Default: digest.
+    #[arg(long, requires = "user")]
+    scheme: Option<Scheme>,
+    /// Send the password to another machine without TLS.
+    #[arg(long, requires = "user")]
+    allow_unencrypted_password: bool,
+}
+
 const MIB: usize = 1024 * 1024;
+
+impl LoginFlags {
+    /// `ensembles` is the number of `--zookeeper` flags.
+    ///
+    /// # Errors
+    /// If it is not clear for which ensemble the password is.
+    pub fn check(&self, ensembles: usize) -> Result<(), Error> {
+        if self.user.is_some() && ensembles != 1 {
+            return invalid(
+                "--user",
+                "needs exactly one --zookeeper; for several clusters, use [cluster.auth]",
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Cluster {
+    /// A server on another machine that gets a password without TLS.
+    pub fn unencrypted_server(&self) -> Option<&Server> {
+        let has_password = |access: &&ConnectOptions| {
+            matches!(
+                access.credentials,
+                Some(Credentials::Digest { .. } | Credentials::DigestMd5 { .. })
+            )
+        };
+
+        let access = [&self.mirror_access, &self.action_access]
+            .into_iter()
+            .find(has_password)?;
+        access
+            .connect
+            .servers()
+            .find(|server| !server.tls && !is_loopback(&server.host))
+    }
+}
 
 impl Config {
     /// `declarations` are the configured recipes and the saved ones.
@@ -43,6 +97,7 @@ impl Config {
             name: cluster.name.clone(),
             environment: cluster.environment.clone(),
             access: cluster.mirror_access.clone(),
+            has_unencrypted_password: cluster.unencrypted_server().is_some(),
             session_timeout: cluster.session_timeout,
             read_rate: cluster.read_rate,
             admin: cluster.admin.clone(),
@@ -78,6 +133,7 @@ pub(super) struct ClusterTable {
     colour: Option<Colour>,
     production: bool,
     reply_mib: usize,
+    allow_unencrypted_password: bool,
     tls: Option<TlsTable>,
     auth: Option<IdentityTable>,
     actor: Option<IdentityTable>,
@@ -106,11 +162,12 @@ struct IdentityTable {
     key: Option<PathBuf>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 enum Scheme {
     Digest,
     Sasl,
+    #[value(skip)]
     Kerberos,
 }
 
@@ -131,6 +188,7 @@ impl Default for ClusterTable {
             colour: None,
             production: false,
             reply_mib: ConnectOptions::DEFAULT_MAX_REPLY_BYTES / MIB,
+            allow_unencrypted_password: false,
             tls: None,
             auth: None,
             actor: None,
@@ -146,6 +204,21 @@ impl ClusterTable {
             name: name.to_owned(),
             zookeeper: connect.to_owned(),
             ..Self::default()
+        }
+    }
+
+    pub(super) fn with_login(self, login: &LoginFlags) -> Self {
+        let auth = login.user.is_some().then(|| IdentityTable {
+            scheme: login.scheme.or(Some(Scheme::Digest)),
+            user: login.user.clone(),
+            password_file: login.password_file.clone(),
+            ..IdentityTable::default()
+        });
+
+        Self {
+            auth,
+            allow_unencrypted_password: login.allow_unencrypted_password,
+            ..self
         }
     }
 
@@ -176,7 +249,13 @@ pub(super) fn parse_clusters(
             );
             return invalid(key, why);
         }
-        parse_cluster(key, table, read_only)
+
+        let needs_encryption = !table.allow_unencrypted_password;
+        let cluster = parse_cluster(key, table, read_only)?;
+        if needs_encryption {
+            check_encryption(key, &cluster)?;
+        }
+        Ok(cluster)
     };
     tables.into_iter().map(parse).collect()
 }
@@ -194,7 +273,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         if table.zookeeper.contains('@') {
             return Error::value(
                 key,
-                "the connect string is not valid; credentials belong in [cluster.auth]",
+                "the connect string is not valid; credentials belong in [cluster.auth], or in --user and --password-file",
             );
         }
 
@@ -245,8 +324,6 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         apply_actor(key, actor, &mut action_access)?;
     }
 
-    check_encryption(key, &mirror_access)?;
-    check_encryption(key, &action_access)?;
     Ok(Cluster {
         name: table.name,
         environment: Environment {
@@ -410,22 +487,14 @@ fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Er
 }
 
 /// Passwords need encrypted connections, except to this machine.
-fn check_encryption(key: &str, access: &ConnectOptions) -> Result<(), Error> {
-    let has_password = matches!(
-        access.credentials,
-        Some(Credentials::Digest { .. } | Credentials::DigestMd5 { .. })
-    );
-    let mut unencrypted = access
-        .connect
-        .servers()
-        .filter(|server| !server.tls && !is_loopback(&server.host));
-    let Some(server) = unencrypted.next().filter(|_| has_password) else {
+fn check_encryption(key: &str, cluster: &Cluster) -> Result<(), Error> {
+    let Some(server) = cluster.unencrypted_server() else {
         return Ok(());
     };
 
     let why = format!(
         "the password would be sent to `{server}` without encryption; write tcp+tls:// before the server and set `ca` in \
-         [cluster.tls]"
+         [cluster.tls], or accept that with `allow_unencrypted_password = true` in [[cluster]] or --allow-unencrypted-password"
     );
     invalid(format!("{key}.auth"), why)
 }

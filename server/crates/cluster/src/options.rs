@@ -20,6 +20,8 @@ pub struct Options {
     pub environment: Environment,
     /// These credentials need only the READ permission.
     pub access: ConnectOptions,
+    /// Copied into each revision. It also covers the password for actions.
+    pub has_unencrypted_password: bool,
     /// A request: ZooKeeper grants between `minSessionTimeout` and `maxSessionTimeout`.
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
@@ -135,6 +137,7 @@ impl Options {
                 credentials: None,
                 max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
             },
+            has_unencrypted_password: false,
             session_timeout: Duration::from_secs(15),
             read_rate: ReadRate {
                 requests_per_second: NonZeroU32::MAX,

@@ -38,6 +38,8 @@ pub struct ClusterInfo {
     pub rollback: Option<Rollback>,
     /// Whether there are znodes that the console may not read. It cannot see locks and queues below them.
     pub has_private_znodes: bool,
+    /// Whether the console sends a password to another machine without TLS.
+    pub has_unencrypted_password: bool,
     /// Set if the console shows a data directory instead of a running cluster.
     pub files: Option<FilesInfo>,
     pub capabilities: Capabilities,

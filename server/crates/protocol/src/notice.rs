@@ -28,3 +28,7 @@ pub fn rollback(rollback: &Rollback) -> String {
 
 /// The line for `zoo.cfg` that allows every four-letter word that the console uses.
 pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,cons,dump,wchs,wchp";
+
+/// For a cluster with `allow_unencrypted_password`.
+pub const UNENCRYPTED_PASSWORD: &str =
+    "The password for ZooKeeper travels unencrypted. Anybody on the network path can capture it.";

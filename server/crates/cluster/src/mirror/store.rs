@@ -86,6 +86,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         connect: options.access.connect.to_string(),
         since: now,
         environment: options.environment.clone(),
+        has_unencrypted_password: options.has_unencrypted_password,
         ..ClusterInfo::default()
     };
     let first = Revision::first(info, now).with_thresholds(options.thresholds);
