@@ -10,6 +10,7 @@ use zooscope_protocol::api::{
 };
 use zooscope_protocol::compare::{TreeSource, Upload};
 use zooscope_protocol::history::MuteRequest;
+use zooscope_protocol::invitation::{InvitationKey, InvitationLink, NewInvitation};
 use zooscope_protocol::operation::{
     ApprovalDecision, Operation, OperationPlanBody, PlanRequest, Requirements,
 };
@@ -26,6 +27,7 @@ use crate::router::{encode_segment, redirect_to_sign_in, site_url};
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 const API: &str = "/api/v1";
+const INVITATIONS: &str = "/api/v1/invitations";
 const RECIPES: &str = "/api/v1/recipes";
 const SIGN_INS: &str = "/api/v1/sign-ins";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
@@ -278,6 +280,19 @@ fn plan_url(cluster: &str, id: &str) -> String {
 /// The session is a cookie that scripts cannot read.
 pub(crate) async fn sign_in(body: &LoginRequest) -> Result<UserBody> {
     post("/api/v1/login", body).await
+}
+
+pub(crate) async fn accept_invitation(body: &InvitationKey) -> Result<UserBody> {
+    post("/api/v1/login/invitation", body).await
+}
+
+pub(crate) async fn invite(body: &NewInvitation) -> Result<InvitationLink> {
+    post(INVITATIONS, body).await
+}
+
+pub(crate) async fn revoke_invitation(id: &str) -> Result<()> {
+    let url = format!("{INVITATIONS}/{}", encode_segment(id));
+    send("DELETE", &url, None).await.map(drop)
 }
 
 pub(crate) async fn sign_out() -> Result<()> {

@@ -4,6 +4,7 @@ mod commands;
 mod first_look;
 mod freeze;
 mod global_search;
+mod invitations;
 mod navigation;
 mod nearby_changes;
 mod outage;

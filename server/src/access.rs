@@ -5,12 +5,15 @@ use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
 use axum::http::header::AsHeaderName;
+use zooscope_protocol::Refusal;
+use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
 
 pub mod authenticator;
 pub mod authorizer;
 pub mod freeze;
 pub mod oidc;
+pub mod one_time_keys;
 pub mod password;
 pub mod permission;
 pub mod policy;
@@ -81,6 +84,14 @@ impl Principal {
             session: None,
             token: None,
         }
+    }
+
+    /// For changes that no rule of the policy can grant.
+    pub fn check_administrator(&self) -> Result<(), Refusal> {
+        if self.role < Role::Admin {
+            return Err(SignInRefusal::AdministratorRequired.into());
+        }
+        Ok(())
     }
 
     pub fn can_approve(&self) -> bool {

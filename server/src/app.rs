@@ -103,6 +103,18 @@ impl AppState {
             .await
     }
 
+    /// Like [`Self::authorize_change`], for a change that only administrators may make.
+    pub async fn require_administrator(
+        &self,
+        principal: &Principal,
+        kind: AuditKind,
+    ) -> Result<(), Refusal> {
+        let checked = principal.check_administrator();
+        self.audit
+            .record_if_denied(principal, kind, None, None, checked)
+            .await
+    }
+
     /// Frees unused restricted revisions and uploads once a minute.
     pub async fn drop_unused(self: Arc<Self>) {
         let mut minutes = tokio::time::interval(Duration::from_secs(60));

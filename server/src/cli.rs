@@ -6,6 +6,7 @@ mod completeness;
 mod ensemble;
 mod files;
 mod folder;
+pub(crate) mod invite;
 mod jobs;
 mod lock_argument;
 pub(crate) mod log;

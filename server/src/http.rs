@@ -10,6 +10,7 @@ mod freeze;
 mod freshness;
 mod health;
 mod incidents;
+mod invitations;
 mod login;
 mod metrics;
 mod middleware;
@@ -359,6 +360,13 @@ fn user_routes() -> Routes {
             "End your other sign-ins",
         )
         .post("/sign-ins/{id}/end", login::end_session, "End a sign-in")
+        .read_console::<request::InvitationsRequest>("List invitations")
+        .post("/invitations", invitations::create, "Invite a viewer")
+        .delete(
+            "/invitations/{id}",
+            invitations::revoke,
+            "Revoke an invitation",
+        )
 }
 
 fn public_routes() -> Routes {
@@ -369,6 +377,12 @@ fn public_routes() -> Routes {
             "Get the sign-in method",
         )
         .post("/login", login::sign_in, "Sign in")
+        .returns::<UserBody>(StatusCode::OK)
+        .post(
+            "/login/invitation",
+            login::accept_invitation,
+            "Accept an invitation",
+        )
         .returns::<UserBody>(StatusCode::OK)
         .post("/logout", login::sign_out, "Sign out")
         .returns_media(StatusCode::NO_CONTENT, &[])

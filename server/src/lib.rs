@@ -10,6 +10,7 @@ pub mod compare;
 pub mod config;
 pub mod http;
 pub mod http_client;
+pub mod invitations;
 pub mod metrics;
 pub mod open;
 pub mod quota;

@@ -31,7 +31,7 @@ use zooscope::app::App;
 use zooscope::audit::{ExpectedEntry, VerifiedLog, verify};
 use zooscope::config::{self, Config, Setting};
 use zooscope::recipes::Recipes;
-use zooscope::telemetry;
+use zooscope::{invitations, telemetry};
 use zooscope_cluster::Files;
 use zooscope_demo::ClientLog;
 use zooscope_demo::ensemble::PrivateEnsemble;
@@ -78,6 +78,13 @@ enum Command {
     Config(config::Flags),
     /// Hash a password for `[[auth.user]]`. Reads it from the terminal or from the first line of the standard input.
     HashPassword,
+    /// Print a link that signs in one viewer, for a console on this machine in the mode `key`.
+    Invite {
+        #[command(flatten)]
+        flags: cli::invite::InviteFlags,
+        #[command(flatten)]
+        console: DataDirFlags,
+    },
     /// Check and summarize the configuration.
     CheckConfig(config::Flags),
     /// Send a test alert to each receiver in `[[alert]]`. Exits with 1 if one does not accept it.
@@ -99,13 +106,33 @@ enum AuditCommand {
 }
 
 #[derive(Debug, Args)]
-struct VerifyFlags {
-    /// The folder with the audit log. Default: that of the configuration.
+struct DataDirFlags {
+    /// The data folder of the console. Default: that of the configuration.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
     data_dir: Option<PathBuf>,
     /// The configuration file. Default: `zooscope.toml` in the current folder, if it exists.
     #[arg(long, value_name = "FILE", env = "ZOOSCOPE_CONFIG")]
     config: Option<PathBuf>,
+}
+
+impl DataDirFlags {
+    fn resolve(self) -> Result<PathBuf, Failure> {
+        if let Some(folder) = self.data_dir {
+            return Ok(folder);
+        }
+
+        let flags = config::Flags {
+            config: self.config,
+            ..config::Flags::default()
+        };
+        Ok(Config::load(&flags)?.data_dir)
+    }
+}
+
+#[derive(Debug, Args)]
+struct VerifyFlags {
+    #[command(flatten)]
+    console: DataDirFlags,
     /// Check this archive of old entries instead of the log.
     #[arg(long, value_name = "FILE")]
     archive: Option<PathBuf>,
@@ -193,6 +220,9 @@ fn run(command: Command) -> Result<(), Failure> {
                 .context("cannot write the man pages")?;
         }
         Command::HashPassword => println!("{}", hash_password().map_err(Failure::usage)?.as_str()),
+        Command::Invite { flags, console } => {
+            block_on(cli::invite::run(flags, &console.resolve()?))?;
+        }
         Command::CheckConfig(flags) => print_summary(&Config::load(&flags)?),
         Command::TestAlert(flags) => {
             let config = Config::load(&flags)?;
@@ -265,7 +295,7 @@ fn describe_auth_mode(config: &Config) -> String {
             "no authentication: every user of this machine has the role {} (auth.mode, auth.loopback_role)",
             config.auth.loopback_role
         ),
-        AuthMode::Static => format!(
+        AuthMode::Static | AuthMode::Invitation => format!(
             "{} local users sign in with a password",
             config.auth.users.len()
         ),
@@ -297,16 +327,7 @@ fn hash_password() -> Result<Phc, String> {
 }
 
 fn verify_audit(flags: VerifyFlags) -> Result<(), Failure> {
-    let folder = match flags.data_dir {
-        Some(folder) => folder,
-        None => {
-            Config::load(&config::Flags {
-                config: flags.config,
-                ..config::Flags::default()
-            })?
-            .data_dir
-        }
-    };
+    let folder = flags.console.resolve()?;
     let verified =
         verify(&folder, flags.archive.as_deref(), &flags.expect).map_err(anyhow::Error::from)?;
     let VerifiedLog {
@@ -444,13 +465,18 @@ fn announce(app: &App, address: SocketAddr) {
         listen.url(address)
     };
 
-    let mut keys = app.authenticator.one_time_keys();
+    let public_url = app.config.public_url.as_ref().unwrap_or(&url);
+    if let Err(error) = invitations::socket::listen(app.clone(), public_url.clone()) {
+        tracing::warn!(%error, "cannot create the socket for `zooscope invite` in the data folder");
+    }
+
+    let mut keys = app.authenticator.keys.printed();
     keys.mark_changed();
     tokio::spawn(async move {
         while keys.changed().await.is_ok() {
             let link = format!("{url}/?key={}", keys.borrow_and_update().expose());
             print(format!(
-                "\n  Open {link}\n  This link works once, with any name or address of this machine.\n\n"
+                "\n  Open {link}\n  This link works once, with any name or address of this machine. `zooscope invite` prints more.\n\n"
             ))
             .ok();
         }

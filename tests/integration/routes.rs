@@ -171,6 +171,21 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         (("GET", "/readyz"), (Public, Value::Null)),
     ]);
 
+    let invitation = json!({"guest": "eve", "minutes": 5});
+    for (method, path, access, body) in [
+        ("GET", "/api/v1/invitations", admin, Value::Null),
+        ("POST", "/api/v1/invitations", admin, invitation),
+        ("DELETE", "/api/v1/invitations/{id}", admin, Value::Null),
+        (
+            "POST",
+            "/api/v1/login/invitation",
+            Public,
+            json!({"key": "0"}),
+        ),
+    ] {
+        table.insert((method, path), (access, body));
+    }
+
     for path in VIEWER_GET_ROUTES {
         table.insert(("GET", *path), (viewer, Value::Null));
     }

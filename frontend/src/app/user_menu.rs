@@ -1,11 +1,12 @@
 //! The user menu.
 
 use leptos::prelude::*;
-use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{SignInSession, UserBody};
 use zooscope_protocol::request::SignInsRequest;
+use zooscope_protocol::{AuthMode, Role};
 
 use crate::app::freeze::{FreezeChange, FreezeDialogState, freeze_disabled_reason};
+use crate::app::invitations::invitations_dialog;
 use crate::browser::{is_inside, set_focus};
 use crate::components::{
     Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form, when,
@@ -20,6 +21,7 @@ use crate::{api, text};
 struct MenuDialogs {
     step_up_open: RwSignal<bool>,
     sessions_open: RwSignal<bool>,
+    invitations_open: RwSignal<bool>,
     freeze: FreezeDialogState,
 }
 
@@ -29,6 +31,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     let open = RwSignal::new(false);
     let step_up_open = RwSignal::new(false);
     let sessions_open = RwSignal::new(false);
+    let invitations_open = RwSignal::new(false);
     let button = NodeRef::<leptos::html::Button>::new();
     let container = NodeRef::<leptos::html::Div>::new();
 
@@ -75,6 +78,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     let dialogs = MenuDialogs {
         step_up_open,
         sessions_open,
+        invitations_open,
         freeze: freeze_dialog_state,
     };
     let menu = move || {
@@ -83,6 +87,7 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     };
 
     view! {
+        {when(move || user.with(can_invite) == Some(true), move || invite_button(invitations_open))}
         <div class="user" node_ref=container on:keydown=handle_key on:focusout=handle_focus_change>
             <button
                 type="button"
@@ -100,6 +105,22 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
         </div>
         {when(move || step_up_open.get(), move || step_up_dialog(step_up_open))}
         {when(move || sessions_open.get(), move || sessions_dialog(sessions_open))}
+        {when(move || invitations_open.get(), move || invitations_dialog(invitations_open))}
+    }
+}
+
+fn can_invite(session: &UserBody) -> bool {
+    session.mode == AuthMode::Static && session.role == Role::Admin
+}
+
+/// Narrow screens have only the entry in the menu.
+fn invite_button(open: RwSignal<bool>) -> impl IntoView {
+    view! {
+        <span class="bar-label">
+            <button type="button" class="user-button" data-testid="invite-button" on:click=move |_| open.set(true)>
+                "Invite…"
+            </button>
+        </span>
     }
 }
 
@@ -108,6 +129,7 @@ fn menu_panel(session: &UserBody, open: RwSignal<bool>, dialogs: MenuDialogs) ->
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let can_step_up = matches!(session.mode, AuthMode::Static | AuthMode::Oidc);
+    let can_sign_out = can_step_up || session.mode == AuthMode::Invitation;
 
     let press_sign_out = move |_| {
         toasts.run(async move {
@@ -162,9 +184,12 @@ fn menu_panel(session: &UserBody, open: RwSignal<bool>, dialogs: MenuDialogs) ->
                 {link(Page::Audit(None), Icon::AUDIT)}
                 {freeze_button(session, open, dialogs.freeze)}
             })}
+            {can_invite(session).then(|| button("invite-item", Icon::PLUS, "Invite…", dialogs.invitations_open))}
             {can_step_up.then(|| view! {
                 {button("prove-button", Icon::SHIELD, "Confirm your identity…", dialogs.step_up_open)}
                 {button("sign-ins-button", Icon::SESSIONS, "Your sessions…", dialogs.sessions_open)}
+            })}
+            {can_sign_out.then(|| view! {
                 <button type="button" class="user-menu-item" data-testid="sign-out" on:click=press_sign_out>
                     {icon(Icon::LEAVE)} "Sign out"
                 </button>

@@ -41,6 +41,12 @@ impl Submission {
         });
     }
 
+    /// For a form that stays open after a success.
+    pub(crate) fn reset(self) {
+        self.is_running.try_set(false);
+        self.error.try_set(None);
+    }
+
     pub(crate) fn error_view(self) -> impl IntoView {
         dynamic(move || self.error.get().map(|error| error_message(&error)))
     }

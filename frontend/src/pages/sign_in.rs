@@ -5,6 +5,7 @@ use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{LoginMethod, LoginRequest};
 use zooscope_protocol::auth::SignInError;
+use zooscope_protocol::invitation::{InvitationKey, KEY_FRAGMENT};
 use zooscope_protocol::request::{CurrentUserRequest, LoginMethodRequest};
 
 use crate::api::ApiError;
@@ -32,6 +33,9 @@ pub(crate) fn SignIn() -> impl IntoView {
     let attempt = RwSignal::new(0_u32);
     let try_again = move || attempt.update(|attempt| *attempt += 1);
     let visitor = use_fetch(move || Some(attempt.get()), |_| load_visitor());
+
+    // A link that differs only in its fragment does not load the page again.
+    let _ = window_event_listener_untyped("hashchange", move |_| try_again());
 
     let content = move || {
         visitor.with(|load| match load {
@@ -79,6 +83,11 @@ async fn load_visitor() -> Result<Visitor, ApiError> {
 }
 
 fn method_view(method: &LoginMethod, try_again: impl Fn() + 'static) -> AnyView {
+    let fragment = window().location().hash().unwrap_or_default();
+    if let Some(key) = fragment.strip_prefix(KEY_FRAGMENT) {
+        return invitation_form(key.to_owned());
+    }
+
     match (method.mode, &method.start) {
         (AuthMode::Oidc, Some(start)) => provider_link(start),
         (AuthMode::Proxy, _) => NO_PROXY_USER.view(try_again),
@@ -102,6 +111,29 @@ fn open_console_button() -> AnyView {
         <div class="sign-in-form">
             <button type="button" class="button" autofocus=true on:click=move |_| leave_sign_in_page()>
                 "Open console"
+            </button>
+        </div>
+    }
+    .into_any()
+}
+
+fn invitation_form(key: String) -> AnyView {
+    let submission = Submission::default();
+    let accept = move |_| {
+        let body = InvitationKey { key: key.clone() };
+        submission.send(async move {
+            api::accept_invitation(&body).await?;
+            leave_sign_in_page();
+            Ok(())
+        });
+    };
+
+    view! {
+        <div class="sign-in-form">
+            <p class="soft">"You are invited to view this console. The link works once, and signs in this browser."</p>
+            <div role="alert" data-testid="sign-in-said">{submission.error_view()}</div>
+            <button type="button" class="button solid" data-testid="accept-invitation" on:click=accept>
+                "Accept invitation"
             </button>
         </div>
     }

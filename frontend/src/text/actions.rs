@@ -336,6 +336,7 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Freeze => "Freeze",
         AuditKind::Mute => "Mute",
         AuditKind::Export => "Export",
+        AuditKind::Invitation => "Invitation",
         AuditKind::Recipe => "Recipes",
         AuditKind::Configuration => "Reload",
         AuditKind::Login => "Sign in",

@@ -58,6 +58,7 @@ pub fn signed_in_by(mode: AuthMode) -> &'static str {
         AuthMode::Proxy => "signed in by the proxy, which also signs you out",
         AuthMode::Oidc => "signed in by the identity provider",
         AuthMode::Key => "signed in with a one-time key",
+        AuthMode::Invitation => "signed in with an invitation",
         AuthMode::Token => "signed in with a token",
     }
 }

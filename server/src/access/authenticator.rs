@@ -9,22 +9,23 @@ use axum::http::header::{AUTHORIZATION, COOKIE};
 use axum::http::{HeaderMap, HeaderValue};
 use ipnet::IpNet;
 use parking_lot::RwLock;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 use zooscope_host::error_chain;
-use zooscope_host::secret::{Secret, random_id, sha256, sha256_hex};
+use zooscope_host::secret::{random_id, sha256, sha256_hex};
 use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
+use zooscope_protocol::invitation::Invitation;
 
 use super::oidc::Provider;
+use super::one_time_keys::{OneTimeKeys, guest_id};
 use super::password::{MAX_PASSWORD_BYTES, Verifier};
 use super::sessions::Sessions;
 use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
-use super::{Principal, proxy, single_header};
+use super::{LOOPBACK_SUBJECT, Principal, proxy, single_header};
 use crate::clock;
 
 #[derive(Debug)]
@@ -32,6 +33,7 @@ pub struct Authenticator {
     pub mode: AuthMode,
     pub cookies: Cookies,
     pub sessions: Sessions,
+    pub keys: OneTimeKeys,
     /// For the mode `oidc`.
     pub provider: Option<Provider>,
     config: RwLock<LoadedConfig>,
@@ -39,8 +41,6 @@ pub struct Authenticator {
     throttle: LoginThrottle,
     /// For the mode `static`.
     verifier: Option<Verifier>,
-    /// For the mode `key`.
-    one_time_key: watch::Sender<Secret>,
 }
 
 /// The names and the scope of the console's cookies.
@@ -159,10 +159,11 @@ impl Authenticator {
         let passwords = auth.users.values().map(|user| &user.password);
         let verifier = (auth.mode == AuthMode::Static).then(|| Verifier::new(passwords));
         let now = Instant::now();
-        Ok(Self {
+
+        let authenticator = Self {
             mode: auth.mode,
             cookies,
-            one_time_key: watch::Sender::new(Secret::new(random_id())),
+            keys: OneTimeKeys::open(data_dir),
             trusted_proxies,
             sessions: Sessions::open(auth.idle, auth.absolute, data_dir, |user| {
                 settings_hash(&auth, user)
@@ -180,7 +181,10 @@ impl Authenticator {
                 loaded_at: now,
                 external_roles_changed_at: now,
             }),
-        })
+        };
+
+        authenticator.revoke_orphaned_invitations();
+        Ok(authenticator)
     }
 
     /// Applies the users, tokens and roles of a new configuration. Users whose entry changed must sign in again, and their streams end
@@ -207,6 +211,8 @@ impl Authenticator {
                 config.external_roles_changed_at = config.loaded_at;
             }
         }
+
+        self.revoke_orphaned_invitations();
 
         let has_changed = |principal: &Principal| match principal.mode {
             AuthMode::Static => {
@@ -261,35 +267,72 @@ impl Authenticator {
             .users
             .get(&principal.name)
             .filter(|_| principal.mode == AuthMode::Static);
-        let id = self
-            .sessions
-            .start(principal, agent, user.and_then(|user| user.idle));
+        let idle = match principal.mode {
+            // A guest cannot sign in again.
+            AuthMode::Invitation => Some(auth.absolute),
+            _ => user.and_then(|user| user.idle),
+        };
+        let guest = (principal.mode == AuthMode::Invitation).then(|| principal.subject.clone());
+        let id = self.sessions.start(principal, agent, idle);
 
-        // Compare after the session exists: a later reload ends it.
+        // Compare after the session exists: a later reload or revocation ends it.
         let loaded_at = self.config.read().loaded_at;
-        if loaded_at <= role_checked_at {
+        if loaded_at <= role_checked_at && guest.is_none_or(|guest| self.is_invited(&guest)) {
             return Some(id);
         }
         self.sessions.end(&sha256(id.as_bytes()));
         None
     }
 
-    /// The valid one-time key, and each later one.
-    pub fn one_time_keys(&self) -> watch::Receiver<Secret> {
-        self.one_time_key.subscribe()
+    /// Uses up a one-time key.
+    pub fn redeem_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
+        let mode = match self.mode {
+            AuthMode::Key => AuthMode::Key,
+            AuthMode::Static => AuthMode::Invitation,
+            _ => return None,
+        };
+        let guest = |id: &str, name: &str| {
+            Principal::new(mode, guest_subject(id), name, Role::Viewer, address)
+        };
+
+        if mode == AuthMode::Key && self.keys.redeem_printed(key) {
+            return Some(guest(&guest_id(), "guest"));
+        }
+
+        // The suffix keeps a guest from passing for a user in the audit log.
+        let invitation = self.keys.redeem(key, self.auth().absolute)?;
+        Some(guest(
+            &invitation.id,
+            &format!("{} (guest)", invitation.guest),
+        ))
     }
 
-    /// Checks a one-time key, and replaces it with a new one.
-    pub fn redeem_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
-        let is_valid = self.one_time_key.send_if_modified(|valid| {
-            let is_valid = self.mode == AuthMode::Key && valid.matches(key);
-            if is_valid {
-                *valid = Secret::new(random_id());
-            }
-            is_valid
-        });
-        let subject = format!("key:{}", &random_id()[..16]);
-        is_valid.then(|| Principal::new(AuthMode::Key, subject, "guest", Role::Viewer, address))
+    fn is_invited(&self, subject: &str) -> bool {
+        let invitations = self.keys.invitations();
+        invitations
+            .iter()
+            .any(|invitation| guest_subject(&invitation.id) == subject)
+    }
+
+    /// Also signs out the guest. `None` if there is no such invitation.
+    pub fn revoke_invitation(&self, id: &str) -> Option<Invitation> {
+        self.revoke_invitations(|invitation, _| invitation.id == id)
+            .pop()
+    }
+
+    /// An invitation ends with its author's right to invite.
+    fn revoke_orphaned_invitations(&self) {
+        let auth = self.auth();
+        self.revoke_invitations(|_, author| !may_invite(&auth, author));
+    }
+
+    fn revoke_invitations(&self, matches: impl Fn(&Invitation, &str) -> bool) -> Vec<Invitation> {
+        let revoked = self.keys.remove(matches);
+        for invitation in &revoked {
+            self.sessions
+                .end_for(&guest_subject(&invitation.id), |_, _| true);
+        }
+        revoked
     }
 
     pub fn is_trusted_proxy(&self, peer: IpAddr) -> bool {
@@ -346,7 +389,7 @@ impl Authenticator {
                     ..principal
                 })
             }
-            AuthMode::Token => None,
+            AuthMode::Token | AuthMode::Invitation => None,
         })
     }
 
@@ -392,7 +435,7 @@ impl Authenticator {
     pub fn has_current_role(&self, principal: &Principal) -> bool {
         let config = self.config.read();
         match principal.mode {
-            AuthMode::Key => true,
+            AuthMode::Key | AuthMode::Invitation => true,
             AuthMode::None => config.auth.loopback_role == principal.role,
             AuthMode::Static => config
                 .auth
@@ -467,6 +510,25 @@ impl Authenticator {
                 address,
             )
         })
+    }
+}
+
+fn guest_subject(id: &str) -> String {
+    format!("key:{id}")
+}
+
+fn may_invite(auth: &Auth, subject: &str) -> bool {
+    match (auth.mode, subject.split_once(':')) {
+        (AuthMode::Key, _) => subject == LOOPBACK_SUBJECT,
+        (AuthMode::Static, Some(("local", name))) => auth
+            .users
+            .get(name)
+            .is_some_and(|user| user.role == Role::Admin),
+        (AuthMode::Static, Some(("token", name))) => auth
+            .tokens
+            .values()
+            .any(|token| token.name == name && token.role == Role::Admin),
+        _ => false,
     }
 }
 

@@ -10,11 +10,13 @@ use axum::{Extension, Json};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 use zooscope_host::error_chain;
+use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::api::{LoginMethod, LoginRequest, SignInSession, StepUpRequest};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::auth::{AuthMode, SignInError};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::invitation::InvitationKey;
 
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;
@@ -42,14 +44,35 @@ pub(super) async fn sign_in(
     headers: HeaderMap,
     Body(LoginRequest { user, password }): Body<LoginRequest>,
 ) -> Result<Response, HttpError> {
-    match app
+    let checked = app
         .authenticator
         .sign_in(&user, Zeroizing::new(password), address)
-        .await
-    {
+        .await;
+    finish_sign_in(&app, &headers, address, checked).await
+}
+
+/// Signs in with the key of an invitation.
+pub(super) async fn accept_invitation(
+    State(app): State<App>,
+    Extension(RequestIdentity { address, .. }): Extension<RequestIdentity>,
+    headers: HeaderMap,
+    Body(InvitationKey { key }): Body<InvitationKey>,
+) -> Result<Response, HttpError> {
+    let guest = app.authenticator.redeem_key(&key, address);
+    let checked = guest.ok_or_else(|| SignInRefusal::InvitationKeyUnknown.into());
+    finish_sign_in(&app, &headers, address, checked).await
+}
+
+async fn finish_sign_in(
+    app: &App,
+    headers: &HeaderMap,
+    address: IpAddr,
+    checked: Result<Principal, Refusal>,
+) -> Result<Response, HttpError> {
+    match checked {
         Ok(principal) => {
-            record_login(&app, &principal).await;
-            start_session(&app, &headers, principal).await
+            record_login(app, &principal).await;
+            start_session(app, headers, principal).await
         }
         Err(refusal) => {
             tracing::warn!(%address, code = ?refusal.code, "login failed");

@@ -47,6 +47,8 @@ pub enum AuthMode {
     Token,
     /// With the one-time key that the console prints.
     Key,
+    /// With the invitation of an administrator, in the mode `static`.
+    Invitation,
 }
 
 /// Why signing in with an OpenID provider failed: `?why=` of the sign-in page.

@@ -20,6 +20,7 @@ pub mod frame;
 pub mod gap;
 pub mod history;
 pub mod ids;
+pub mod invitation;
 pub mod kind;
 pub mod lock;
 pub mod moment;

@@ -1,10 +1,13 @@
-//! The clusters and the recipes of the console, and the explanations of findings.
+//! The clusters, the recipes and the invitations of the console, and the explanations of findings.
 
 use zooscope_model::built_in_recipes;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::api::{ClusterBody, RecipesBody};
 use zooscope_protocol::finding::Explanation;
-use zooscope_protocol::request::{ClustersRequest, ExplanationRequest, RecipesRequest};
+use zooscope_protocol::invitation::Invitation;
+use zooscope_protocol::request::{
+    ClustersRequest, ExplanationRequest, InvitationsRequest, RecipesRequest,
+};
 use zooscope_protocol::view::StatusQuery;
 
 use super::{Caller, ConsoleRead};
@@ -50,4 +53,14 @@ impl ConsoleRead for ExplanationRequest {
 
     /// It names no znode.
     fn redact(_: &mut Explanation, _: &Caller<'_>) {}
+}
+
+impl ConsoleRead for InvitationsRequest {
+    async fn answer(self, caller: &Caller<'_>) -> Result<Vec<Invitation>, Refusal> {
+        caller.principal.check_administrator()?;
+        Ok(caller.app.authenticator.keys.invitations())
+    }
+
+    /// It names no znode.
+    fn redact(_: &mut Vec<Invitation>, _: &Caller<'_>) {}
 }

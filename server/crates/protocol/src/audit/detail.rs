@@ -126,6 +126,16 @@ fact!(
         SessionsEnded {
             count: u64,
         },
+        /// The guest signs in with the subject `key:ID`.
+        Invited {
+            id: Verbatim,
+            guest: Verbatim,
+            expires: Timestamp,
+        },
+        InvitationRevoked {
+            id: Verbatim,
+            guest: Verbatim,
+        },
         /// Confirms the anchor of the log: `seq` and `hash` are those of the last archived entry.
         Archived {
             seq: u64,

@@ -51,6 +51,8 @@ pub enum AuditKind {
     Logout,
     /// A user ended sessions in other browsers.
     SignOut,
+    /// A viewer was invited, or an invitation was revoked.
+    Invitation,
     /// Old entries were moved to an archive.
     Archive,
     /// A kind that this version does not know.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Request;
 use crate::api::{ClusterBody, LoginMethod, RecipesBody, SignInSession, UserBody};
 use crate::finding::{Explanation, FindingCode};
+use crate::invitation::Invitation;
 
 /// All clusters, in the order of the configuration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -57,6 +58,16 @@ pub struct SignInsRequest {}
 impl Request for SignInsRequest {
     const PATH: &str = "/sign-ins";
     type Answer = Vec<SignInSession>;
+}
+
+/// The invitations, the oldest first. Only for administrators.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct InvitationsRequest {}
+
+impl Request for InvitationsRequest {
+    const PATH: &str = "/invitations";
+    type Answer = Vec<Invitation>;
 }
 
 /// How users sign in. It needs no sign-in itself.

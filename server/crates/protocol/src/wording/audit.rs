@@ -117,6 +117,10 @@ impl Wording for AuditDetail {
                 )
             }
             Self::SessionsEnded { count } => format!("ended {count} of their own sessions"),
+            Self::Invited { id, guest, expires } => {
+                format!("create {}, valid until {expires:#}", invitation(id, guest))
+            }
+            Self::InvitationRevoked { id, guest } => format!("revoke {}", invitation(id, guest)),
             Self::Archived { seq, hash, file } => archive(*seq, hash, file),
             Self::Unrecognized => "another version of Zooscope wrote this entry".to_owned(),
         }
@@ -156,6 +160,10 @@ fn reload(hash: &Verbatim) -> String {
         "reload users, tokens, roles and rules from the configuration {}",
         hash.text()
     )
+}
+
+fn invitation(id: &Verbatim, guest: &Verbatim) -> String {
+    format!("the invitation {} for {}", id.text(), guest.text())
 }
 
 fn archive(seq: u64, hash: &Verbatim, file: &Verbatim) -> String {

@@ -158,6 +158,7 @@ fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
         | AuditKind::Freeze
         | AuditKind::Mute
         | AuditKind::Export
+        | AuditKind::Invitation
         | AuditKind::Recipe
         | AuditKind::Configuration
         | AuditKind::Login

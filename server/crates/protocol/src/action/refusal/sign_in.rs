@@ -28,5 +28,11 @@ reasons!(
         LogoutTokenMissing => BadRequest,
         LogoutTokenInvalid => BadRequest,
         TooManyLogouts => Busy,
+        AdministratorRequired => Forbidden,
+        InvitationsDisabled { mode: AuthMode } => NotAllowed,
+        InvalidInvitation => BadRequest,
+        TooManyInvitations { max: u32 } => TooMany,
+        NoSuchInvitation => NotFound,
+        InvitationKeyUnknown => BadLogin,
     }
 );

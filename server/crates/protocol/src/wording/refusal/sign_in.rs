@@ -8,7 +8,7 @@ impl Wording for SignInRefusal {
         let sentence = match self {
             Self::Anonymous => "sign in first",
             Self::SignInLinkRequired => {
-                "open the newest link that Zooscope has printed, in its terminal or in the log of its container; each link works once"
+                "open the newest link that Zooscope has printed, or run `zooscope invite` on its machine; each link works once"
             }
             Self::TokenAndCookie => "send either a token or a session cookie, not both",
             Self::TokenUnknown => "the token is unknown or has expired",
@@ -39,6 +39,20 @@ impl Wording for SignInRefusal {
             }
             Self::LogoutTokenMissing => "send a form with `logout_token`",
             Self::LogoutTokenInvalid => "the logout token is not valid",
+            Self::AdministratorRequired => "only administrators may do this",
+            Self::InvitationsDisabled { mode } => {
+                &format!("invitations need the sign-in with passwords; `auth.mode` is {mode}")
+            }
+            Self::InvalidInvitation => {
+                "an invitation needs a name of 1 to 64 characters, and lasts 1 minute to 7 days"
+            }
+            Self::TooManyInvitations { max } => {
+                &format!("there are {max} invitations already; revoke one")
+            }
+            Self::NoSuchInvitation => "there is no such invitation; it may have expired",
+            Self::InvitationKeyUnknown => {
+                "this invitation was used or revoked, or has expired; ask for a new one"
+            }
             Self::TooManyLogouts => "too many logout requests; try again in a moment",
         };
         sentence.to_owned()

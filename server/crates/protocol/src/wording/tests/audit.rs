@@ -151,5 +151,14 @@ fn sign_ins() -> Vec<AuditDetail> {
             sessions: 2,
         },
         SessionsEnded { count: 1 },
+        Invited {
+            id: text("3fa9"),
+            guest: text("eve"),
+            expires: Timestamp(1_800_000_000_000),
+        },
+        InvitationRevoked {
+            id: text("3fa9"),
+            guest: text("eve"),
+        },
     ]
 }

@@ -224,6 +224,14 @@ fn sign_in_refusals() {
         LogoutTokenMissing,
         LogoutTokenInvalid,
         TooManyLogouts,
+        AdministratorRequired,
+        InvitationsDisabled {
+            mode: AuthMode::Oidc,
+        },
+        InvalidInvitation,
+        TooManyInvitations { max: 100 },
+        NoSuchInvitation,
+        InvitationKeyUnknown,
     ];
     assert_refusals("sign_in_refusals", examples);
 }

@@ -1,0 +1,41 @@
+//! Creates and revokes invitations.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use zooscope_protocol::invitation::{InvitationLink, NewInvitation};
+
+use super::HttpError;
+use super::extractors::Body;
+use crate::access::{Principal, single_header};
+use crate::app::App;
+use crate::invitations;
+
+pub(super) async fn create(
+    State(app): State<App>,
+    principal: Principal,
+    headers: HeaderMap,
+    Body(request): Body<NewInvitation>,
+) -> Result<Json<InvitationLink>, HttpError> {
+    // A container does not know the port at which it is published. The middleware has checked the origin.
+    let url = match (
+        &app.config.public_url,
+        single_header(&headers, header::ORIGIN),
+    ) {
+        (None, Some(origin)) => format!("{origin}{}", app.config.listen.base_path),
+        _ => app.public_url.clone(),
+    };
+
+    Ok(Json(
+        invitations::create(&app, &principal, &request, &url).await?,
+    ))
+}
+
+pub(super) async fn revoke(
+    State(app): State<App>,
+    principal: Principal,
+    Path(id): Path<String>,
+) -> Result<StatusCode, HttpError> {
+    invitations::revoke(&app, &principal, &id).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
