@@ -30,10 +30,11 @@ mod views;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use zooscope_cluster::{Mirror, Reread};
 use zooscope_model::Revision;
 use zooscope_protocol::action::refusal::{
-    ExecutionRefusal, OperationRefusal, ReadRefusal, RequestRefusal,
+    ClusterRefusal, ExecutionRefusal, OperationRefusal, ReadRefusal, RequestRefusal,
 };
 use zooscope_protocol::action::{ExecutionResult, Prompt, SetData};
 use zooscope_protocol::api::ExecuteRequest;
@@ -44,6 +45,7 @@ use zooscope_protocol::operation::{ExecutionBody, OperationBody, OperationPlanBo
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role, ZnodePath};
 
+pub use acl::digest_id;
 pub use digest_key::load_digest_key;
 pub use executor::resolve_open_actions;
 pub use state::Verdict;
@@ -62,11 +64,18 @@ use tree::PlannedUndo;
 #[derive(Debug)]
 pub struct Actions {
     app: App,
-    /// By cluster. They are not redacted, because hidden znodes and masked data decide who holds a lock.
-    mirrors: HashMap<String, Mirror>,
+    clusters: RwLock<Clusters>,
     store: Arc<Store>,
     /// Held from the check that a job overlaps no running one until it runs itself.
     job_start: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+struct Clusters {
+    /// The mirrors are not redacted, because hidden znodes and masked data decide who holds a lock.
+    by_name: HashMap<String, (MirroredCluster, Mirror)>,
+    /// How often clusters were withdrawn.
+    generation: u64,
 }
 
 /// Plans and executes the actions of one caller in one cluster.
@@ -76,6 +85,8 @@ pub struct ActionContext {
     actions: Arc<Actions>,
     cluster: MirroredCluster,
     mirror: Mirror,
+    /// That of [`Clusters`] when the request began.
+    generation: u64,
     principal: Principal,
 }
 
@@ -95,10 +106,10 @@ impl From<Refusal> for ExecuteError {
 }
 
 impl Actions {
-    pub fn new(app: App, mirrors: HashMap<String, Mirror>) -> Self {
+    pub fn new(app: App) -> Self {
         Self {
             app,
-            mirrors,
+            clusters: RwLock::default(),
             store: Arc::default(),
             job_start: tokio::sync::Mutex::default(),
         }
@@ -106,13 +117,38 @@ impl Actions {
 
     /// `None` if there is no such cluster.
     pub fn context(self: &Arc<Self>, cluster: &str, principal: Principal) -> Option<ActionContext> {
+        let clusters = self.clusters.read();
+        let (cluster, mirror) = clusters.by_name.get(cluster)?.clone();
+
         Some(ActionContext {
             app: self.app.clone(),
             actions: self.clone(),
-            cluster: self.app.cluster(cluster)?.clone(),
-            mirror: self.mirrors.get(cluster)?.clone(),
+            cluster,
+            mirror,
+            generation: clusters.generation,
             principal,
         })
+    }
+
+    pub fn add_cluster(&self, cluster: MirroredCluster, mirror: Mirror) {
+        let name = cluster.config.name.clone();
+        self.clusters
+            .write()
+            .by_name
+            .insert(name, (cluster, mirror));
+    }
+
+    /// Refuses actions in these clusters until they are added again, and discards their plans and requests. Fails, and changes nothing,
+    /// while an operation runs in one of them.
+    pub fn withdraw_clusters(&self, names: &[&str]) -> Result<(), Refusal> {
+        let mut clusters = self.clusters.write();
+        self.store.discard_in(names)?;
+
+        for name in names {
+            clusters.by_name.remove(*name);
+            clusters.generation += 1;
+        }
+        Ok(())
     }
 
     /// Discards all operations that have not started, because they were planned and approved under an older policy.
@@ -136,7 +172,7 @@ impl ActionContext {
 
         let plan = planned.map_err(|refusal| self.redacted(refusal))?;
         let body = self.redacted_plan(&plan);
-        self.add_planned(plan);
+        self.add_planned(plan)?;
 
         Ok(body)
     }
@@ -155,7 +191,8 @@ impl ActionContext {
             subject: &self.principal.subject,
             cluster: self.name(),
         };
-        let attempt = match self.actions.store.begin(caller, id, request)? {
+        let admission = self.unless_clusters_changed(|store| store.begin(caller, id, request))?;
+        let attempt = match admission? {
             Admission::New(attempt) => attempt,
             Admission::Repeated(operation) => return Ok(self.earlier_answer(&operation).await?),
         };
@@ -235,9 +272,21 @@ impl ActionContext {
         Ok(ReviewedPlan::Action(Arc::new(plan), requirements.into()))
     }
 
-    fn add_planned(&self, plan: ReviewedPlan) {
+    fn add_planned(&self, plan: ReviewedPlan) -> Result<(), Refusal> {
         let operation = Operation::new(&self.principal, self.name(), plan);
-        self.actions.store.add(operation);
+        self.unless_clusters_changed(|store| store.add(operation))
+    }
+
+    /// A name may stand for another ensemble than at the start of the request, and a plan must never run on that.
+    fn unless_clusters_changed<T>(
+        &self,
+        access: impl FnOnce(&Arc<Store>) -> T,
+    ) -> Result<T, Refusal> {
+        let clusters = self.actions.clusters.read();
+        if clusters.generation != self.generation {
+            return Err(ClusterRefusal::ClustersChanged.into());
+        }
+        Ok(access(&self.actions.store))
     }
 
     /// Repeats the plan on the newest revision, and executes it if it is still the same.
@@ -255,7 +304,7 @@ impl ActionContext {
         let current = self.with_requirements(plan.clone()).await?;
 
         if plan.digest != reviewed.digest {
-            self.add_planned(current);
+            self.add_planned(current)?;
             self.redact_plan(&mut plan);
             return Err(ExecuteError::PlanChanged(Box::new(plan)));
         }

@@ -4,8 +4,10 @@ pub mod read;
 mod visible;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MirrorStats};
@@ -34,8 +36,8 @@ pub struct AppState {
     pub config: Config,
     /// The address of the console in links.
     pub public_url: String,
-    /// In the order of the configuration.
-    pub clusters: Vec<MirroredCluster>,
+    /// Only the cluster manager changes them.
+    pub clusters: watch::Sender<Arc<[MirroredCluster]>>,
     pub audit: AuditLog,
     pub authenticator: Arc<Authenticator>,
     pub authorizer: Arc<Authorizer>,
@@ -59,22 +61,28 @@ pub struct AppState {
 }
 
 impl AppState {
-    pub fn cluster(&self, name: &str) -> Option<&MirroredCluster> {
-        self.clusters
+    /// First those of the configuration, then the saved ones.
+    pub fn clusters(&self) -> Arc<[MirroredCluster]> {
+        self.clusters.borrow().clone()
+    }
+
+    pub fn cluster(&self, name: &str) -> Option<MirroredCluster> {
+        self.clusters()
             .iter()
             .find(|cluster| cluster.config.name == name)
+            .cloned()
     }
 
     /// Whether the console shows a data directory. That is its only cluster then.
     pub fn shows_files(&self) -> bool {
-        self.clusters
+        self.clusters()
             .iter()
             .any(|cluster| cluster.unredacted.files().is_some())
     }
 
     /// The time that browsers take for the present: the wall clock, or the end of the files.
     pub fn now(&self) -> Timestamp {
-        self.clusters
+        self.clusters()
             .first()
             .map_or_else(crate::clock::now, |cluster| cluster.unredacted.now())
     }
@@ -85,9 +93,10 @@ impl AppState {
     }
 
     pub fn visible_clusters(&self, principal: &Principal) -> impl Iterator<Item = VisibleCluster> {
-        self.clusters
-            .iter()
-            .map(move |cluster| self.visible(cluster, principal))
+        let clusters = self.clusters().to_vec();
+        clusters
+            .into_iter()
+            .map(move |cluster| self.visible(&cluster, principal))
     }
 
     /// Authorizes a change of the console itself, and records a denial in the audit log.
@@ -124,7 +133,7 @@ impl AppState {
             .await
             .is_some()
         {
-            self.clusters
+            self.clusters()
                 .iter()
                 .for_each(|cluster| cluster.visible.drop_unused());
             self.uploads.drop_unused();
@@ -134,7 +143,9 @@ impl AppState {
 
 #[derive(Debug, Clone)]
 pub struct MirroredCluster {
-    pub config: config::Cluster,
+    pub config: Arc<config::Cluster>,
+    /// Differs after each change of its settings, when its revisions start again.
+    pub instance: u64,
     /// Private, because it is not redacted.
     unredacted: Cluster,
     /// The newest revision as restricted users see it.
@@ -151,8 +162,11 @@ pub struct ClusterContext {
 
 impl MirroredCluster {
     pub fn new(config: config::Cluster, cluster: Cluster) -> Self {
+        static STARTED: AtomicU64 = AtomicU64::new(0);
+
         Self {
-            config,
+            config: Arc::new(config),
+            instance: STARTED.fetch_add(1, Ordering::Relaxed),
             unredacted: cluster,
             visible: Arc::default(),
         }

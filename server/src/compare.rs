@@ -375,7 +375,7 @@ impl Side {
             cluster: Verbatim::new(name),
         };
         let cluster = context.app.cluster(name).ok_or_else(unknown)?;
-        let cluster = context.app.visible(cluster, &context.principal);
+        let cluster = context.app.visible(&cluster, &context.principal);
 
         let revision = cluster.current_revision(top).await?;
         let tree = revision.get(&TreeQuery);

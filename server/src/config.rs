@@ -23,6 +23,7 @@ use clap::builder::FalseyValueParser;
 use serde::Deserialize;
 use zooscope_host::secret::{Secret, read_private_file, sha256_hex};
 use zooscope_model::{Declarations, Thresholds};
+use zooscope_protocol::action::refusal::ClusterRefusal;
 use zooscope_protocol::{Declaration, PathPattern};
 
 use self::sources::Sources;
@@ -74,8 +75,10 @@ pub struct Config {
     pub auth: Auth,
     pub data_dir: PathBuf,
     pub read_only: bool,
-    /// At least one, with different names.
+    /// At least one, with different names. A running console may have others by now: ask `AppState::clusters`.
     pub clusters: Vec<Cluster>,
+    /// `None` for the default, which [`Self::check_cluster_editing`] applies.
+    pub edit_clusters: Option<bool>,
     pub recipes: Arc<Declarations>,
     pub dead_letters: DeadLetters,
     pub audit: Audit,
@@ -108,6 +111,7 @@ struct File {
     data_dir: Option<PathBuf>,
     read_only: bool,
     show_system_secrets: bool,
+    edit_clusters: Option<bool>,
     cluster: Vec<cluster::ClusterTable>,
     recipe: Vec<Declaration>,
     dead_letter: Vec<dead_letter::DeadLetterTable>,
@@ -255,6 +259,7 @@ impl Config {
                 .unwrap_or_else(|| "zooscope-data".into()),
             read_only,
             clusters,
+            edit_clusters: file.edit_clusters,
             recipes: recipe::parse_recipes(file.recipe)?,
             dead_letters: DeadLetters::parse(file.dead_letter)?,
             audit: file.audit.parse()?,
@@ -275,6 +280,19 @@ impl Config {
             flags: flags.clone(),
             hash: String::new(),
         })
+    }
+
+    /// Fails if clusters may come only from the configuration.
+    pub fn check_cluster_editing(&self) -> Result<(), ClusterRefusal> {
+        let has_rules = !(self.policy.rules.is_empty()
+            && self.policy.masks.is_empty()
+            && self.audit.masks.is_empty());
+
+        match self.edit_clusters {
+            Some(false) => Err(ClusterRefusal::EditingSwitchedOff),
+            None if has_rules => Err(ClusterRefusal::EditingEscapesRules),
+            _ => Ok(()),
+        }
     }
 
     /// The address at which users reach the console. `address` is the one on which it listens.
@@ -311,6 +329,8 @@ fn parse_duration(text: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::cluster_settings::ClusterOrigin;
+
     use super::*;
 
     fn merge(flags: &Flags, toml: &str) -> Result<Config, String> {
@@ -586,7 +606,10 @@ mod tests {
     #[test]
     fn example_matches_defaults() {
         let file: File = toml::from_str(include_str!("../console.example.toml")).unwrap();
-        let config = Config::merge(&Flags::default(), file).unwrap();
+        let mut config = Config::merge(&Flags::default(), file).unwrap();
+
+        // The example names the default address.
+        config.clusters[0].origin = ClusterOrigin::Default;
         assert_eq!(
             config,
             Config::merge(&Flags::default(), File::default()).unwrap()

@@ -2,6 +2,7 @@
 
 mod assets;
 mod audit_export;
+mod clusters;
 mod download;
 mod error;
 mod export;
@@ -50,8 +51,8 @@ pub use error::HttpError;
 pub use openapi::Method;
 
 use self::openapi::Routes;
+use crate::Console;
 use crate::access::Principal;
-use crate::actions::Actions;
 use crate::app::App;
 use crate::stream::Streams;
 
@@ -117,6 +118,7 @@ fn protected_routes() -> Routes {
         .merge(history_routes())
         .merge(files_routes())
         .merge(action_routes())
+        .merge(cluster_settings_routes())
         .merge(recipe_routes())
         .merge(audit_routes())
         .merge(permission_routes())
@@ -304,6 +306,18 @@ fn action_routes() -> Routes {
         )
 }
 
+fn cluster_settings_routes() -> Routes {
+    const ALL: &str = request::ClusterSettingsRequest::PATH;
+    const ONE: &str = "/cluster-settings/{name}";
+
+    Routes::default()
+        .get(ALL, clusters::list, "List the settings of the clusters")
+        .post(ALL, clusters::add, "Add a cluster")
+        .put(ONE, clusters::change, "Change a cluster")
+        .delete(ONE, clusters::remove, "Remove a cluster")
+        .post("/connection-tests", clusters::test, "Test a connection")
+}
+
 fn recipe_routes() -> Routes {
     Routes::default()
         .post(
@@ -403,7 +417,12 @@ async fn openapi_document(State(app): State<App>) -> Json<serde_json::Value> {
     ))
 }
 
-pub fn router(app: App, actions: Arc<Actions>) -> Router {
+pub fn router(console: Console) -> Router {
+    let Console {
+        app,
+        actions,
+        clusters,
+    } = console;
     let routes = RouteGroups::new();
     let require_principal = || from_extractor_with_state::<Principal, _>(app.clone());
 
@@ -412,6 +431,7 @@ pub fn router(app: App, actions: Arc<Actions>) -> Router {
         .router
         .layer(Extension(Arc::new(Streams::new(actions.clone()))))
         .layer(Extension(actions))
+        .layer(Extension(clusters))
         .fallback(unknown_route)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(app.clone(), freshness::add_headers))

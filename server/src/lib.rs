@@ -6,6 +6,7 @@ pub mod alerts;
 pub mod app;
 pub mod audit;
 pub mod clock;
+pub mod clusters;
 pub mod compare;
 pub mod config;
 pub mod http;
@@ -23,17 +24,17 @@ mod testing;
 pub mod tree_file;
 pub mod uploads;
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services};
+use zooscope_cluster::{Files, Services};
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::storage;
@@ -46,8 +47,9 @@ use crate::access::policy::RateLimit;
 use crate::access::{Authenticator, Authorizer};
 use crate::actions::Actions;
 use crate::alerts::Alerts;
-use crate::app::{App, AppState, MirroredCluster};
+use crate::app::{App, AppState};
 use crate::audit::AuditLog;
+use crate::clusters::ClusterManager;
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
@@ -57,6 +59,14 @@ pub const COMMIT: &str = env!("BUILD_COMMIT");
 
 /// How long the server waits for open requests, and then for its tasks, when it stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The parts of a console that has started.
+#[derive(Debug)]
+pub struct Console {
+    app: App,
+    actions: Arc<Actions>,
+    clusters: Arc<ClusterManager>,
+}
 
 /// Why the server did not start.
 #[derive(Debug, thiserror::Error)]
@@ -81,22 +91,16 @@ pub enum Error {
     Auth(#[from] access::authenticator::Error),
     #[error("alert: {0}")]
     Alerts(String),
-    #[error("data_dir: cannot open the history")]
-    History(#[from] rusqlite::Error),
+    #[error("data_dir: cannot load the saved clusters")]
+    SavedClusters(#[from] clusters::LoadError),
     #[error(transparent)]
     Certificate(#[from] config::Error),
     #[error(transparent)]
-    Files(#[from] OpenFilesError),
-    #[error("the replay of the files crashed")]
-    Replay(#[from] tokio::task::JoinError),
+    Cluster(#[from] clusters::StartError),
 }
 
 fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     let freeze = FreezeSwitch::open(&config.data_dir)?;
-    let production = config
-        .clusters
-        .iter()
-        .filter(|cluster| cluster.environment.production);
     let default = if config.auth.mode == AuthMode::None {
         u32::MAX
     } else {
@@ -111,7 +115,6 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     Ok(Authorizer::new(
         config.policy.clone(),
         config.read_only,
-        production.map(|cluster| cluster.name.clone()).collect(),
         actions,
         freeze,
     ))
@@ -137,11 +140,15 @@ pub async fn run(
         .map(config::Certificate::read)
         .transpose()?;
 
-    let (app, actions) = start_with(config, address, files).await?;
+    let console = start_with(config, address, files).await?;
+    let app = console.app.clone();
     let stop = &app.stop;
     let tasks = &app.tasks;
     let limits = || ConnectionLimits::new(&app.config);
-    tasks.spawn(reload::reload_on_sighup(app.clone(), actions.clone()));
+    tasks.spawn(reload::reload_on_sighup(
+        app.clone(),
+        console.clusters.clone(),
+    ));
     tokio::spawn(stop_on_signal(app.clone()));
 
     if let Some(listener) = ops_listener {
@@ -156,13 +163,7 @@ pub async fn run(
 
     ready(&app, address);
     let tls = certificate.map(TlsAcceptor::from);
-    let serving = serve(
-        listener,
-        tls,
-        http::router(app.clone(), actions),
-        limits(),
-        stop.clone(),
-    );
+    let serving = serve(listener, tls, http::router(console), limits(), stop.clone());
     tokio::select! {
         () = serving => {}
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
@@ -219,7 +220,7 @@ async fn terminated() {
 }
 
 /// Opens the data folder and starts the mirrors, without a listener. Alerts link to `address`.
-pub async fn start(config: Config, address: SocketAddr) -> Result<(App, Arc<Actions>), Error> {
+pub async fn start(config: Config, address: SocketAddr) -> Result<Console, Error> {
     start_with(config, address, None).await
 }
 
@@ -228,28 +229,15 @@ pub async fn start_files(
     config: Config,
     address: SocketAddr,
     files: Files,
-) -> Result<(App, Arc<Actions>), Error> {
+) -> Result<Console, Error> {
     start_with(config, address, Some(files)).await
-}
-
-async fn open_files(options: Options, services: Services, files: Files) -> Result<Cluster, Error> {
-    // The replay ends if the caller stops waiting for it.
-    let stop_on_drop = services.stop.clone().drop_guard();
-    let replay = tokio::task::spawn_blocking(move || {
-        let progress = open::progress_bar("Finding locks and queues");
-        Cluster::open_files(options, &services, files, progress)
-    });
-
-    let cluster = replay.await??;
-    stop_on_drop.disarm();
-    Ok(cluster)
 }
 
 async fn start_with(
     config: Config,
     address: SocketAddr,
-    mut files: Option<Files>,
-) -> Result<(App, Arc<Actions>), Error> {
+    files: Option<Files>,
+) -> Result<Console, Error> {
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
@@ -274,7 +262,7 @@ async fn start_with(
         &config.data_dir,
     )?);
 
-    let mut recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
+    let recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
     let alerts = Alerts::start(
         &config.alerts,
@@ -295,28 +283,13 @@ async fn start_with(
         stop: stop.clone(),
     };
 
-    let mut clusters = Vec::new();
-    let mut mirrors = HashMap::new();
-    for settings in &config.clusters {
-        let options = config.cluster_options(settings, recipes.declarations());
-        let cluster = match files.take() {
-            Some(files) => open_files(options, services.clone(), files).await?,
-            None => Cluster::start(options, &services)?,
-        };
-
-        recipes.add_mirror(cluster.mirror().clone());
-        authorizer.add_mirror(&settings.name, cluster.mirror().clone());
-        mirrors.insert(settings.name.clone(), cluster.mirror().clone());
-        clusters.push(MirroredCluster::new(settings.clone(), cluster));
-    }
-
     let digest_key = actions::load_digest_key(&config.data_dir);
     let app = Arc::new(AppState {
         uploads: uploads::Uploads::new(config.limits.upload_mib),
         public_url: config.public_url(address),
         config,
         digest_key,
-        clusters,
+        clusters: watch::Sender::default(),
         audit,
         authenticator,
         authorizer,
@@ -330,6 +303,15 @@ async fn start_with(
         draining: stop.child_token(),
         stop: stop.clone(),
     });
+
+    let actions = Arc::new(Actions::new(app.clone()));
+    let clusters = Arc::new(ClusterManager::open(
+        app.clone(),
+        actions.clone(),
+        services,
+        files,
+    )?);
+    clusters.start().await?;
     actions::resolve_open_actions(&app).await?;
 
     tasks.spawn(
@@ -342,5 +324,9 @@ async fn start_with(
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
     tasks.spawn(app.authorizer.clone().follow_system_secrets(stop.clone()));
     tasks.spawn(app.clone().drop_unused());
-    Ok((app.clone(), Arc::new(Actions::new(app, mirrors))))
+    Ok(Console {
+        app,
+        actions,
+        clusters,
+    })
 }

@@ -1,6 +1,7 @@
 //! The declared recipes: first those of the configuration, then those that were saved in the console, in `recipes.toml` in the data
 //! folder.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ use crate::config::recipe::{from_toml, to_toml};
 pub struct Recipes {
     configured: Arc<Declarations>,
     path: PathBuf,
-    /// The mirrors that recognise the recipes.
-    mirrors: Vec<Mirror>,
+    /// The mirrors that recognise the recipes, by cluster.
+    mirrors: Mutex<HashMap<String, Mirror>>,
     /// The configured recipes, followed by the saved ones.
     active: Mutex<Arc<Declarations>>,
 }
@@ -99,7 +100,7 @@ impl Recipes {
         Ok(Self {
             configured,
             path,
-            mirrors: Vec::new(),
+            mirrors: Mutex::default(),
             active: Mutex::new(Arc::new(active)),
         })
     }
@@ -117,9 +118,17 @@ impl Recipes {
         self.active.lock().clone()
     }
 
-    /// Publishes later changes to a mirror that was created with [`Self::declarations`].
-    pub fn add_mirror(&mut self, mirror: Mirror) {
-        self.mirrors.push(mirror);
+    /// Publishes changes to a mirror that was created with the declarations `known`.
+    pub fn add_mirror(&self, cluster: &str, mirror: Mirror, known: &Arc<Declarations>) {
+        let active = self.active.lock();
+        if !Arc::ptr_eq(&active, known) {
+            mirror.declare(&active);
+        }
+        self.mirrors.lock().insert(cluster.to_owned(), mirror);
+    }
+
+    pub fn remove_mirror(&self, cluster: &str) {
+        self.mirrors.lock().remove(cluster);
     }
 
     /// All recipes, in the order in which they are tried.
@@ -183,7 +192,8 @@ impl Recipes {
         write_atomic(&self.path, format!("{}{text}", Self::HEADER).as_bytes())?;
         *active = Arc::new(changed);
         self.mirrors
-            .iter()
+            .lock()
+            .values()
             .for_each(|mirror| mirror.declare(active));
         Ok(())
     }

@@ -1,25 +1,25 @@
-//! Reloads the configuration on `SIGHUP`. Users, tokens, roles and rules take effect; all other settings require a restart.
+//! Reloads the configuration on `SIGHUP`. Clusters, users, tokens, roles and rules take effect; all other settings require a restart.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use anyhow::anyhow;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use zooscope_host::error_chain;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 
-use crate::actions::Actions;
 use crate::app::App;
 use crate::audit::{self, Author};
+use crate::clusters::ClusterManager;
 use crate::config::Config;
-use crate::config::policy::check_clusters;
 
 /// Handles the signal from this call on, not only when the future is polled. An unhandled `SIGHUP` ends the process.
-pub fn reload_on_sighup(app: App, actions: Arc<Actions>) -> impl Future<Output = ()> {
-    reload_on(signal(SignalKind::hangup()), app, actions)
+pub fn reload_on_sighup(app: App, clusters: Arc<ClusterManager>) -> impl Future<Output = ()> {
+    reload_on(signal(SignalKind::hangup()), app, clusters)
 }
 
-async fn reload_on(hangups: std::io::Result<Signal>, app: App, actions: Arc<Actions>) {
+async fn reload_on(hangups: std::io::Result<Signal>, app: App, clusters: Arc<ClusterManager>) {
     let mut hangups = match hangups {
         Ok(hangups) => hangups,
         Err(error) => {
@@ -29,7 +29,7 @@ async fn reload_on(hangups: std::io::Result<Signal>, app: App, actions: Arc<Acti
     };
 
     while let Some(Some(())) = app.stop.run_until_cancelled(hangups.recv()).await {
-        match reload(&app, &actions).await {
+        match reload(&app, &clusters).await {
             Ok((ended_sessions, needs_restart)) => {
                 tracing::info!(ended_sessions, ?needs_restart, "configuration reloaded");
             }
@@ -39,7 +39,10 @@ async fn reload_on(hangups: std::io::Result<Signal>, app: App, actions: Arc<Acti
 }
 
 /// Returns the number of ended sessions, and the changed settings that require a restart. After an error, nothing has changed.
-async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str>), String> {
+async fn reload(
+    app: &App,
+    clusters: &ClusterManager,
+) -> Result<(usize, Vec<&'static str>), String> {
     let flags = app.config.flags.clone();
     let load = if app.shows_files() {
         Config::load_for_files
@@ -56,12 +59,15 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
         config.data_dir.clone_from(&app.config.data_dir);
     }
 
-    // The new rules would apply at once, but new names of clusters only after a restart.
-    check_clusters(&config.policy, &app.config.clusters).map_err(|error| {
-        format!("{error}. A new or renamed cluster requires a restart; nothing was changed")
-    })?;
-
     let needs_restart = settings_needing_restart(&app.config, &config);
+    if config.read_only && !app.config.read_only {
+        // This configuration has not loaded the credentials for actions, so they cannot go on until the restart.
+        config
+            .clusters
+            .iter_mut()
+            .for_each(|cluster| cluster.read_only = true);
+    }
+
     let author = Author::unauthenticated("the configuration", IpAddr::V4(Ipv4Addr::LOCALHOST));
     let detail = AuditDetail::ConfigurationReloaded {
         hash: Verbatim::new(&config.hash),
@@ -72,14 +78,12 @@ async fn reload(app: &App, actions: &Actions) -> Result<(usize, Vec<&'static str
         .await;
     let entry = entry.map_err(|refusal| refusal.to_string())?;
 
-    let ended_sessions = app
-        .authenticator
-        .reload(&config.auth)
-        .map_err(|setting| format!("{setting} requires a restart; nothing was changed"));
-    if ended_sessions.is_ok() {
-        app.authorizer.replace_policy(config.policy);
-        actions.invalidate();
-    }
+    let reload_users = || {
+        let reloaded = app.authenticator.reload(&config.auth);
+        reloaded.map_err(|setting| anyhow!("{setting} requires a restart"))
+    };
+    let ended_sessions = clusters.reload(&config, reload_users).await;
+    let ended_sessions = ended_sessions.map_err(|error| format!("{error}; nothing was changed"));
 
     app.audit
         .record_event_outcome(entry, ended_sessions.as_ref().err().map(audit::failure))
@@ -92,7 +96,6 @@ fn settings_needing_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         ("listen", old.listen != new.listen),
         ("data_dir", old.data_dir != new.data_dir),
         ("read_only", old.read_only != new.read_only),
-        ("cluster", old.clusters != new.clusters),
         ("recipe", old.recipes != new.recipes),
         ("dead_letter", old.dead_letters != new.dead_letters),
         ("audit", old.audit != new.audit),

@@ -13,8 +13,10 @@ use serde_json::json;
 async fn responses_match_openapi_document() {
     let library = installed("schemathesis");
     require_file(&library);
+
+    // The console must not connect to random addresses.
     let fixture = Fixture::start_with_users(
-        "",
+        "edit_clusters = false\n",
         &token_config("token").replace("'viewer'", "'admin'"),
         "",
     )

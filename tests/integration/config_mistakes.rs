@@ -28,17 +28,17 @@ async fn reload_keeps_the_masks_of_running_clusters() {
         .wait_for_log("`prd` matches none of the clusters", 1)
         .await;
 
-    // This file is valid, but the cluster keeps its old name until a restart.
-    console.reload_config(&masked_cluster("renamed", "renamed"));
-    console
-        .wait_for_log("renamed cluster requires a restart", 1)
-        .await;
-
     assert!(
         !console.log().contains("configuration reloaded"),
         "{}",
         console.log()
     );
+
+    // A new name and its mask apply together.
+    console.reload_config(&masked_cluster("renamed", "renamed"));
+    console.wait_for_log("configuration reloaded", 1).await;
+    assert_eq!(console.get("/clusters/test/locks").await.status, 404);
+    assert_eq!(console.get("/clusters/renamed/locks").await.status, 200);
 }
 
 #[tokio::test]

@@ -172,7 +172,18 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
     ]);
 
     let invitation = json!({"guest": "eve", "minutes": 5});
+    let form = || json!({"settings": {"name": "new", "address": "127.0.0.1:1"}});
     for (method, path, access, body) in [
+        ("GET", "/api/v1/cluster-settings", admin, Value::Null),
+        ("POST", "/api/v1/cluster-settings", admin, form()),
+        ("PUT", "/api/v1/cluster-settings/{name}", admin, form()),
+        (
+            "DELETE",
+            "/api/v1/cluster-settings/{name}",
+            admin,
+            Value::Null,
+        ),
+        ("POST", "/api/v1/connection-tests", admin, form()),
         ("GET", "/api/v1/invitations", admin, Value::Null),
         ("POST", "/api/v1/invitations", admin, invitation),
         ("DELETE", "/api/v1/invitations/{id}", admin, Value::Null),
@@ -307,6 +318,8 @@ async fn get_requests_change_nothing() {
     let before = zookeeper::walk(&client, "/").await;
     let audit: Value = bob.get_json("/audit?limit=1000").await;
 
+    let all = routes();
+
     // Exports of znodes are in the audit log.
     for (method, path) in routes()
         .into_iter()
@@ -318,8 +331,7 @@ async fn get_requests_change_nothing() {
                 status != 405
             } else {
                 // These support GET too.
-                let supports_get = ["/api/v1/recipes", "/api/v1/login"].contains(&path.as_str())
-                    || path.ends_with("/plans");
+                let supports_get = all.contains(&("GET".to_owned(), path.clone()));
                 status == 405 || supports_get
             };
             assert!(expected && status != 500, "{read_method} {path}: {status}");

@@ -13,10 +13,12 @@ use harness::{Console, Fixture, TIMEOUT};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, CreateOptions, Permission};
-use zooscope_cluster::zookeeper::{ConnectOptions, ConnectString, Error, SessionHandle, TlsFiles};
+use zooscope_cluster::zookeeper::{
+    ConnectOptions, ConnectString, Error, Pem, SessionHandle, TlsOptions,
+};
 use zooscope_protocol::{Action, Outcome, Refusal, RefusalCode};
 
-async fn open_error(connect: &str, tls: Option<TlsFiles>) -> Error {
+async fn open_error(connect: &str, tls: Option<TlsOptions>) -> Error {
     let connect = ConnectString::parse(connect).unwrap();
     let options = ConnectOptions {
         connect,
@@ -30,7 +32,7 @@ async fn open_error(connect: &str, tls: Option<TlsFiles>) -> Error {
 }
 
 /// Answers each connection with this text, and leaves it open.
-async fn start_other_server(answer: &'static str) -> String {
+pub(crate) async fn start_other_server(answer: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -84,8 +86,8 @@ async fn wrong_address_names_its_cause() {
     let tls_server = TlsServer::start(&authority, certificate, &closed).await;
     let web_server = start_other_server("HTTP/1.1 400 Bad Request\r\n\r\n").await;
 
-    let tls = TlsFiles {
-        ca: authority.file(),
+    let tls = TlsOptions {
+        ca: Pem::File(authority.file()),
         client_certificate: None,
     };
 

@@ -339,6 +339,7 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Invitation => "Invitation",
         AuditKind::Recipe => "Recipes",
         AuditKind::Configuration => "Reload",
+        AuditKind::Cluster => "Clusters",
         AuditKind::Login => "Sign in",
         AuditKind::Logout => "Provider sign-out",
         AuditKind::SignOut => "End sessions",

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::Mirror;
-use zooscope_protocol::action::refusal::{AccessRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::{AccessRefusal, ClusterRefusal, RequestRefusal};
 use zooscope_protocol::action::{Warning, WarningCode};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::fact::Verbatim;
@@ -26,17 +26,24 @@ use super::visibility::Visibility;
 pub struct Authorizer {
     policy: RwLock<Arc<Policy>>,
     system_secrets: SystemSecrets,
-    /// How often the policy was replaced.
+    /// How often the policy or the rules of a cluster were replaced.
     change_count: AtomicU64,
     read_only: bool,
     /// Without an audit log, nothing can be muted or frozen.
     has_audit_log: bool,
-    /// In these clusters, actions need a reason.
-    production_clusters: BTreeSet<String>,
+    cluster_rules: RwLock<HashMap<String, ClusterRules>>,
     /// Applies to each user in addition to the limits of the policy.
     action_rate: RateLimit,
     pub freeze: FreezeSwitch,
     rate_limiter: RateLimiter,
+}
+
+/// The settings of a cluster that restrict actions.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ClusterRules {
+    /// Actions need a reason.
+    pub production: bool,
+    pub read_only: bool,
 }
 
 /// Permissions that an operation needs at some paths of one cluster.
@@ -132,7 +139,6 @@ impl Authorizer {
     pub fn new(
         policy: Policy,
         read_only: bool,
-        production_clusters: BTreeSet<String>,
         action_rate: RateLimit,
         freeze: FreezeSwitch,
     ) -> Self {
@@ -142,7 +148,7 @@ impl Authorizer {
             change_count: AtomicU64::new(0),
             read_only,
             has_audit_log: true,
-            production_clusters,
+            cluster_rules: RwLock::default(),
             action_rate,
             freeze,
             rate_limiter: RateLimiter::default(),
@@ -157,9 +163,25 @@ impl Authorizer {
         }
     }
 
-    /// Masks the secrets of the systems that a mirror recognises.
-    pub fn add_mirror(&self, cluster: &str, mirror: Mirror) {
+    /// Applies the rules of a cluster, and masks the secrets of the systems that its mirror recognises.
+    pub fn add_cluster(&self, cluster: &str, rules: ClusterRules, mirror: Mirror) {
+        self.cluster_rules.write().insert(cluster.to_owned(), rules);
         self.system_secrets.follow(cluster, mirror);
+        self.change_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Frees its mirror. Its masks stay, because the audit log may have its data.
+    pub fn remove_cluster(&self, cluster: &str) {
+        self.system_secrets.unfollow(cluster);
+        self.change_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn rules_of(&self, cluster: &str) -> ClusterRules {
+        self.cluster_rules
+            .read()
+            .get(cluster)
+            .copied()
+            .unwrap_or_default()
     }
 
     /// Keeps the masks of systems that come and go between two requests.
@@ -213,7 +235,7 @@ impl Authorizer {
         let visibility = policy.visibility(role, cluster);
         let mut requirements = Requirements::default();
         for permission in permissions.iter().copied() {
-            self.check_actions_enabled(permission)?;
+            self.check_actions_enabled(permission, cluster)?;
             if permission == Permission::Approve && principal.can_approve() {
                 // Approvers need no role, but rules can deny it.
                 let denial = paths
@@ -241,7 +263,7 @@ impl Authorizer {
 
             if permission.writes() {
                 requirements.rates.insert(self.action_rate.clone());
-                if self.production_clusters.contains(cluster) {
+                if self.rules_of(cluster).production {
                     requirements.reason = true;
                 }
             }
@@ -262,6 +284,20 @@ impl Authorizer {
             .rate_limiter
             .count_action(&principal.subject, &[limit].into());
         counted.map_err(|_| RequestRefusal::TooManyExports.into())
+    }
+
+    /// Fails if the user has tested or saved too many clusters lately. Each makes the console connect to addresses of their choice.
+    pub fn count_connection_test(&self, principal: &Principal) -> Result<(), Refusal> {
+        let limit = RateLimit {
+            max_actions: 15,
+            period: Duration::from_secs(60),
+            rule: "connection tests".to_owned(),
+        };
+
+        let counted = self
+            .rate_limiter
+            .count_action(&principal.subject, &[limit].into());
+        counted.map_err(|_| ClusterRefusal::TooManyConnectionTests.into())
     }
 
     /// Like [`Self::check`], for all needs of an operation.
@@ -407,7 +443,7 @@ impl Authorizer {
         if permissions.iter().all(is_allowed) {
             return permissions
                 .iter()
-                .try_for_each(|permission| self.check_actions_enabled(*permission));
+                .try_for_each(|permission| self.check_actions_enabled(*permission, cluster));
         }
         self.check(principal, permissions, &BTreeSet::new(), cluster)
             .map(drop)
@@ -505,7 +541,7 @@ impl Authorizer {
         })
     }
 
-    fn check_actions_enabled(&self, permission: Permission) -> Result<(), Refusal> {
+    fn check_actions_enabled(&self, permission: Permission, cluster: &str) -> Result<(), Refusal> {
         let needs_audit_log = matches!(
             permission,
             Permission::Mute | Permission::Freeze | Permission::Unfreeze
@@ -516,6 +552,14 @@ impl Authorizer {
         if !permission.writes() && permission != Permission::DeclareRecipe {
             return Ok(());
         }
+        if permission.writes() && self.rules_of(cluster).read_only {
+            return Err(ClusterRefusal::ClusterIsReadOnly.into());
+        }
+        self.check_changes_enabled()
+    }
+
+    /// Fails while the whole console is read-only or frozen.
+    pub fn check_changes_enabled(&self) -> Result<(), Refusal> {
         if self.read_only {
             return Err(AccessRefusal::ReadOnlyMode.into());
         }
@@ -614,11 +658,17 @@ mod tests {
 
         let freeze = FreezeSwitch::open(folder.path()).unwrap();
         let policy = crate::config::policy::tests::policy(toml);
-        let production = BTreeSet::from(["prod".to_owned()]);
-        (
-            folder,
-            Authorizer::new(policy, read_only, production, actions, freeze),
-        )
+        let authorizer = Authorizer::new(policy, read_only, actions, freeze);
+
+        let production = ClusterRules {
+            production: true,
+            read_only: false,
+        };
+        authorizer
+            .cluster_rules
+            .write()
+            .insert("prod".to_owned(), production);
+        (folder, authorizer)
     }
 
     fn paths(paths: &[&str]) -> BTreeSet<ZnodePath> {

@@ -1,6 +1,6 @@
 //! Masks for the keys and passwords that known systems keep in ZooKeeper. They follow the roots that the mirrors recognise.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use parking_lot::Mutex;
 use zooscope_cluster::Mirror;
@@ -13,39 +13,44 @@ use super::policy::Mask;
 const MAX_REMEMBERED: usize = 200;
 
 #[derive(Debug, Default)]
-pub(super) struct SystemSecrets(Mutex<Vec<ClusterSecrets>>);
+pub(super) struct SystemSecrets(Mutex<BTreeMap<String, ClusterSecrets>>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct ClusterSecrets {
-    name: String,
-    mirror: Mirror,
+    /// `None` after the cluster was removed.
+    mirror: Option<Mirror>,
     /// The oldest first. Also those of deleted systems, whose data may still be in events and in the audit log.
     remembered: Vec<PathPattern>,
 }
 
 impl SystemSecrets {
     pub(super) fn follow(&self, cluster: &str, mirror: Mirror) {
-        self.0.lock().push(ClusterSecrets {
-            name: cluster.to_owned(),
-            mirror,
-            remembered: Vec::new(),
-        });
+        self.0.lock().entry(cluster.to_owned()).or_default().mirror = Some(mirror);
+    }
+
+    pub(super) fn unfollow(&self, cluster: &str) {
+        if let Some(cluster) = self.0.lock().get_mut(cluster)
+            && let Some(mirror) = cluster.mirror.take()
+        {
+            cluster.remember(&mirror.current());
+        }
     }
 
     /// Notes the systems that exist now, in case they are deleted before the next request.
     pub(super) fn remember(&self) {
-        for cluster in self.0.lock().iter_mut() {
-            let revision = cluster.mirror.current();
-            cluster.remember(&revision);
+        for cluster in self.0.lock().values_mut() {
+            if let Some(revision) = cluster.mirror.as_ref().map(Mirror::current) {
+                cluster.remember(&revision);
+            }
         }
     }
 
     pub(super) fn masks(&self) -> Vec<Mask> {
         let mut masks = Vec::new();
-        for cluster in self.0.lock().iter_mut() {
+        for (name, cluster) in self.0.lock().iter_mut() {
             let paths = cluster.paths().into_iter();
             masks.extend(paths.map(|path| Mask {
-                cluster: cluster.name.clone(),
+                cluster: name.clone(),
                 path,
                 min_role: Role::Admin,
             }));
@@ -57,7 +62,9 @@ impl SystemSecrets {
 impl ClusterSecrets {
     /// The order is stable, because callers with equal masks share their revisions.
     fn paths(&mut self) -> Vec<PathPattern> {
-        let revision = self.mirror.current();
+        let Some(revision) = self.mirror.as_ref().map(Mirror::current) else {
+            return self.remembered.clone();
+        };
 
         // A znode can be read from ZooKeeper before the scan has found its system.
         if revision.info.status == ClusterStatus::Scanning {

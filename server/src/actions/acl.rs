@@ -263,7 +263,7 @@ fn without_hashes(acl: &[AclEntry]) -> Vec<AclEntry> {
 }
 
 /// ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
-pub(super) fn digest_id(user: &str, password: &str) -> String {
+pub fn digest_id(user: &str, password: &str) -> String {
     let hash = Sha1::digest(format!("{user}:{password}"));
     format!("{user}:{}", STANDARD.encode(hash))
 }

@@ -652,6 +652,10 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
             continue;
         };
 
+        if cluster.config.read_only {
+            continue;
+        }
+
         let plan = recorded_plan(&intent);
 
         // Old markers may have been deleted.
@@ -662,7 +666,7 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
             plan,
             has_marker,
         }
-        .resolve_later(app, cluster);
+        .resolve_later(app, &cluster);
     }
 
     Ok(())

@@ -100,6 +100,12 @@ impl Operation {
         }
     }
 
+    /// A copy or a move also involves the cluster of its source.
+    pub(super) fn involves(&self, cluster: &str) -> bool {
+        let mut needs = self.job().into_iter().flat_map(|job| &job.needs);
+        self.cluster == cluster || needs.any(|need| need.cluster == cluster)
+    }
+
     pub(super) fn is_large_action(&self) -> bool {
         let Some(ReviewedPlan::Action(plan, _)) = &self.plan else {
             return false;

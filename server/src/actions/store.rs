@@ -7,9 +7,10 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_host::secret::random_id;
-use zooscope_protocol::action::refusal::OperationRefusal;
+use zooscope_protocol::action::refusal::{ClusterRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::bulk::StopReason;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Outcome, Refusal};
 
 use super::operation::{Lifetime, Operation, REQUEST_LIFETIME, ReviewedPlan};
@@ -108,6 +109,24 @@ impl Store {
     /// Removes all operations that have not started.
     pub(super) fn discard_all(&self) {
         self.with(|operations| operations.discard(|_| true));
+    }
+
+    /// Like [`Self::discard_all`], for some clusters. Fails if an operation is running in one of them.
+    pub(super) fn discard_in(&self, clusters: &[&str]) -> Result<(), Refusal> {
+        self.with(|operations| {
+            for cluster in clusters {
+                if operations
+                    .find(|known| known.state.is_running() && known.involves(cluster))
+                    .is_some()
+                {
+                    let cluster = Verbatim::new(*cluster);
+                    return Err(ClusterRefusal::ClusterInUse { cluster }.into());
+                }
+            }
+
+            operations.discard(|known| clusters.iter().any(|cluster| known.involves(cluster)));
+            Ok(())
+        })
     }
 
     /// Reserves the caller's plan with this digest, or the plan of the operation with this ID.

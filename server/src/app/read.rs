@@ -166,7 +166,7 @@ async fn in_background<T: Send + 'static>(
 }
 
 /// Logs a failure of the server. The refusal does not reveal its cause.
-fn internal_error(message: &str, error: &dyn std::error::Error) -> Refusal {
+pub fn internal_error(message: &str, error: &dyn std::error::Error) -> Refusal {
     tracing::error!(error = %error_chain(error), "{message}");
     RequestRefusal::InternalError.into()
 }

@@ -266,11 +266,11 @@ impl Client {
         config.data_dir = data_dir.path().to_owned();
 
         let address = config.listen.address;
-        let (app, actions) = match files {
+        let console = match files {
             Some(files) => zooscope::start_files(config, address, files).await?,
             None => zooscope::start(config, address).await?,
         };
-        let router = zooscope::http::router(app, actions);
+        let router = zooscope::http::router(console);
         let transport = Transport::InProcess {
             router,
             _data_dir: data_dir,

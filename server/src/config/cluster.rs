@@ -1,5 +1,7 @@
 //! Reads `[[cluster]]`: the ZooKeeper ensembles to mirror.
 
+mod form;
+
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -9,11 +11,12 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::Deserialize;
 use zooscope_cluster::zookeeper::{
-    ConnectOptions, ConnectString, Credentials, KerberosLogin, Server, TlsFiles,
+    ConnectOptions, ConnectString, Credentials, KerberosLogin, Pem, Server, TlsOptions,
 };
 use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_host::secret::Secret;
 use zooscope_model::Declarations;
+use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{Colour, Environment};
 
 use super::limits::check_range;
@@ -22,7 +25,9 @@ use super::{Config, Error, invalid, is_loopback, read_secret};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cluster {
     pub name: String,
+    pub origin: ClusterOrigin,
     pub environment: Environment,
+    pub read_only: bool,
     /// The address and the credentials of the mirror.
     pub mirror_access: ConnectOptions,
     /// The address and the credentials of actions, which can have more permissions.
@@ -98,6 +103,7 @@ impl Config {
             environment: cluster.environment.clone(),
             access: cluster.mirror_access.clone(),
             has_unencrypted_password: cluster.unencrypted_server().is_some(),
+            read_only: cluster.read_only,
             session_timeout: cluster.session_timeout,
             read_rate: cluster.read_rate,
             admin: cluster.admin.clone(),
@@ -132,6 +138,7 @@ pub(super) struct ClusterTable {
     environment: Option<String>,
     colour: Option<Colour>,
     production: bool,
+    read_only: bool,
     reply_mib: usize,
     allow_unencrypted_password: bool,
     tls: Option<TlsTable>,
@@ -187,6 +194,7 @@ impl Default for ClusterTable {
             environment: None,
             colour: None,
             production: false,
+            read_only: false,
             reply_mib: ConnectOptions::DEFAULT_MAX_REPLY_BYTES / MIB,
             allow_unencrypted_password: false,
             tls: None,
@@ -233,11 +241,15 @@ impl ClusterTable {
 /// Without any table, this uses ZooKeeper's own default address.
 pub(super) fn parse_clusters(
     key: &str,
-    mut tables: Vec<ClusterTable>,
+    tables: Vec<ClusterTable>,
     read_only: bool,
 ) -> Result<Vec<Cluster>, Error> {
     if tables.is_empty() {
-        tables.push(ClusterTable::from_flag("127.0.0.1:2181"));
+        let cluster = parse_cluster(key, ClusterTable::from_flag("127.0.0.1:2181"), read_only)?;
+        return Ok(vec![Cluster {
+            origin: ClusterOrigin::Default,
+            ..cluster
+        }]);
     }
 
     let mut names = BTreeSet::new();
@@ -260,14 +272,21 @@ pub(super) fn parse_clusters(
     tables.into_iter().map(parse).collect()
 }
 
-fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Cluster, Error> {
+fn check_name(key: &str, name: &str) -> Result<(), Error> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if table.name.is_empty() || table.name.len() > 64 || !table.name.chars().all(is_valid) {
+
+    // The name is also that of a folder.
+    if matches!(name, "" | "." | "..") || name.len() > 64 || !name.chars().all(is_valid) {
         return invalid(
             key,
             "the name of a cluster must have 1 to 64 letters, digits, '-', '_' and '.'",
         );
     }
+    Ok(())
+}
+
+fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Cluster, Error> {
+    check_name(key, &table.name)?;
 
     let connect = ConnectString::parse(&table.zookeeper).map_err(|error| {
         if table.zookeeper.contains('@') {
@@ -320,12 +339,14 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
     let mut action_access = mirror_access.clone();
 
     // A read-only console doesn't even load these credentials.
-    if let Some(actor) = table.actor.filter(|_| !read_only) {
+    if let Some(actor) = table.actor.filter(|_| !read_only && !table.read_only) {
         apply_actor(key, actor, &mut action_access)?;
     }
 
     Ok(Cluster {
         name: table.name,
+        origin: ClusterOrigin::Configuration,
+        read_only: table.read_only,
         environment: Environment {
             label: label.or_else(|| table.production.then(|| "production".to_owned())),
             colour: table.colour.unwrap_or(if table.production {
@@ -349,11 +370,11 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
     })
 }
 
-fn parse_tls(key: &str, table: TlsTable) -> Result<TlsFiles, Error> {
+fn parse_tls(key: &str, table: TlsTable) -> Result<TlsOptions, Error> {
     let client_certificate =
         parse_certificate(&format!("{key}.tls"), table.certificate, table.key)?;
-    let tls = TlsFiles {
-        ca: table.ca,
+    let tls = TlsOptions {
+        ca: Pem::File(table.ca),
         client_certificate,
     };
 
@@ -367,9 +388,11 @@ fn parse_certificate(
     key: &str,
     certificate: Option<PathBuf>,
     private_key: Option<PathBuf>,
-) -> Result<Option<(PathBuf, PathBuf)>, Error> {
+) -> Result<Option<(Pem, Pem)>, Error> {
     match (certificate, private_key) {
-        (Some(certificate), Some(private_key)) => Ok(Some((certificate, private_key))),
+        (Some(certificate), Some(private_key)) => {
+            Ok(Some((Pem::File(certificate), Pem::File(private_key))))
+        }
         (None, None) => Ok(None),
         _ => invalid(
             format!("{key}.certificate"),
@@ -415,16 +438,22 @@ fn parse_password(key: &str, table: IdentityTable) -> Result<(String, Secret), E
         return invalid(key, "this scheme needs `user` and `password_file`");
     };
 
-    let is_valid = |c: char| c.is_ascii_graphic() && c != ':';
-    if user.is_empty() || user.len() > 128 || !user.chars().all(is_valid) {
-        let why = "must have 1 to 128 printable ASCII characters without ':'";
-        return invalid(format!("{key}.user"), why);
-    }
-
+    check_user(&format!("{key}.user"), &user)?;
     Ok((
         user,
         read_secret(&format!("{key}.password_file"), &password_file)?,
     ))
+}
+
+fn check_user(key: &str, user: &str) -> Result<(), Error> {
+    let is_valid = |c: char| c.is_ascii_graphic() && c != ':';
+    if user.is_empty() || user.len() > 128 || !user.chars().all(is_valid) {
+        return invalid(
+            key,
+            "must have 1 to 128 printable ASCII characters without ':'",
+        );
+    }
+    Ok(())
 }
 
 fn parse_kerberos(key: &str, table: IdentityTable) -> Result<KerberosLogin, Error> {

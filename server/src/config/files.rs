@@ -33,6 +33,7 @@ impl Config {
 
         self.clusters = parse_clusters("cluster", vec![table], true)?;
         self.read_only = true;
+        self.edit_clusters = Some(false);
         self.alerts.clear();
         self.listen.ops_address = None;
         Ok(self)

@@ -81,7 +81,7 @@ pub(super) fn parse_policy(
 }
 
 /// Refuses a rule or mask that applies to none of these clusters, because it would protect nothing.
-pub(crate) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<(), Error> {
+pub(super) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<(), Error> {
     let names: Vec<&str> = clusters
         .iter()
         .map(|cluster| cluster.name.as_str())

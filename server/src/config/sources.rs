@@ -187,6 +187,11 @@ impl Config {
         flatten(defaults)
             .into_iter()
             .for_each(|(key, value)| add(&key, value, "default"));
+        add(
+            "edit_clusters",
+            self.check_cluster_editing().is_ok().into(),
+            "default",
+        );
         add("auth.mode", self.auth.mode.to_string().into(), "default");
         add(
             "auth.idle",

@@ -79,6 +79,7 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::NotTaken
         | RefusalCode::ConsumerAlive
         | RefusalCode::Exists
+        | RefusalCode::ClusterExists
         | RefusalCode::RecipeExists => StatusCode::CONFLICT,
         RefusalCode::NotHolder
         | RefusalCode::HolderWaits
@@ -91,6 +92,7 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::DataTooLarge
         | RefusalCode::NotEmpty
         | RefusalCode::SameData
+        | RefusalCode::BadCluster
         | RefusalCode::BadRecipe
         | RefusalCode::QuotaExceeded
         | RefusalCode::NoAuth => StatusCode::UNPROCESSABLE_ENTITY,

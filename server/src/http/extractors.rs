@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_urlencoded::Deserializer;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
 
 use super::HttpError;
@@ -66,7 +66,7 @@ impl FromRequestParts<App> for ClusterContext {
             })
         };
 
-        let cluster = app.cluster(&cluster).cloned().ok_or_else(unknown)?;
+        let cluster = app.cluster(&cluster).ok_or_else(unknown)?;
         let principal = Principal::from_request_parts(parts, app).await?;
         Ok(Self {
             app: app.clone(),
@@ -83,14 +83,13 @@ impl FromRequestParts<App> for ActionContext {
         let ClusterContext {
             cluster, principal, ..
         } = ClusterContext::from_request_parts(parts, app).await?;
-        let actions = parts.extensions.get::<Arc<Actions>>();
+        let Some(actions) = parts.extensions.get::<Arc<Actions>>() else {
+            tracing::error!("a route is missing the extension with the actions");
+            return Err(HttpError::internal());
+        };
 
-        actions
-            .and_then(|actions| actions.context(&cluster.config.name, principal))
-            .ok_or_else(|| {
-                tracing::error!("a route is missing the extension with the actions");
-                HttpError::internal()
-            })
+        let context = actions.context(&cluster.config.name, principal);
+        Ok(context.ok_or(ClusterRefusal::ClustersChanged)?)
     }
 }
 

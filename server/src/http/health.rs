@@ -18,8 +18,9 @@ pub(super) async fn readyz(State(app): State<App>) -> (StatusCode, String) {
     if app.draining.is_cancelled() {
         return (StatusCode::SERVICE_UNAVAILABLE, "stopping\n".to_owned());
     }
-    let clusters = app
-        .clusters
+
+    let clusters = app.clusters();
+    let clusters = clusters
         .iter()
         .map(|cluster| (&*cluster.config.name, cluster.stats().is_connected));
     (StatusCode::OK, readiness(clusters))

@@ -68,7 +68,7 @@ impl ViewSource for UserViews<'_> {
     fn capabilities(&self, cluster: &str) -> Capabilities {
         let cluster = self.app.cluster(cluster);
         cluster
-            .map(MirroredCluster::capabilities)
+            .map(|cluster| cluster.capabilities())
             .unwrap_or_default()
     }
 
@@ -85,7 +85,7 @@ impl ViewSource for UserViews<'_> {
         }
 
         let mirrored = self.app.cluster(cluster)?;
-        let visible = self.app.visible(mirrored, self.principal);
+        let visible = self.app.visible(&mirrored, self.principal);
         if let View::Journal { path, limit } = view {
             let journal = visible.latest_events(path.as_ref(), *limit);
             return Some((
@@ -111,7 +111,7 @@ impl ViewSource for UserViews<'_> {
         };
 
         let key = (
-            cluster.to_owned(),
+            mirrored.instance,
             revision.visibility().clone(),
             view.clone(),
         );
@@ -168,6 +168,8 @@ struct Connection<'a> {
     socket: Socket,
     codec: Codec,
     flow: FlowControl,
+    /// Those of the last greeting, to whose order heartbeats refer.
+    clusters: Arc<[MirroredCluster]>,
 }
 
 /// Serves one browser until it disconnects.
@@ -188,6 +190,7 @@ pub(super) async fn serve(
         socket,
         codec,
         flow: FlowControl::new(streams.epoch),
+        clusters: Arc::default(),
     };
     let Some(_permit) = acquire_stream(
         &streams.open,
@@ -226,7 +229,8 @@ impl Connection<'_> {
         let app = self.app;
         let principal = self.principal;
         let cache = &streams.views;
-        self.send(&hello(app)).await?;
+        let mut cluster_changes = app.clusters.subscribe();
+        let mut changes = self.greet().await?;
 
         let mut views = UserViews {
             app,
@@ -238,7 +242,6 @@ impl Connection<'_> {
         };
 
         let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
-        let mut changes: Vec<_> = app.clusters.iter().map(MirroredCluster::changes).collect();
         let mut operation_changes = streams.actions.changes();
         let mut heartbeats = clock::ticks(HEARTBEAT_INTERVAL);
         let mut last_received = Instant::now();
@@ -265,6 +268,11 @@ impl Connection<'_> {
                         // Some views also change without a notification.
                         changed_at.get_or_insert(last_received);
                     }
+                }
+                _ = cluster_changes.changed() => {
+                    changes = self.greet().await?;
+                    self.restart(&mut subscriptions, &mut views).await?;
+                    heartbeats.reset_immediately();
                 }
                 () = changed(&mut changes, subscriptions.shows_journal()), if changed_at.is_none() => {
                     changed_at = Some(Instant::now());
@@ -300,7 +308,7 @@ impl Connection<'_> {
                         return Err(Disconnect::Stalled);
                     }
                     request_session_details(app, &subscriptions);
-                    self.send(&heartbeat(app, time_since(changed_at))).await?;
+                    self.send(&heartbeat(app, &self.clusters, time_since(changed_at))).await?;
                     let newest_policy = app.authorizer.change_count();
                     if std::mem::replace(&mut policy_version, newest_policy) != newest_policy {
                         views.max_age = Duration::ZERO;
@@ -312,6 +320,28 @@ impl Connection<'_> {
                 }
             }
         }
+    }
+
+    /// Names the present clusters, and returns the receivers of their changes.
+    async fn greet(&mut self) -> Result<Vec<ChangeReceiver>, Disconnect> {
+        self.clusters = self.app.clusters();
+        self.send(&hello(self.app, &self.clusters)).await?;
+        Ok(self.clusters.iter().map(MirroredCluster::changes).collect())
+    }
+
+    async fn restart(
+        &mut self,
+        subscriptions: &mut Subscriptions,
+        views: &mut UserViews<'_>,
+    ) -> Result<(), Disconnect> {
+        views.max_age = Duration::ZERO;
+        for (id, refusal) in subscriptions.restart(views) {
+            self.refuse(Some(id), refusal).await?;
+        }
+
+        let updates = subscriptions.updates(views);
+        self.send_updates(&updates).await?;
+        self.send_past_views(subscriptions).await
     }
 
     /// Returns `None` if the message was refused.
@@ -387,7 +417,7 @@ impl Connection<'_> {
                 continue;
             };
 
-            let visible = self.app.visible(cluster, self.principal);
+            let visible = self.app.visible(&cluster, self.principal);
 
             // Boxed, because this large future would otherwise take memory in every connection.
             match Box::pin(past_content(visible, &view, at)).await {
@@ -503,7 +533,7 @@ async fn send_in_frames(
 
 /// Grows with every revision of every cluster.
 fn revision_sum(app: &App) -> u64 {
-    app.clusters
+    app.clusters()
         .iter()
         .map(|cluster| cluster.stats().revision.0)
         .fold(0, u64::wrapping_add)
@@ -511,9 +541,10 @@ fn revision_sum(app: &App) -> u64 {
 
 fn request_session_details(app: &App, subscriptions: &Subscriptions) {
     for (cluster, view) in subscriptions.views() {
-        let Some(demand) = app.cluster(cluster).map(MirroredCluster::demand) else {
+        let Some(cluster) = app.cluster(cluster) else {
             continue;
         };
+        let demand = cluster.demand();
 
         match view {
             View::Lock { path } => demand.request_lock(path),
@@ -538,13 +569,12 @@ async fn changed(clusters: &mut [ChangeReceiver], includes_events: bool) {
     changes.collect::<FuturesUnordered<_>>().next().await;
 }
 
-fn hello(app: &App) -> ServerFrame {
-    let clusters = app.clusters.iter();
-
+fn hello(app: &App, clusters: &[MirroredCluster]) -> ServerFrame {
     ServerFrame::Hello {
         version: VERSION.to_owned(),
         at: app.now(),
         clusters: clusters
+            .iter()
             .map(|cluster| cluster.config.name.clone())
             .collect(),
         read_only: app.config.read_only,
@@ -557,7 +587,7 @@ fn time_since(start: Option<Instant>) -> Duration {
 }
 
 /// `held_back` is the age of the oldest change that the browser was not sent.
-fn heartbeat(app: &App, held_back: Duration) -> ServerFrame {
+fn heartbeat(app: &App, clusters: &[MirroredCluster], held_back: Duration) -> ServerFrame {
     let held_back_ms = u64::try_from(held_back.as_millis()).unwrap_or(u64::MAX);
     let heartbeat = |cluster: &MirroredCluster| {
         let MirrorStats {
@@ -574,7 +604,7 @@ fn heartbeat(app: &App, held_back: Duration) -> ServerFrame {
         .change_count()
         .wrapping_add(app.authorizer.change_count());
 
-    let clusters = app.clusters.iter().map(heartbeat).collect();
+    let clusters = clusters.iter().map(heartbeat).collect();
     ServerFrame::Heartbeat {
         at: app.now(),
         clusters,

@@ -196,6 +196,23 @@ impl Subscriptions {
             .for_each(|subscription| subscription.is_due = true);
     }
 
+    /// After a change of the clusters, whose revisions may have started again: each view gets a new snapshot. Returns refusals for
+    /// the subscriptions whose cluster is gone. They continue if it comes back.
+    pub(super) fn restart(&mut self, source: &impl ViewSource) -> Vec<(SubscriptionId, Refusal)> {
+        let mut refusals = Vec::new();
+        for (id, subscription) in &mut self.subscriptions {
+            subscription.is_due = true;
+            subscription.sent = None;
+            subscription.version = None;
+
+            if source.view(&subscription.cluster, &View::Status).is_none() {
+                let cluster = Verbatim::new(&subscription.cluster);
+                refusals.push((*id, ReadRefusal::NoSuchCluster { cluster }.into()));
+            }
+        }
+        refusals
+    }
+
     pub(super) fn shows_journal(&self) -> bool {
         self.views()
             .any(|(_, view)| matches!(view, View::Journal { .. }))
@@ -274,8 +291,8 @@ pub(super) struct ViewCache {
     views: Mutex<HashMap<ViewKey, CachedView>>,
 }
 
-/// The string is the name of the cluster.
-pub(super) type ViewKey = (String, Arc<Visibility>, View);
+/// The number is the instance of the cluster.
+pub(super) type ViewKey = (u64, Arc<Visibility>, View);
 
 #[derive(Debug)]
 struct CachedView {

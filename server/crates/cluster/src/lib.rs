@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod cluster;
+mod connection_test;
 mod demand;
 mod ensemble;
 mod files;
@@ -12,7 +13,8 @@ mod replay_recorder;
 mod servers;
 pub mod zookeeper;
 
-pub use cluster::{Cluster, Services};
+pub use cluster::{Cluster, Services, set_recording_aside};
+pub use connection_test::test_connection;
 pub use demand::Demand;
 pub use ensemble::{EnsembleWatcher, HardQuota, hard_quotas};
 pub use files::{Files, FilesReader, OpenFilesError};

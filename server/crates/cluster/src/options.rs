@@ -22,6 +22,8 @@ pub struct Options {
     pub access: ConnectOptions,
     /// Copied into each revision. It also covers the password for actions.
     pub has_unencrypted_password: bool,
+    /// Copied into each revision.
+    pub read_only: bool,
     /// A request: ZooKeeper grants between `minSessionTimeout` and `maxSessionTimeout`.
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
@@ -138,6 +140,7 @@ impl Options {
                 max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
             },
             has_unencrypted_password: false,
+            read_only: false,
             session_timeout: Duration::from_secs(15),
             read_rate: ReadRate {
                 requests_per_second: NonZeroU32::MAX,

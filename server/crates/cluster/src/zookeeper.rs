@@ -10,7 +10,7 @@ mod session;
 mod srvr;
 mod write;
 
-pub use connect::{ConnectOptions, ConnectString, Credentials, TlsFiles};
+pub use connect::{ConnectOptions, ConnectString, Credentials, Pem, TlsOptions};
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;
 pub use limit::RequestLimit;

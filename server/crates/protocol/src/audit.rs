@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strum::{Display, EnumIter, EnumString, IntoStaticStr};
 
-pub use detail::{AuditDetail, AuditDetailCode};
+pub use detail::{AuditDetail, AuditDetailCode, AuditedCluster};
 pub use kind::AuditKind;
 
 use crate::fact::Statement;

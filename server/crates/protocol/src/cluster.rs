@@ -40,6 +40,8 @@ pub struct ClusterInfo {
     pub has_private_znodes: bool,
     /// Whether the console sends a password to another machine without TLS.
     pub has_unencrypted_password: bool,
+    /// Whether the settings of this cluster disable actions.
+    pub read_only: bool,
     /// Set if the console shows a data directory instead of a running cluster.
     pub files: Option<FilesInfo>,
     pub capabilities: Capabilities,

@@ -44,7 +44,7 @@ pub enum ClientFrame {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ServerFrame {
-    /// The first frame of a connection.
+    /// The first frame of a connection. It is repeated when the clusters change, followed by a snapshot of each subscription.
     Hello {
         version: String,
         /// The time of the server.

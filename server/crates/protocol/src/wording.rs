@@ -5,6 +5,7 @@
 
 mod advice;
 mod audit;
+mod connection_test;
 mod console;
 mod effect;
 mod ensemble;

@@ -95,12 +95,11 @@ pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
     }
 
     // An entry for all clusters can name a znode of any of them.
+    let all = app.clusters();
     let clusters: Vec<&str> = match entry.cluster.as_str() {
-        ALL_CLUSTERS => app
-            .config
-            .clusters
+        ALL_CLUSTERS => all
             .iter()
-            .map(|cluster| cluster.name.as_str())
+            .map(|cluster| cluster.config.name.as_str())
             .collect(),
         cluster => vec![cluster],
     };

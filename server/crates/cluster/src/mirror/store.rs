@@ -87,6 +87,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         since: now,
         environment: options.environment.clone(),
         has_unencrypted_password: options.has_unencrypted_password,
+        read_only: options.read_only,
         ..ClusterInfo::default()
     };
     let first = Revision::first(info, now).with_thresholds(options.thresholds);

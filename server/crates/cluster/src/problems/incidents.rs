@@ -445,6 +445,26 @@ impl Incidents {
         was_withheld
     }
 
+    /// Closes all incidents, and returns the resolutions that receivers still wait for.
+    pub(super) fn close_all(&mut self, now: Timestamp) -> Vec<DueAlert> {
+        let open = std::mem::take(&mut self.open).into_keys();
+        let mut due = Vec::new();
+
+        for id in open.chain(self.withheld.clone()) {
+            self.stop_withholding(id);
+            let Some(record) = self.records.get_mut(&id) else {
+                continue;
+            };
+
+            if record.until.is_none() {
+                Arc::make_mut(record).close(now);
+                self.unsaved.insert(id);
+            }
+            due.extend(record.announced.map(|_| DueAlert::resolution(record)));
+        }
+        due
+    }
+
     /// Stops the alerts of an incident until a time; `None` allows them again.
     pub(super) fn mute(&mut self, id: u64, until: Option<Timestamp>) {
         if let Some(record) = self.records.get_mut(&id) {

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{self, ClockReading};
@@ -18,7 +18,7 @@ use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{ClusterStatus, Finding, SessionId, Severity, Timestamp, ZnodePath, Zxid};
 
 use super::incident_record::IncidentRecord;
-use super::incidents::{self, Incidents};
+use super::incidents::{self, DueAlert, Incidents};
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;
 use crate::mirror::Mirror;
@@ -254,6 +254,17 @@ impl Monitor {
         } else {
             Vec::new()
         };
+        self.announce_and_save(incidents, due);
+    }
+
+    /// For a stopped cluster that does not start again. Receivers would keep its alerts open for ever. Blocks.
+    pub fn close_incidents(&self) {
+        let mut incidents = self.incidents.lock();
+        let due = incidents.close_all(self.mirror.clock().now());
+        self.announce_and_save(incidents, due);
+    }
+
+    fn announce_and_save(&self, mut incidents: MutexGuard<'_, Incidents>, due: Vec<DueAlert>) {
         if self.database.take_replaced() {
             incidents.save_all_again();
         }

@@ -4,6 +4,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use zooscope_host::secret::{Secret, read_certificates, read_private_key};
 use zooscope_protocol::ZnodePath;
@@ -15,22 +17,30 @@ use super::{KerberosLogin, Server};
 pub struct ConnectOptions {
     pub connect: ConnectString,
     /// Required if the servers use TLS.
-    pub tls: Option<TlsFiles>,
+    pub tls: Option<TlsOptions>,
     pub credentials: Option<Credentials>,
     /// The connection is closed if a reply is longer.
     pub max_reply_bytes: usize,
 }
 
-/// PEM files.
+/// The certificates of encrypted connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TlsFiles {
+pub struct TlsOptions {
     /// The CA certificates for verifying the servers.
-    pub ca: PathBuf,
+    pub ca: Pem,
     /// The console's own certificate and key, if the servers ask for one.
-    pub client_certificate: Option<(PathBuf, PathBuf)>,
+    pub client_certificate: Option<(Pem, Pem)>,
 }
 
-/// The login of a session. A TLS client certificate is in [`TlsFiles`] instead.
+/// Certificates or a private key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Pem {
+    /// It is read for each session, so it can be renewed.
+    File(PathBuf),
+    Text(Secret),
+}
+
+/// The login of a session. A TLS client certificate is in [`TlsOptions`] instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credentials {
     /// Sends user and password in plain text.
@@ -46,17 +56,46 @@ impl ConnectOptions {
     pub const DEFAULT_MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
 }
 
-impl TlsFiles {
+impl Pem {
+    fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+        let text = match self {
+            Self::File(path) => return read_certificates(path),
+            Self::Text(text) => text.expose().as_bytes(),
+        };
+
+        match CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>() {
+            Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+            _ => Err("paste a certificate in PEM format".to_owned()),
+        }
+    }
+
+    fn private_key(&self) -> Result<PrivateKeyDer<'static>, String> {
+        match self {
+            Self::File(path) => read_private_key(path),
+            Self::Text(text) => PrivateKeyDer::from_pem_slice(text.expose().as_bytes())
+                .map_err(|_| "paste an unencrypted private key in PEM format".to_owned()),
+        }
+    }
+
+    fn describe_error(&self, error: &impl fmt::Display) -> String {
+        match self {
+            Self::File(path) => format!("`{}`: {error}", path.display()),
+            Self::Text(_) => error.to_string(),
+        }
+    }
+}
+
+impl TlsOptions {
     /// Reads the files.
     ///
     /// # Errors
     /// `ca`, `certificate` or `key`, and a message, if that file is unreadable or invalid, or if others can read the key.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
         let mut roots = RootCertStore::empty();
-        for certificate in read_certificates(&self.ca).map_err(|why| ("ca", why))? {
+        for certificate in self.ca.certificates().map_err(|why| ("ca", why))? {
             roots
                 .add(certificate)
-                .map_err(|error| ("ca", format!("`{}`: {error}", self.ca.display())))?;
+                .map_err(|error| ("ca", self.ca.describe_error(&error)))?;
         }
 
         let builder = ClientConfig::builder().with_root_certificates(roots);
@@ -64,12 +103,14 @@ impl TlsFiles {
             return Ok(Arc::new(builder.with_no_client_auth()));
         };
 
-        let chain = read_certificates(certificate).map_err(|why| ("certificate", why))?;
-        let private_key = read_private_key(key).map_err(|why| ("key", why))?;
+        let chain = certificate
+            .certificates()
+            .map_err(|why| ("certificate", why))?;
+        let private_key = key.private_key().map_err(|why| ("key", why))?;
         let config = builder.with_client_auth_cert(chain, private_key);
         config
             .map(Arc::new)
-            .map_err(|error| ("key", format!("`{}`: {error}", key.display())))
+            .map_err(|error| ("key", key.describe_error(&error)))
     }
 }
 
@@ -78,6 +119,7 @@ impl TlsFiles {
 pub struct ConnectString {
     servers: Vec<Server>,
     chroot: ZnodePath,
+    pub(super) allows_link_local: bool,
 }
 
 impl ConnectString {
@@ -109,7 +151,47 @@ impl ConnectString {
             .split(',')
             .map(|server| Server::parse(server, Self::DEFAULT_PORT))
             .collect::<Result<_, _>>()?;
-        Ok(Self { servers, chroot })
+        Ok(Self {
+            servers,
+            chroot,
+            allows_link_local: true,
+        })
+    }
+
+    /// Sessions then refuse link-local addresses, at which clouds serve the credentials of a machine. Each connection checks the
+    /// addresses that it uses, so a later change in DNS does not get around it.
+    #[must_use]
+    pub fn without_link_local(self) -> Self {
+        Self {
+            allows_link_local: false,
+            ..self
+        }
+    }
+
+    /// As if each server were preceded by `tcp+tls://`.
+    #[must_use]
+    pub fn with_tls(mut self) -> Self {
+        for server in &mut self.servers {
+            server.tls = true;
+        }
+        self
+    }
+
+    pub(crate) fn with_only(&self, server: &Server) -> Self {
+        Self {
+            servers: vec![server.clone()],
+            ..self.clone()
+        }
+    }
+
+    /// Whether both have the same chroot and a server in common.
+    pub fn names_same_tree(&self, other: &Self) -> bool {
+        let is_shared = |own: &Server| {
+            other.servers().any(|server| {
+                server.host.eq_ignore_ascii_case(&own.host) && server.port == own.port
+            })
+        };
+        self.chroot == other.chroot && self.servers().any(is_shared)
     }
 
     /// The path that the console uses as `/`.

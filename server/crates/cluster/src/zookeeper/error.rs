@@ -2,6 +2,7 @@
 
 use zookeeper_client as zk;
 use zooscope_protocol::RefusalCode;
+use zooscope_protocol::connection_test::ConnectCause;
 
 /// Why a request failed. The sentences start in lower case and have no full stop.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -191,6 +192,16 @@ impl Error {
                 Self::TooLarge(_) => RefusalCode::DataTooLarge,
                 _ => RefusalCode::NotAllowed,
             },
+        }
+    }
+
+    pub(crate) fn connect_cause(&self) -> ConnectCause {
+        match self {
+            Self::LoginRequired => ConnectCause::LoginRequired,
+            Self::AuthFailed => ConnectCause::LoginRefused,
+            Self::DigestMd5Disabled => ConnectCause::SaslDisabled,
+            Self::NoAnswer => ConnectCause::Silent,
+            _ => ConnectCause::SessionFailed,
         }
     }
 

@@ -30,6 +30,7 @@ use tokio_util::either::Either;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_host::error_chain;
 use zooscope_protocol::Zxid;
+use zooscope_protocol::connection_test::ConnectCause;
 
 use self::handshake::ConnectFailure;
 use self::replies::{PendingReads, mark_null_data};
@@ -48,7 +49,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// An event contains one path, and ZooKeeper limits requests to 1 MiB.
 const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
 /// The four-letter words that are forwarded. The client sends `isro` to find a server that accepts writes.
-const WORDS: [&[u8; 4]; 2] = [b"isro", b"srvr"];
+const WORDS: [&[u8; 4]; 3] = [b"cons", b"isro", b"srvr"];
 /// The xid of watch events (`ClientCnxn.NOTIFICATION_XID`).
 const EVENT_XID: [u8; 4] = (-1_i32).to_be_bytes();
 /// The type of the events that only child watches get (`EventType.NodeChildrenChanged`).
@@ -67,6 +68,7 @@ pub(super) struct Relay {
 struct Upstream {
     server: Server,
     tls: Option<TlsConnector>,
+    allows_link_local: bool,
     kerberos: Option<KerberosLogin>,
     max_reply_bytes: usize,
     state: Arc<RelayState>,
@@ -77,6 +79,8 @@ pub(super) struct RelayState {
     pub(super) backlog: EventBacklog,
     /// For the address of a server, why its last attempt to open a session failed.
     connect_failures: Mutex<BTreeMap<String, String>>,
+    /// That of the newest failure, without any text of the server.
+    pub(super) last_cause: Mutex<Option<ConnectCause>>,
     /// The server of the newest connection.
     pub(super) server: Mutex<Option<Server>>,
     /// The number of replies, and so of this session's requests.
@@ -118,6 +122,7 @@ impl Relay {
             let upstream = Upstream {
                 server: server.clone(),
                 tls: tls.clone().filter(|_| server.tls),
+                allows_link_local: options.connect.allows_link_local,
                 kerberos: match &options.credentials {
                     Some(Credentials::Kerberos(login)) => Some(login.clone()),
                     _ => None,
@@ -148,11 +153,7 @@ impl Relay {
             .zip(&self.addresses)
             .find(|(server, _)| **server == connected)?;
 
-        Some(Server {
-            host: address.ip().to_string(),
-            port: address.port(),
-            tls: false,
-        })
+        Some(Server::at(*address))
     }
 }
 
@@ -232,6 +233,7 @@ impl Upstream {
     }
 
     fn record_failure(&self, failure: &ConnectFailure) {
+        *self.state.last_cause.lock() = Some(failure.cause());
         self.state
             .connect_failures
             .lock()

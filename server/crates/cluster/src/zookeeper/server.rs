@@ -1,9 +1,14 @@
 //! The address of one server.
 
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 use std::{fmt, io};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Take};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The client port of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +26,23 @@ impl Server {
             format!("[{}]", self.host)
         } else {
             self.host.clone()
+        }
+    }
+
+    /// A port without TLS.
+    pub(super) fn at(address: SocketAddr) -> Self {
+        Self {
+            host: address.ip().to_string(),
+            port: address.port(),
+            tls: false,
+        }
+    }
+
+    /// `false` also if its name cannot be resolved now.
+    pub async fn has_link_local_address(&self) -> bool {
+        match timeout(LOOKUP_TIMEOUT, lookup_host((self.host.as_str(), self.port))).await {
+            Ok(Ok(mut addresses)) => addresses.any(|address| is_link_local(&address)),
+            _ => false,
         }
     }
 
@@ -75,6 +97,13 @@ impl Server {
             }),
             _ => Err(format!("`{text}` has no port from 1 to 65535")),
         }
+    }
+}
+
+pub(super) fn is_link_local(address: &SocketAddr) -> bool {
+    match address.ip().to_canonical() {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
     }
 }
 

@@ -9,11 +9,12 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::timeout;
 use zookeeper_client as zk;
 use zooscope_protocol::action::CreateMode;
+use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::connect::{ConnectOptions, Credentials};
 use super::relay::{NULL_DATA, Relay, RelayState};
-use super::srvr::{count_requests, identify};
+use super::srvr::{ask, count_requests, identify};
 use super::{Error, Reaction, RequestLimit, Server, ServerKind, ServerSoftware, Write};
 
 /// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
@@ -169,6 +170,29 @@ impl SessionHandle {
         Self::open_for(Purpose::Writing, options, session_timeout).await
     }
 
+    /// Like [`Self::open`], for one server. It gives up after `limit`, and its error has no text of the server.
+    pub(crate) async fn probe(
+        options: &ConnectOptions,
+        limit: Duration,
+    ) -> Result<Self, ConnectCause> {
+        let relay = Relay::start(options).await;
+        let relay = relay.map_err(|_| ConnectCause::SessionFailed)?;
+        let state = relay.state.clone();
+
+        match timeout(
+            limit,
+            Self::open_through(relay, Purpose::Reading, options, limit),
+        )
+        .await
+        {
+            Ok(Ok(session)) => Ok(session),
+            Ok(Err(Error::Connect(_))) | Err(_) => {
+                Err(state.last_cause.lock().unwrap_or(ConnectCause::Silent))
+            }
+            Ok(Err(error)) => Err(error.connect_cause()),
+        }
+    }
+
     async fn open_for(
         purpose: Purpose,
         options: &ConnectOptions,
@@ -177,7 +201,15 @@ impl SessionHandle {
         let relay = Relay::start(options)
             .await
             .map_err(|error| Error::Connect(error.to_string()))?;
+        Self::open_through(relay, purpose, options, session_timeout).await
+    }
 
+    async fn open_through(
+        relay: Relay,
+        purpose: Purpose,
+        options: &ConnectOptions,
+        session_timeout: Duration,
+    ) -> Result<Self, Error> {
         let mut connector = zk::Client::connector()
             .with_session_timeout(session_timeout)
             .with_readonly(purpose == Purpose::Reading)
@@ -248,6 +280,11 @@ impl SessionHandle {
     /// The server of the connect string that it uses.
     pub(crate) fn server(&self) -> Option<Server> {
         self.relay.state.server.lock().clone()
+    }
+
+    /// The start of its server's answer to one of the four-letter words that the relay forwards.
+    pub(crate) async fn ask_server(&self, word: &str) -> Option<String> {
+        ask(&self.relay.local_server(&self.options)?, word).await
     }
 
     pub(crate) fn timeout(&self) -> Duration {

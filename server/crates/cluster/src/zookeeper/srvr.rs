@@ -41,7 +41,7 @@ pub(crate) enum ServerKind {
 }
 
 pub(super) async fn identify(server: &Server) -> ServerSoftware {
-    query(server, IDENTIFY_TIMEOUT)
+    ask(server, "srvr")
         .await
         .as_deref()
         .and_then(parse_software)
@@ -51,10 +51,14 @@ pub(super) async fn identify(server: &Server) -> ServerSoftware {
 /// The number of requests that this server has received, plus the number of transactions of the ensemble: `srvr` does not count
 /// the writes that other servers forward.
 pub(super) async fn count_requests(server: &Server) -> Option<i64> {
-    parse_requests(&query(server, COUNT_TIMEOUT).await?)
+    parse_requests(&query(server, "srvr", COUNT_TIMEOUT).await?)
 }
 
-async fn query(server: &Server, limit: Duration) -> Option<String> {
+pub(super) async fn ask(server: &Server, word: &str) -> Option<String> {
+    query(server, word, IDENTIFY_TIMEOUT).await
+}
+
+async fn query(server: &Server, word: &str, limit: Duration) -> Option<String> {
     if server.tls {
         return None;
     }
@@ -62,7 +66,7 @@ async fn query(server: &Server, limit: Duration) -> Option<String> {
     let mut answer = String::new();
     let read = async {
         server
-            .send_word("srvr", MAX_ANSWER_BYTES)
+            .send_word(word, MAX_ANSWER_BYTES)
             .await?
             .read_to_string(&mut answer)
             .await

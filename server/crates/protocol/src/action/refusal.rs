@@ -39,6 +39,7 @@ macro_rules! reasons {
 mod access;
 mod acl;
 mod batch;
+mod cluster;
 mod code;
 mod dead_letter;
 mod execution;
@@ -59,6 +60,7 @@ mod znode;
 pub use access::{AccessRefusal, AccessRefusalKind};
 pub use acl::{AclRefusal, AclRefusalKind};
 pub use batch::{BatchRefusal, BatchRefusalKind};
+pub use cluster::{ClusterRefusal, ClusterRefusalKind};
 pub use code::RefusalCode;
 pub use dead_letter::{DeadLetterRefusal, DeadLetterRefusalKind};
 pub use execution::{ExecutionRefusal, ExecutionRefusalKind};
@@ -124,6 +126,7 @@ reason_groups!(
     Acl(AclRefusal),
     Batch(BatchRefusal),
     Request(RequestRefusal),
+    Cluster(ClusterRefusal),
     Stream(StreamRefusal),
     Read(ReadRefusal),
     File(FileRefusal),

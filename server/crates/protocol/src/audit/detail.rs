@@ -110,6 +110,19 @@ fact!(
         RecipeDeleted {
             name: Verbatim,
         },
+        ClusterTested {
+            cluster: AuditedCluster,
+        },
+        ClusterAdded {
+            cluster: AuditedCluster,
+        },
+        /// `cluster` has the new settings.
+        ClusterChanged {
+            cluster: AuditedCluster,
+        },
+        ClusterRemoved {
+            cluster: AuditedCluster,
+        },
         /// `hash` identifies the content of the configuration.
         ConfigurationReloaded {
             hash: Verbatim,
@@ -144,5 +157,17 @@ fact!(
         },
         /// Another version has written the entry. Only its sentence is known.
         Unrecognized,
+    }
+);
+
+fact!(
+    /// The settings of a cluster that matter for its security.
+    pub struct AuditedCluster {
+        pub name: Verbatim,
+        pub connect: Verbatim,
+        pub user: Option<Verbatim>,
+        pub has_unencrypted_password: bool,
+        pub production: bool,
+        pub read_only: bool,
     }
 );

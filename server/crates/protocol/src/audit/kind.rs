@@ -43,6 +43,8 @@ pub enum AuditKind {
     Export,
     /// A recipe was saved, changed or deleted.
     Recipe,
+    /// A cluster was tested, added, changed or removed.
+    Cluster,
     /// The configuration was reloaded.
     Configuration,
     /// A user signed in, signed out, or authenticated again.

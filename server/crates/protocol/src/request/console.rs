@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Request;
 use crate::api::{ClusterBody, LoginMethod, RecipesBody, SignInSession, UserBody};
+use crate::cluster_settings::ClusterList;
 use crate::finding::{Explanation, FindingCode};
 use crate::invitation::Invitation;
 
@@ -15,6 +16,16 @@ pub struct ClustersRequest {}
 impl Request for ClustersRequest {
     const PATH: &str = "/clusters";
     type Answer = Vec<ClusterBody>;
+}
+
+/// The settings of all clusters, without secrets. Only for administrators.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ClusterSettingsRequest {}
+
+impl Request for ClusterSettingsRequest {
+    const PATH: &str = "/cluster-settings";
+    type Answer = ClusterList;
 }
 
 /// The built-in and the declared recipes.

@@ -1,7 +1,7 @@
 //! The details of audit entries. Like refusals, they are clauses in lower case without a full stop.
 
 use super::Wording;
-use crate::audit::AuditDetail;
+use crate::audit::{AuditDetail, AuditedCluster};
 use crate::fact::Verbatim;
 
 impl Wording for AuditDetail {
@@ -106,6 +106,10 @@ impl Wording for AuditDetail {
             Self::RecipeSaved { name, toml } => recipe("save", name, toml),
             Self::RecipeChanged { name, toml } => recipe("change", name, toml),
             Self::RecipeDeleted { name } => format!("delete the recipe `{}`", name.text()),
+            Self::ClusterTested { cluster } => cluster_change("test", cluster),
+            Self::ClusterAdded { cluster } => cluster_change("add", cluster),
+            Self::ClusterChanged { cluster } => cluster_change("change", cluster),
+            Self::ClusterRemoved { cluster } => cluster_change("remove", cluster),
             Self::ConfigurationReloaded { hash } => reload(hash),
             Self::SignedIn { mode } => format!("signed in ({mode})"),
             Self::AuthenticatedAgain => "authenticated again".to_owned(),
@@ -155,9 +159,32 @@ fn recipe(verb: &str, name: &Verbatim, toml: &Verbatim) -> String {
     format!("{verb} the recipe `{}`:\n{}", name.text(), toml.text())
 }
 
+fn cluster_change(verb: &str, cluster: &AuditedCluster) -> String {
+    let change = format!(
+        "{verb} the cluster `{}` at {}",
+        cluster.name.text(),
+        cluster.connect.text()
+    );
+    let user = cluster
+        .user
+        .as_ref()
+        .map(|user| format!("as {}", user.text()));
+
+    let parts = [
+        Some(change.as_str()),
+        user.as_deref(),
+        cluster
+            .has_unencrypted_password
+            .then_some("with an unencrypted password"),
+        cluster.production.then_some("production"),
+        cluster.read_only.then_some("read-only"),
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join(", ")
+}
+
 fn reload(hash: &Verbatim) -> String {
     format!(
-        "reload users, tokens, roles and rules from the configuration {}",
+        "reload clusters, users, tokens, roles and rules from the configuration {}",
         hash.text()
     )
 }

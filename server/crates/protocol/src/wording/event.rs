@@ -161,6 +161,7 @@ fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
         | AuditKind::Invitation
         | AuditKind::Recipe
         | AuditKind::Configuration
+        | AuditKind::Cluster
         | AuditKind::Login
         | AuditKind::Logout
         | AuditKind::SignOut

@@ -3,6 +3,7 @@
 mod access;
 mod acl;
 mod batch;
+mod cluster;
 mod dead_letter;
 mod execution;
 mod file;

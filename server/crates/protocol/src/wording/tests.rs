@@ -10,6 +10,7 @@ use crate::{SessionId, ZnodePath};
 
 mod advice;
 mod audit;
+mod cluster;
 mod console;
 mod effect;
 mod event;

@@ -13,10 +13,12 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 use tokio_util::either::Either;
+use zooscope_protocol::connection_test::ConnectCause;
 
 use super::{ServerStream, Upstream, read_frame, sasl, write_frame};
 use crate::zookeeper::Server;
 use crate::zookeeper::kerberos::LoginError;
+use crate::zookeeper::server::is_link_local;
 
 /// Long enough for one lost packet, and short enough to report a wrong address quickly.
 const TCP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -36,6 +38,8 @@ pub(super) enum ConnectFailure {
     LookupTimeout,
     #[error("the host name cannot be resolved ({0})")]
     UnknownHost(io::Error),
+    #[error("the address is link-local; only the configuration can name such a server")]
+    LinkLocal,
     #[error("the connection was refused; check that ZooKeeper runs there")]
     Refused,
     #[error("the connection timed out; check the address and the firewall")]
@@ -76,6 +80,29 @@ pub(super) enum ConnectFailure {
     Kerberos(#[from] LoginError),
 }
 
+impl ConnectFailure {
+    pub(super) fn cause(&self) -> ConnectCause {
+        match self {
+            Self::LookupTimeout | Self::UnknownHost(_) => ConnectCause::UnknownHost,
+            Self::LinkLocal => ConnectCause::LinkLocal,
+            Self::Refused => ConnectCause::Refused,
+            Self::Timeout | Self::Unreachable(_) => ConnectCause::Unreachable,
+            Self::InvalidServerName | Self::UntrustedCertificate(_) => {
+                ConnectCause::UntrustedCertificate
+            }
+            Self::NoTls(_) => ConnectCause::NoTls,
+            Self::ClosedAfterTls => ConnectCause::ClosedAfterTls,
+            Self::TlsRequired => ConnectCause::TlsRequired,
+            Self::Silent => ConnectCause::Silent,
+            Self::NotZooKeeper => ConnectCause::NotZookeeper,
+            Self::NotServing | Self::ReadOnly => ConnectCause::NoQuorum,
+            Self::SessionRefused => ConnectCause::SessionFailed,
+            Self::Closed => ConnectCause::Closed,
+            Self::Kerberos(_) => ConnectCause::LoginRefused,
+        }
+    }
+}
+
 impl Upstream {
     /// Sends the client's `ConnectRequest` and logs in with Kerberos, if configured. Returns the connection and the `ConnectResponse`.
     ///
@@ -109,6 +136,12 @@ impl Upstream {
         server: &mut ServerStream,
         request: &[u8],
     ) -> Result<Vec<u8>, ConnectFailure> {
+        // Probes go to this address, because the name could resolve to another one next time.
+        let plain_peer = match server {
+            Either::Left(stream) => stream.peer_addr().ok(),
+            Either::Right(_) => None,
+        };
+
         let response = async {
             write_frame(server, request).await?;
             read_frame(server, MAX_RESPONSE_BYTES).await
@@ -124,7 +157,10 @@ impl Upstream {
         };
 
         self.record_failure(&failure);
-        Err(diagnose(&self.server).await.unwrap_or(failure))
+        match plain_peer {
+            Some(peer) => Err(diagnose(&Server::at(peer)).await.unwrap_or(failure)),
+            None => Err(failure),
+        }
     }
 
     /// Connects with TCP and, if configured, TLS. `on_step` gets the failure that would explain a timeout from then on.
@@ -138,6 +174,9 @@ impl Upstream {
             .await
             .map_err(ConnectFailure::UnknownHost)?;
         let addresses: Vec<SocketAddr> = addresses.collect();
+        if !self.allows_link_local && addresses.iter().any(is_link_local) {
+            return Err(ConnectFailure::LinkLocal);
+        }
 
         on_step(&ConnectFailure::Timeout);
         let stream = timeout(TCP_TIMEOUT, TcpStream::connect(addresses.as_slice())).await;
@@ -173,10 +212,6 @@ impl Upstream {
 
 /// ZooKeeper refuses a session by closing the connection, whatever the reason is. Probes tell the reasons apart.
 async fn diagnose(server: &Server) -> Option<ConnectFailure> {
-    if server.tls {
-        return None;
-    }
-
     let mut status = String::new();
     let query = async {
         server

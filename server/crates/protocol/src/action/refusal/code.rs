@@ -126,6 +126,10 @@ pub enum RefusalCode {
     QuotaExceeded,
     /// ZooKeeper requires credentials, or has refused those of the console.
     ZookeeperLogin,
+    /// The settings of a cluster are invalid. The detail names the field.
+    BadCluster,
+    /// A cluster of this name exists already.
+    ClusterExists,
 }
 
 nothing_to_redact!(RefusalCode);

@@ -1,12 +1,13 @@
 use super::{assert_sentences, client, path};
 use crate::action::refusal::ExecutionRefusal;
 use crate::audit::AuditDetail::{self, *};
+use crate::audit::AuditedCluster;
 use crate::fact::Verbatim;
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
 
 #[test]
 fn details_of_audit_entries() {
-    let examples = [actions(), approvals(), settings(), sign_ins()];
+    let examples = [actions(), approvals(), settings(), clusters(), sign_ins()];
     assert_sentences("audit_details", examples.concat());
 }
 
@@ -136,6 +137,31 @@ fn settings() -> Vec<AuditDetail> {
             file: text("audit-120.db"),
         },
         Unrecognized,
+    ]
+}
+
+fn clusters() -> Vec<AuditDetail> {
+    let plain = || AuditedCluster {
+        name: text("prod"),
+        connect: text("zk1:2181/app"),
+        user: None,
+        has_unencrypted_password: false,
+        production: false,
+        read_only: false,
+    };
+    let changed = AuditedCluster {
+        user: Some(text("console")),
+        has_unencrypted_password: true,
+        production: true,
+        read_only: true,
+        ..plain()
+    };
+
+    vec![
+        ClusterTested { cluster: plain() },
+        ClusterAdded { cluster: plain() },
+        ClusterChanged { cluster: changed },
+        ClusterRemoved { cluster: plain() },
     ]
 }
 

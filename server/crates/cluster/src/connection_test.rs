@@ -1,0 +1,276 @@
+//! Tries the settings of a cluster: opens a session on each server, and mirrors the tree for a few seconds. It only reads.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use zooscope_host::clock::Clock;
+use zooscope_model::Revision;
+use zooscope_model::views::Query as _;
+use zooscope_protocol::connection_test::{ConnectCause, ConnectionCheck};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::{OverviewQuery, ProgramsQuery};
+use zooscope_protocol::{AclEntry, ClusterStatus, ZnodePath};
+
+use crate::demand::Demand;
+use crate::mirror;
+use crate::options::Options;
+use crate::zookeeper::{
+    ConnectOptions, ConnectionState, Credentials, Error, Server, SessionHandle,
+};
+
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+/// For the first request, and for the scan.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_SAMPLED_ACLS: usize = 200;
+const MAX_PROGRAMS: usize = 20;
+const READ_PERMISSION: u32 = 1;
+
+/// A server that has opened a session.
+struct Probe {
+    server: Server,
+    session: SessionHandle,
+    round_trip: Duration,
+    is_leader: bool,
+    /// Why the root cannot be read.
+    root_failure: Option<ConnectionCheck>,
+}
+
+/// Takes at most 25 s. `digest_id` is the id that the digest password has in ACLs.
+pub async fn test_connection(
+    mut options: Options,
+    digest_id: Option<&str>,
+    clock: Clock,
+) -> Vec<ConnectionCheck> {
+    let (probes, mut checks) = probe_servers(&options.access).await;
+    let Some(nearest) = probes.first() else {
+        return checks;
+    };
+
+    checks.extend(
+        options
+            .access
+            .tls
+            .is_some()
+            .then_some(ConnectionCheck::Encrypted),
+    );
+    checks.extend(
+        options
+            .has_unencrypted_password
+            .then_some(ConnectionCheck::PasswordUnencrypted),
+    );
+    if let Some(failure) = &nearest.root_failure {
+        checks.push(failure.clone());
+        return checks;
+    }
+
+    options.access.connect = options.access.connect.with_only(&nearest.server);
+    options.read_rate.is_adaptive = false;
+    let options = Arc::new(options);
+
+    let (login, revision, clients) = tokio::join!(
+        check_login(&nearest.session, &options.access, digest_id),
+        scan(options.clone(), clock),
+        nearest.session.ask_server("cons"),
+    );
+
+    let lacks_clients = clients.is_some_and(|answer| answer.contains("not in the whitelist"));
+    checks.extend(login);
+    checks.push(describe_tree(&revision));
+    checks.extend(
+        revision
+            .info
+            .has_private_znodes
+            .then_some(ConnectionCheck::PrivateZnodes),
+    );
+    checks.extend(lacks_clients.then_some(ConnectionCheck::ClientsUnknown));
+    checks
+}
+
+/// The nearest server is first.
+async fn probe_servers(access: &ConnectOptions) -> (Vec<Probe>, Vec<ConnectionCheck>) {
+    let results = join_all(access.connect.servers().map(|server| probe(access, server))).await;
+
+    let mut probes = Vec::new();
+    let mut failures = BTreeMap::<ConnectCause, Vec<Verbatim>>::new();
+    for (server, result) in access.connect.servers().zip(results) {
+        match result {
+            Ok(probe) => probes.push(probe),
+            Err(cause) => failures
+                .entry(cause)
+                .or_default()
+                .push(Verbatim::new(server.to_string())),
+        }
+    }
+    probes.sort_by_key(|probe| probe.round_trip);
+
+    let leader = probes.iter().find(|probe| probe.is_leader);
+    let answering = probes
+        .first()
+        .map(|nearest| ConnectionCheck::ServersAnswer {
+            count: probes.len() as u32,
+            total: access.connect.servers().len() as u32,
+            version: version_numbers(&nearest.session),
+            round_trip_ms: nearest.round_trip.as_millis().max(1) as u64,
+            leader: leader.map(|leader| Verbatim::new(leader.server.to_string())),
+        });
+
+    let is_fatal = probes.is_empty();
+    let failing = failures
+        .into_iter()
+        .map(|(cause, servers)| ConnectionCheck::ServersFail {
+            servers,
+            cause,
+            is_fatal,
+        });
+    (probes, answering.into_iter().chain(failing).collect())
+}
+
+async fn probe(access: &ConnectOptions, server: &Server) -> Result<Probe, ConnectCause> {
+    let access = ConnectOptions {
+        connect: access.connect.with_only(server),
+        ..access.clone()
+    };
+    let session = SessionHandle::probe(&access, SESSION_TIMEOUT).await?;
+    if session.connection_state() == ConnectionState::ReadOnly {
+        return Err(ConnectCause::NoQuorum);
+    }
+
+    let started = Instant::now();
+    let root = timeout(READ_TIMEOUT, session.data(&ZnodePath::root())).await;
+    let round_trip = started.elapsed();
+
+    let chroot = Verbatim::new(session.chroot().as_str());
+    let root_failure = match root.unwrap_or(Err(Error::NoAnswer)) {
+        Ok(_) => None,
+        Err(Error::NoNode) => Some(ConnectionCheck::ChrootMissing { chroot }),
+        Err(Error::NoAuth) => Some(ConnectionCheck::ChrootUnreadable { chroot }),
+        Err(error) => return Err(error.connect_cause()),
+    };
+
+    let status = session.ask_server("srvr").await.unwrap_or_default();
+    Ok(Probe {
+        server: server.clone(),
+        session,
+        round_trip,
+        is_leader: status.contains("Mode: leader"),
+        root_failure,
+    })
+}
+
+fn version_numbers(session: &SessionHandle) -> Vec<u32> {
+    let version = session.software().version.as_deref().unwrap_or_default();
+    let numbers = version.split('.').map_while(|part| part.parse::<u8>().ok());
+    numbers.take(3).map(u32::from).collect()
+}
+
+async fn check_login(
+    session: &SessionHandle,
+    access: &ConnectOptions,
+    digest_id: Option<&str>,
+) -> Option<ConnectionCheck> {
+    match access.credentials.as_ref()? {
+        Credentials::DigestMd5 { user, .. } => Some(ConnectionCheck::SaslAccepted {
+            user: Verbatim::new(user),
+        }),
+        Credentials::Digest { user, .. } => {
+            let found = timeout(READ_TIMEOUT, find_matching_acl(session, digest_id?)).await;
+            Some(match found {
+                Ok(true) => ConnectionCheck::DigestConfirmed {
+                    user: Verbatim::new(user),
+                },
+                _ => ConnectionCheck::DigestUnconfirmed,
+            })
+        }
+        Credentials::Kerberos(_) => None,
+    }
+}
+
+/// ZooKeeper accepts any digest password, so only an ACL can confirm one. The search is breadth-first.
+async fn find_matching_acl(session: &SessionHandle, digest_id: &str) -> bool {
+    let mut pending = VecDeque::from([ZnodePath::root()]);
+    let mut budget = MAX_SAMPLED_ACLS;
+
+    while let Some(path) = pending.pop_front() {
+        let Ok((acl, stat)) = session.acl_and_stat(&path).await else {
+            continue;
+        };
+        if proves_password(&acl, digest_id) {
+            return true;
+        }
+
+        if budget > 0 && stat.num_children > 0 {
+            // One large directory must not use up the budget.
+            let mut names = session.children(&path).await.unwrap_or_default();
+            names.truncate(budget.div_ceil(2));
+            budget -= names.len();
+            pending.extend(names.iter().filter_map(|name| path.child(name).ok()));
+        }
+    }
+    false
+}
+
+/// A session with READ but without ADMIN sees `x` instead of each hash. Then the proof is that only passwords give READ.
+fn proves_password(acl: &[AclEntry], digest_id: &str) -> bool {
+    let is_digest = |entry: &AclEntry| entry.scheme == "digest";
+    if acl
+        .iter()
+        .any(|entry| is_digest(entry) && entry.id == digest_id)
+    {
+        return true;
+    }
+
+    let user = digest_id.split(':').next();
+    let mut readers = acl
+        .iter()
+        .filter(|entry| entry.permissions & READ_PERMISSION != 0);
+    readers.clone().all(is_digest) && readers.any(|entry| entry.id.strip_suffix(":x") == user)
+}
+
+async fn scan(options: Arc<Options>, clock: Clock) -> Arc<Revision> {
+    let (writer, mirror) = mirror::create(&options, clock);
+    let (_reporter, reports) = watch::channel(Arc::default());
+
+    let stop = CancellationToken::new();
+    let _stop_on_drop = stop.clone().drop_guard();
+    tokio::spawn(mirror::follow(
+        options,
+        writer,
+        Demand::default(),
+        reports,
+        stop,
+    ));
+
+    mirror
+        .wait_for(READ_TIMEOUT, |revision| {
+            revision.info.status == ClusterStatus::Live
+        })
+        .await
+}
+
+fn describe_tree(revision: &Revision) -> ConnectionCheck {
+    let znodes = revision.info.znodes;
+    if revision.info.status != ClusterStatus::Live {
+        return ConnectionCheck::TreePartlyRead { znodes };
+    }
+
+    let overview = OverviewQuery.answer(revision, &Unrestricted);
+    let programs = ProgramsQuery {
+        text: "",
+        limit: MAX_PROGRAMS,
+    };
+    let programs = programs.answer(revision, &Unrestricted).items.into_iter();
+    let names: BTreeSet<String> = programs.filter_map(|program| program.name).collect();
+
+    ConnectionCheck::TreeRead {
+        znodes,
+        locks: overview.locks,
+        queues: overview.queues,
+        programs: names.into_iter().map(Verbatim::new).collect(),
+    }
+}

@@ -1,0 +1,25 @@
+//! Why a cluster cannot be added, changed, removed or tested.
+
+use crate::fact::Verbatim;
+
+reasons!(
+    #[code(ClusterRefusalKind)]
+    /// Why a cluster cannot be added, changed, removed or tested, or why its settings refuse an action.
+    pub enum ClusterRefusal {
+        EditingSwitchedOff => NotAllowed,
+        EditingEscapesRules => NotAllowed,
+        ClusterInConfiguration => NotAllowed,
+        ClusterNameTaken => ClusterExists,
+        ClusterRenamed => BadCluster,
+        InvalidCluster { field: Verbatim, error: Verbatim } => BadCluster,
+        LinkLocalServer { server: Verbatim } => BadCluster,
+        PasswordNeedsConsent { server: Verbatim } => BadCluster,
+        PasswordMissing => BadCluster,
+        PrivateKeyMissing => BadCluster,
+        TooManyClusters { max: u32 } => TooMany,
+        TooManyConnectionTests => TooMany,
+        ClusterInUse { cluster: Verbatim } => Running,
+        ClustersChanged => Busy,
+        ClusterIsReadOnly => ReadOnly,
+    }
+);

@@ -1,0 +1,137 @@
+//! The result of a connection test. It has numbers, codes and the caller's own input, but no text that a server has sent.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Severity;
+use crate::fact::{Statement, Verbatim, fact};
+
+/// The answer to `POST /connection-tests`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ConnectionTest {
+    pub checks: Vec<CheckResult>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CheckResult {
+    /// `None` if the check has passed. With `critical`, the console cannot show the cluster.
+    pub severity: Option<Severity>,
+    pub title: String,
+    pub detail: Statement<ConnectionCheck>,
+}
+
+fact!(
+    #[code(ConnectionCheckCode)]
+    /// One observation of a connection test.
+    pub enum ConnectionCheck {
+        /// `count` of `total` servers have opened a session. `version` is empty if they don't report it.
+        ServersAnswer {
+            count: u32,
+            total: u32,
+            version: Vec<u32>,
+            round_trip_ms: u64,
+            leader: Option<Verbatim>,
+        },
+        /// `is_fatal` if no other server has opened a session.
+        ServersFail {
+            servers: Vec<Verbatim>,
+            cause: ConnectCause,
+            is_fatal: bool,
+        },
+        Encrypted,
+        PasswordUnencrypted,
+        SaslAccepted {
+            user: Verbatim,
+        },
+        /// An ACL matches the password.
+        DigestConfirmed {
+            user: Verbatim,
+        },
+        DigestUnconfirmed,
+        ChrootMissing {
+            chroot: Verbatim,
+        },
+        ChrootUnreadable {
+            chroot: Verbatim,
+        },
+        /// `programs` has the console's own names for known programs.
+        TreeRead {
+            znodes: u64,
+            locks: u32,
+            queues: u32,
+            programs: Vec<Verbatim>,
+        },
+        /// The tree was not read within the time of a test.
+        TreePartlyRead {
+            znodes: u64,
+        },
+        PrivateZnodes,
+        /// The four-letter word `cons` is not in the whitelist.
+        ClientsUnknown,
+    }
+);
+
+fact!(
+    /// Why a server gives the console no session.
+    #[derive(Copy, PartialOrd, Ord, strum::EnumIter)]
+    pub enum ConnectCause {
+        UnknownHost,
+        LinkLocal,
+        Refused,
+        Unreachable,
+        UntrustedCertificate,
+        NoTls,
+        ClosedAfterTls,
+        TlsRequired,
+        Silent,
+        NotZookeeper,
+        NoQuorum,
+        Closed,
+        LoginRequired,
+        LoginRefused,
+        SaslDisabled,
+        SessionFailed,
+    }
+);
+
+impl ConnectionTest {
+    /// `None` if all checks have passed.
+    pub fn worst(&self) -> Option<Severity> {
+        self.checks.iter().filter_map(|check| check.severity).max()
+    }
+}
+
+impl ConnectionCheck {
+    /// `None` if the check has passed.
+    pub fn severity(&self) -> Option<Severity> {
+        match self {
+            Self::ServersAnswer { .. }
+            | Self::Encrypted
+            | Self::SaslAccepted { .. }
+            | Self::DigestConfirmed { .. }
+            | Self::TreeRead { .. } => None,
+            Self::TreePartlyRead { .. } | Self::ClientsUnknown => Some(Severity::Info),
+            Self::ServersFail {
+                is_fatal: false, ..
+            }
+            | Self::PasswordUnencrypted
+            | Self::DigestUnconfirmed
+            | Self::PrivateZnodes => Some(Severity::Warn),
+            Self::ServersFail { is_fatal: true, .. }
+            | Self::ChrootMissing { .. }
+            | Self::ChrootUnreadable { .. } => Some(Severity::Critical),
+        }
+    }
+}
+
+#[cfg(feature = "facts")]
+impl From<ConnectionCheck> for CheckResult {
+    fn from(check: ConnectionCheck) -> Self {
+        Self {
+            severity: check.severity(),
+            title: check.title(),
+            detail: check.into(),
+        }
+    }
+}

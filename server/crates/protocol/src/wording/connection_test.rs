@@ -1,0 +1,104 @@
+//! The checks of a connection test. Their cures name the fields of the form.
+
+use super::{Wording, counted};
+use crate::connection_test::{ConnectCause, ConnectionCheck};
+use crate::fact::Verbatim;
+use crate::notice;
+
+impl ConnectionCheck {
+    /// The headline above its sentence.
+    #[rustfmt::skip]
+    pub fn title(&self) -> String {
+        match self {
+            Self::ServersAnswer { total: 1, .. } => "The server answers".into(),
+            Self::ServersAnswer { count, total, .. } => format!("{count} of {total} servers answer"),
+            Self::ServersFail { servers, .. } => format!("No session with {}", list(servers)),
+            Self::Encrypted => "Encrypted with TLS".into(),
+            Self::PasswordUnencrypted => "Not encrypted".into(),
+            Self::SaslAccepted { user } | Self::DigestConfirmed { user } => format!("Signed in as {}", user.text()),
+            Self::DigestUnconfirmed => "Password not confirmed".into(),
+            Self::ChrootMissing { .. } => "The chroot does not exist".into(),
+            Self::ChrootUnreadable { .. } => "The tree is not readable".into(),
+            Self::TreeRead { znodes, .. } => format!("Found {}", counted(*znodes, "znode")),
+            Self::TreePartlyRead { .. } => "The root is readable".into(),
+            Self::PrivateZnodes => "Some znodes are not readable".into(),
+            Self::ClientsUnknown => "Hosts of clients may stay unknown".into(),
+        }
+    }
+}
+
+impl Wording for ConnectionCheck {
+    // A table with one line for each check.
+    #[rustfmt::skip]
+    fn sentence(&self) -> String {
+        match self {
+            Self::ServersAnswer { version, round_trip_ms, leader, .. } => servers(version, *round_trip_ms, leader.as_ref()),
+            Self::ServersFail { cause, .. } => cause_and_cure(*cause).into(),
+            Self::Encrypted => "The CA has signed the certificate of each server that answers.".into(),
+            Self::PasswordUnencrypted => notice::UNENCRYPTED_PASSWORD.into(),
+            Self::SaslAccepted { .. } => "ZooKeeper has checked the password.".into(),
+            Self::DigestConfirmed { .. } => "The ACL of a znode matches this password.".into(),
+            Self::DigestUnconfirmed => "ZooKeeper accepts any digest password, and no ACL near the root proves this one.".into(),
+            Self::ChrootMissing { chroot } => format!("There is no znode `{}`. Correct the chroot, or create it.", chroot.text()),
+            Self::ChrootUnreadable { chroot } => format!("The ACL of `{}` refuses the console. Check the sign-in and the password.", chroot.text()),
+            Self::TreeRead { locks, queues, programs, .. } => contents(*locks, *queues, programs),
+            Self::TreePartlyRead { znodes } => format!("The test stopped after {}. The console reads the rest later.", counted(*znodes, "znode")),
+            Self::PrivateZnodes => "Their ACLs refuse the console, so it misses what is below them. Check the sign-in.".into(),
+            Self::ClientsUnknown => "They need an AdminServer, or `cons` in `zoo.cfg`.".into(),
+        }
+    }
+}
+
+#[rustfmt::skip]
+fn cause_and_cure(cause: ConnectCause) -> &'static str {
+    match cause {
+        ConnectCause::UnknownHost => "The console's machine cannot resolve the host name. Check its spelling.",
+        ConnectCause::LinkLocal => "The address is link-local. Only the configuration can name such a server.",
+        ConnectCause::Refused => "The connection was refused. Check the port, and that ZooKeeper runs.",
+        ConnectCause::Unreachable => "The console's machine cannot reach the host. Check the address and the firewall.",
+        ConnectCause::UntrustedCertificate => "The server's certificate has expired, is from another CA, or lacks this host name.",
+        ConnectCause::NoTls => "The port does not speak TLS. Use ZooKeeper's `secureClientPort`.",
+        ConnectCause::ClosedAfterTls => "The server closed the TLS connection. It needs another client certificate, or has no quorum.",
+        ConnectCause::TlsRequired => "The port expects TLS. Turn it on.",
+        ConnectCause::Silent => "The server does not answer. It hangs, or this is not ZooKeeper's client port.",
+        ConnectCause::NotZookeeper => "The answer is not ZooKeeper's protocol. Check the port.",
+        ConnectCause::NoQuorum => "The server has no quorum, or is still starting.",
+        ConnectCause::Closed => "The server closed the connection. Check the port and its `maxClientCnxns`.",
+        ConnectCause::LoginRequired => "ZooKeeper requires a sign-in. Choose one.",
+        ConnectCause::LoginRefused => "ZooKeeper refused the sign-in. Check its kind, the user and the password.",
+        ConnectCause::SaslDisabled => "The server does not offer DIGEST-MD5. Since 3.9.6 that needs `-Dzookeeper.fips-mode=false`.",
+        ConnectCause::SessionFailed => "The server refused or ended the session. See its log.",
+    }
+}
+
+fn servers(version: &[u32], round_trip_ms: u64, leader: Option<&Verbatim>) -> String {
+    let numbers: Vec<String> = version.iter().map(u32::to_string).collect();
+    let version = if numbers.is_empty() {
+        "unknown".to_owned()
+    } else {
+        numbers.join(".")
+    };
+
+    let leader = leader.map(|leader| format!(" {} leads.", leader.text()));
+    format!(
+        "Version {version}, {round_trip_ms} ms away.{}",
+        leader.unwrap_or_default()
+    )
+}
+
+fn contents(locks: u32, queues: u32, programs: &[Verbatim]) -> String {
+    let recipes = format!(
+        "Recognised {} and {}.",
+        counted(locks, "lock"),
+        counted(queues, "queue")
+    );
+    match programs {
+        [] => recipes,
+        _ => format!("{recipes} Also {}.", list(programs)),
+    }
+}
+
+fn list(names: &[Verbatim]) -> String {
+    let names: Vec<&str> = names.iter().map(Verbatim::text).collect();
+    names.join(", ")
+}

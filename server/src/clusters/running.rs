@@ -1,0 +1,236 @@
+//! Starts and stops clusters, and tells the other parts of the server about them.
+
+use std::sync::Arc;
+
+use tokio_util::task::TaskTracker;
+use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services, set_recording_aside};
+use zooscope_protocol::Refusal;
+use zooscope_protocol::cluster_settings::ClusterOrigin;
+
+use crate::access::authorizer::ClusterRules;
+use crate::access::policy::Policy;
+use crate::actions::Actions;
+use crate::app::{App, MirroredCluster};
+use crate::{clock, config, open};
+
+/// Why a cluster did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error("data_dir: cannot open the history")]
+    History(#[from] rusqlite::Error),
+    #[error(transparent)]
+    Files(#[from] OpenFilesError),
+    #[error("the replay of the files crashed")]
+    Replay(#[from] tokio::task::JoinError),
+}
+
+#[derive(Debug)]
+pub(super) struct RunningClusters {
+    app: App,
+    actions: Arc<Actions>,
+    services: Services,
+    /// The first cluster that starts shows these instead of its servers.
+    files: Option<Files>,
+    all: Vec<RunningCluster>,
+}
+
+#[derive(Debug)]
+struct RunningCluster {
+    mirrored: MirroredCluster,
+    cluster: Cluster,
+    /// With the tasks of this cluster alone.
+    services: Services,
+}
+
+impl RunningCluster {
+    fn config(&self) -> &config::Cluster {
+        &self.mirrored.config
+    }
+}
+
+impl RunningClusters {
+    pub(super) fn new(
+        app: App,
+        actions: Arc<Actions>,
+        services: Services,
+        files: Option<Files>,
+    ) -> Self {
+        Self {
+            app,
+            actions,
+            services,
+            files,
+            all: Vec::new(),
+        }
+    }
+
+    /// The first step of a change: ends actions in the clusters that will stop, and calls `commit`. After an error, all go on.
+    pub(super) fn prepare<T, E: From<Refusal>>(
+        &self,
+        wanted: &[config::Cluster],
+        commit: impl FnOnce() -> Result<T, E>,
+    ) -> Result<T, E> {
+        let outdated = self
+            .all
+            .iter()
+            .map(RunningCluster::config)
+            .filter(|config| !wanted.contains(config));
+        let names: Vec<&str> = outdated.map(|config| config.name.as_str()).collect();
+        self.actions.withdraw_clusters(&names)?;
+
+        commit().inspect_err(|_| self.allow_actions())
+    }
+
+    /// The second step. Unchanged clusters keep their sessions. `policy` is that for the wanted clusters, if it is new.
+    pub(super) async fn switch_to(
+        &mut self,
+        wanted: &[config::Cluster],
+        policy: Option<Policy>,
+    ) -> Result<(), StartError> {
+        let outdated: Vec<_> = self
+            .all
+            .extract_if(.., |running| !wanted.contains(running.config()))
+            .collect();
+        for running in outdated {
+            let successor = wanted
+                .iter()
+                .find(|config| config.name == running.config().name);
+            self.stop(running, successor).await;
+        }
+
+        let mut result = Ok(());
+        for config in wanted {
+            if !self.all.iter().any(|running| running.config() == config) {
+                result = result.and(self.start(config).await);
+            }
+        }
+        self.all
+            .sort_by_key(|running| wanted.iter().position(|config| config == running.config()));
+
+        // Rules name clusters, so no request may find an old cluster under the new rules, or the reverse.
+        let new: Arc<[_]> = self
+            .all
+            .iter()
+            .map(|running| running.mirrored.clone())
+            .collect();
+        self.app.clusters.send_if_modified(|published| {
+            if let Some(policy) = policy {
+                self.app.authorizer.replace_policy(policy);
+                self.actions.invalidate();
+            }
+            self.allow_actions();
+
+            let instance = |cluster: &MirroredCluster| cluster.instance;
+            let old = std::mem::replace(published, new);
+            old.iter().map(instance).ne(published.iter().map(instance))
+        });
+        result
+    }
+
+    /// Keeps a name that is not in use from passing on its past.
+    pub(super) fn forget(&self, name: &str) {
+        if self.all.iter().any(|running| running.config().name == name) {
+            return;
+        }
+
+        if let Err(error) = set_recording_aside(&self.app.config.data_dir, name, clock::now()) {
+            tracing::error!(cluster = name, %error, "cannot set the recording aside, so it may show another ensemble");
+        }
+    }
+
+    /// The cluster at the default address, if a server has ever answered there.
+    pub(super) fn working_default(&self) -> Option<&config::Cluster> {
+        let default = self
+            .all
+            .iter()
+            .find(|running| running.config().origin == ClusterOrigin::Default)?;
+        default.mirrored.stats().stale_ms.map(|_| default.config())
+    }
+
+    fn allow_actions(&self) {
+        for RunningCluster {
+            mirrored, cluster, ..
+        } in &self.all
+        {
+            self.actions
+                .add_cluster(mirrored.clone(), cluster.mirror().clone());
+        }
+    }
+
+    async fn start(&mut self, config: &config::Cluster) -> Result<(), StartError> {
+        let app = &self.app;
+        let services = Services {
+            tasks: TaskTracker::new(),
+            stop: self.services.stop.child_token(),
+            ..self.services.clone()
+        };
+
+        // The tasks end if the start fails, and a replay also if the caller stops waiting for it.
+        let stop_on_drop = services.stop.clone().drop_guard();
+        let declarations = app.recipes.declarations();
+        let options = app.config.cluster_options(config, declarations.clone());
+        let cluster = match self.files.take() {
+            Some(files) => open_files(options, services.clone(), files).await?,
+            None => Cluster::start(options, &services)?,
+        };
+        stop_on_drop.disarm();
+
+        let tasks = services.tasks.clone();
+        tasks.close();
+        app.tasks.spawn(async move { tasks.wait().await });
+
+        let rules = ClusterRules {
+            production: config.environment.production,
+            read_only: config.read_only,
+        };
+        app.authorizer
+            .add_cluster(&config.name, rules, cluster.mirror().clone());
+        app.recipes
+            .add_mirror(&config.name, cluster.mirror().clone(), &declarations);
+        if let Some(server) = config.unencrypted_server() {
+            tracing::warn!(cluster = config.name, %server, "the password travels unencrypted");
+        }
+
+        let mirrored = MirroredCluster::new(config.clone(), cluster.clone());
+        self.all.push(RunningCluster {
+            mirrored,
+            cluster,
+            services,
+        });
+        Ok(())
+    }
+
+    /// A successor for the same tree continues the recording and the incidents, as after a restart.
+    async fn stop(&self, running: RunningCluster, successor: Option<&config::Cluster>) {
+        running.services.stop.cancel();
+        running.services.tasks.wait().await;
+
+        let config = running.mirrored.config.clone();
+        self.app.recipes.remove_mirror(&config.name);
+        self.app.authorizer.remove_cluster(&config.name);
+
+        let connect = &config.mirror_access.connect;
+        if successor.is_some_and(|next| next.mirror_access.connect.names_same_tree(connect)) {
+            return;
+        }
+
+        tokio::task::spawn_blocking(move || running.cluster.monitor().close_incidents())
+            .await
+            .ok();
+        if successor.is_some() {
+            self.forget(&config.name);
+        }
+    }
+}
+
+async fn open_files(
+    options: Options,
+    services: Services,
+    files: Files,
+) -> Result<Cluster, StartError> {
+    let replay = tokio::task::spawn_blocking(move || {
+        let progress = open::progress_bar("Finding locks and queues");
+        Cluster::open_files(options, &services, files, progress)
+    });
+    Ok(replay.await??)
+}

@@ -1,0 +1,157 @@
+//! Turns the form of the site into the settings of a cluster, with the checks and the defaults of `[[cluster]]`. It reads no file.
+
+use zooscope_cluster::zookeeper::{ConnectString, Credentials, Pem, TlsOptions};
+use zooscope_host::secret::Secret;
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::action::refusal::ClusterRefusal;
+use zooscope_protocol::cluster_settings::{
+    ClusterOrigin, ClusterSettings, Login, PasswordScheme, Tls,
+};
+use zooscope_protocol::fact::Verbatim;
+
+use super::{Cluster, ClusterTable, check_name, check_user, parse_cluster};
+use crate::config::Error;
+
+/// A test connects to each, so this limits its use as a port scanner.
+const MAX_SERVERS: usize = 9;
+const MAX_ADDRESS_BYTES: usize = 2_048;
+
+impl Cluster {
+    /// `key` belongs to the client certificate.
+    pub fn from_form(
+        settings: &ClusterSettings,
+        password: Option<&Secret>,
+        key: Option<&Secret>,
+    ) -> Result<Self, ClusterRefusal> {
+        let connect = parse_address(settings)?;
+        check_name("name", &settings.name)?;
+
+        let table = ClusterTable {
+            name: settings.name.clone(),
+            zookeeper: connect.to_string().replace("tcp+tls://", ""),
+            environment: settings.environment.label.clone(),
+            colour: Some(settings.environment.colour),
+            production: settings.environment.production,
+            read_only: settings.read_only,
+            ..ClusterTable::default()
+        };
+        let mut cluster = parse_cluster("cluster", table, false)?;
+        cluster.origin = ClusterOrigin::Saved;
+
+        let access = &mut cluster.mirror_access;
+        access.connect = connect.without_link_local();
+        access.tls = settings
+            .tls
+            .as_ref()
+            .map(|tls| parse_tls(tls, key))
+            .transpose()?;
+        access.credentials = settings
+            .login
+            .as_ref()
+            .map(|login| parse_login(login, password))
+            .transpose()?;
+        cluster.action_access = access.clone();
+
+        match cluster.unencrypted_server() {
+            Some(server) if !settings.allow_unencrypted_password => {
+                Err(ClusterRefusal::PasswordNeedsConsent {
+                    server: Verbatim::new(server.to_string()),
+                })
+            }
+            _ => Ok(cluster),
+        }
+    }
+}
+
+impl From<Error> for ClusterRefusal {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Value { key, why } => invalid(&key, why),
+            Error::Unreadable { .. } => invalid("cluster", error.to_string()),
+        }
+    }
+}
+
+fn invalid(field: &str, error: impl Into<String>) -> ClusterRefusal {
+    ClusterRefusal::InvalidCluster {
+        field: Verbatim::new(field),
+        error: Verbatim::new(error),
+    }
+}
+
+fn parse_address(settings: &ClusterSettings) -> Result<ConnectString, ClusterRefusal> {
+    let ClusterSettings {
+        address, chroot, ..
+    } = settings;
+    if address.len() + chroot.len() > MAX_ADDRESS_BYTES {
+        return Err(invalid("address", "it is too long"));
+    }
+
+    // The error quotes the address, which must not reveal a password.
+    let parse = |text: &str| {
+        ConnectString::parse(text).map_err(|why| match text.contains('@') {
+            true => invalid("address", "user and password have fields of their own"),
+            false => invalid("address", why),
+        })
+    };
+
+    let mut connect = parse(address)?;
+    if !chroot.is_empty() {
+        ZnodePath::parse(chroot).map_err(|error| invalid("chroot", error.to_string()))?;
+        if !connect.chroot().is_root() {
+            return Err(invalid("chroot", "the address has one already"));
+        }
+        connect = parse(&format!("{connect}{chroot}"))?;
+    }
+
+    if connect.servers().len() > MAX_SERVERS {
+        return Err(invalid(
+            "address",
+            format!("name at most {MAX_SERVERS} servers"),
+        ));
+    }
+    if settings.tls.is_some() {
+        return Ok(connect.with_tls());
+    }
+    if connect.servers().any(|server| server.tls) {
+        return Err(invalid("address", "turn on TLS for tcp+tls://"));
+    }
+    Ok(connect)
+}
+
+fn parse_login(login: &Login, password: Option<&Secret>) -> Result<Credentials, ClusterRefusal> {
+    check_user("user", &login.user)?;
+    let user = login.user.clone();
+    let password = password.ok_or(ClusterRefusal::PasswordMissing)?.clone();
+
+    Ok(match login.scheme {
+        PasswordScheme::Digest => Credentials::Digest { user, password },
+        PasswordScheme::Sasl => Credentials::DigestMd5 { user, password },
+    })
+}
+
+fn parse_tls(tls: &Tls, key: Option<&Secret>) -> Result<TlsOptions, ClusterRefusal> {
+    let mut options = TlsOptions {
+        ca: public_pem("ca", &tls.ca)?,
+        client_certificate: None,
+    };
+
+    if let Some(certificate) = &tls.certificate {
+        let certificate = public_pem("certificate", certificate)?;
+        let key = key.ok_or(ClusterRefusal::PrivateKeyMissing)?;
+        options.client_certificate = Some((certificate, Pem::Text(key.clone())));
+    }
+
+    options
+        .client_config()
+        .map_err(|(field, why)| invalid(field, why))?;
+    Ok(options)
+}
+
+/// The API returns certificates, and PEM files often have the key beside them.
+fn public_pem(field: &str, text: &str) -> Result<Pem, ClusterRefusal> {
+    if text.contains("PRIVATE KEY") {
+        return Err(invalid(field, "remove the private key from this field"));
+    }
+    Ok(Pem::Text(Secret::new(text.to_owned())))
+}

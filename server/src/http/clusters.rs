@@ -1,0 +1,61 @@
+//! Tests, adds, changes and removes clusters.
+
+use std::sync::Arc;
+
+use axum::extract::Path;
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use zooscope_protocol::cluster_settings::{ClusterForm, ClusterList};
+use zooscope_protocol::connection_test::ConnectionTest;
+
+use super::HttpError;
+use super::extractors::Body;
+use crate::access::Principal;
+use crate::clusters::{ClusterManager, Edit};
+
+type Manager = Extension<Arc<ClusterManager>>;
+
+pub(super) async fn list(
+    Extension(clusters): Manager,
+    principal: Principal,
+) -> Result<Json<ClusterList>, HttpError> {
+    Ok(Json(clusters.list(&principal).await?))
+}
+
+pub(super) async fn test(
+    Extension(clusters): Manager,
+    principal: Principal,
+    Body(form): Body<ClusterForm>,
+) -> Result<Json<ConnectionTest>, HttpError> {
+    Ok(Json(clusters.test(&principal, form).await?))
+}
+
+pub(super) async fn add(
+    Extension(clusters): Manager,
+    principal: Principal,
+    Body(form): Body<ClusterForm>,
+) -> Result<StatusCode, HttpError> {
+    clusters.edit(principal, Edit::Add(form)).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn change(
+    Extension(clusters): Manager,
+    principal: Principal,
+    Path(name): Path<String>,
+    Body(form): Body<ClusterForm>,
+) -> Result<StatusCode, HttpError> {
+    clusters
+        .edit(principal, Edit::Change { name, form })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn remove(
+    Extension(clusters): Manager,
+    principal: Principal,
+    Path(name): Path<String>,
+) -> Result<StatusCode, HttpError> {
+    clusters.edit(principal, Edit::Remove { name }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
