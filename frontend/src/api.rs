@@ -8,7 +8,11 @@ use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
     CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, StepUpRequest, UserBody,
 };
+use zooscope_protocol::cluster::MirrorError;
+use zooscope_protocol::cluster_settings::ClusterForm;
 use zooscope_protocol::compare::{TreeSource, Upload};
+use zooscope_protocol::connection_test::ConnectionTest;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::invitation::{InvitationKey, InvitationLink, NewInvitation};
 use zooscope_protocol::operation::{
@@ -20,13 +24,14 @@ use zooscope_protocol::request::SelectionExport;
 use zooscope_protocol::request::{
     AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
 };
-use zooscope_protocol::{Declaration, RefusalCode, ZnodePath};
+use zooscope_protocol::{ClusterStatus, Declaration, RefusalCode, ZnodePath};
 
 use crate::router::{encode_segment, redirect_to_sign_in, site_url};
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 const API: &str = "/api/v1";
+const CLUSTER_SETTINGS: &str = "/api/v1/cluster-settings";
 const INVITATIONS: &str = "/api/v1/invitations";
 const RECIPES: &str = "/api/v1/recipes";
 const SIGN_INS: &str = "/api/v1/sign-ins";
@@ -79,9 +84,22 @@ struct ErrorBody {
     detail: String,
 }
 
-#[derive(serde::Deserialize)]
-struct ClusterName {
-    name: String,
+#[derive(Clone, PartialEq, serde::Deserialize)]
+pub(crate) struct ClusterSummary {
+    pub(crate) name: String,
+    pub(crate) status: ClusterStatus,
+    pub(crate) error: Option<Statement<MirrorError>>,
+}
+
+impl ClusterSummary {
+    /// Whether the console has tried to connect, and has no tree to show.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        self.error.is_some()
+            && matches!(
+                self.status,
+                ClusterStatus::Connecting | ClusterStatus::Failed
+            )
+    }
 }
 
 pub(crate) async fn read<R>(cluster: &str, request: &R) -> Result<R::Answer>
@@ -152,9 +170,31 @@ pub(crate) async fn export_selection(
     })
 }
 
-pub(crate) async fn clusters() -> Result<Vec<String>> {
-    let clusters: Vec<ClusterName> = read_part("", &ClustersRequest {}).await?;
-    Ok(clusters.into_iter().map(|cluster| cluster.name).collect())
+pub(crate) async fn clusters() -> Result<Vec<ClusterSummary>> {
+    read_part("", &ClustersRequest {}).await
+}
+
+pub(crate) async fn test_connection(form: &ClusterForm) -> Result<ConnectionTest> {
+    post("/api/v1/connection-tests", form).await
+}
+
+pub(crate) async fn add_cluster(form: &ClusterForm) -> Result<()> {
+    send("POST", CLUSTER_SETTINGS, Some(&to_json(form)?))
+        .await
+        .map(drop)
+}
+
+pub(crate) async fn change_cluster(form: &ClusterForm) -> Result<()> {
+    let url = settings_url(&form.settings.name);
+    send("PUT", &url, Some(&to_json(form)?)).await.map(drop)
+}
+
+pub(crate) async fn remove_cluster(name: &str) -> Result<()> {
+    send("DELETE", &settings_url(name), None).await.map(drop)
+}
+
+fn settings_url(name: &str) -> String {
+    format!("{CLUSTER_SETTINGS}/{}", encode_segment(name))
 }
 
 pub(crate) async fn upload(cluster: &str, content: JsValue) -> Result<Upload> {

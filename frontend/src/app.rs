@@ -15,7 +15,9 @@ mod user_menu;
 
 use leptos::prelude::*;
 use zooscope_protocol::Capabilities;
+use zooscope_protocol::request::ClusterSettingsRequest;
 
+use crate::api::ClusterSummary;
 use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, freeze_dialog};
 use crate::app::navigation::Sidebar;
@@ -91,6 +93,7 @@ fn App() -> impl IntoView {
     let router = expect_context::<Router>();
     let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
+    let user = expect_context::<CurrentUser>();
 
     let shortcuts_open = RwSignal::new(false);
     let freeze_dialog_state = RwSignal::new(None);
@@ -98,10 +101,19 @@ fn App() -> impl IntoView {
 
     let known_clusters = fetch_clusters(router, stream);
     connect_or_redirect(router, stream, known_clusters);
+    leave_removed_cluster(router, stream);
     update_document_title(router);
     notify_version_change(stream);
 
     let unknown_cluster = unknown_cluster_message(router, stream, known_clusters);
+    // The page of the clusters has the state of each.
+    let shows_outage = move || {
+        let is_redundant = is_on_clusters_page(router)
+            && user.is_administrator()
+            && stream.connection.get() == ConnectionState::Open;
+        unknown_cluster.read().is_none() && !is_redundant
+    };
+
     let class = move || frame_class(cluster);
     let freeze_view = move || {
         let change = freeze_dialog_state.get()?;
@@ -115,7 +127,7 @@ fn App() -> impl IntoView {
             <TopBar shortcuts_open freeze_dialog_state/>
             <TimeBar/>
             <div class="banners">
-                {when(move || unknown_cluster.read().is_none(), OutageBanner)}
+                {when(shows_outage, OutageBanner)}
                 <RollbackBanner/>
                 <CertaintyBanner/>
                 <FirstLookBanner/>
@@ -180,12 +192,15 @@ fn open_review() -> impl IntoView {
 fn unknown_cluster_message(
     router: Router,
     stream: Stream,
-    known_clusters: Fetch<Vec<String>>,
+    known_clusters: Fetch<Vec<ClusterSummary>>,
 ) -> Memo<Option<String>> {
     Memo::new(move |_| {
         let cluster_name = router.cluster();
         let known = stream.cluster_names();
-        let known = known.or_else(|| known_clusters.last_value(Vec::clone))?;
+        let known = known.or_else(|| {
+            known_clusters
+                .last_value(|all| all.iter().map(|cluster| cluster.name.clone()).collect())
+        })?;
 
         if cluster_name.is_empty() || known.contains(&cluster_name) {
             return None;
@@ -200,7 +215,7 @@ fn unknown_cluster_message(
 
 fn main_content(
     unknown_cluster: Memo<Option<String>>,
-    known_clusters: Fetch<Vec<String>>,
+    known_clusters: Fetch<Vec<ClusterSummary>>,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
 
@@ -218,7 +233,7 @@ fn main_content(
     };
 
     dynamic(move || match (unknown_cluster.get(), page.get()) {
-        (Some(message), _) => error_state("Cluster not found", message),
+        (Some(message), _) => cluster_not_found(message),
         (None, Some((_, page))) if !is_available(&page) => empty_state(
             Icon::SERVERS,
             "Not available for files",
@@ -237,6 +252,14 @@ fn main_content(
     })
 }
 
+fn cluster_not_found(message: String) -> AnyView {
+    view! {
+        {error_state("Cluster not found", message)}
+        <p class="cluster-exit"><a class="button" href=site_url("/")>"Open another cluster"</a></p>
+    }
+    .into_any()
+}
+
 /// A detail page uses the component of its list.
 fn page_view(page: &Page) -> AnyView {
     match page {
@@ -248,6 +271,7 @@ fn page_view(page: &Page) -> AnyView {
         Page::Sessions | Page::Session(_) => pages::sessions::Sessions().into_any(),
         Page::Problems | Page::Problem(_) => pages::problems::Problems().into_any(),
         Page::Recipes => pages::recipes::Recipes().into_any(),
+        Page::Clusters => pages::clusters::clusters_page(),
         Page::Tree(_) => pages::tree::Tree().into_any(),
         Page::Ensemble => pages::ensemble::ensemble_page(),
         Page::Compare => pages::compare::Compare().into_any(),
@@ -258,7 +282,7 @@ fn page_view(page: &Page) -> AnyView {
     }
 }
 
-fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<String>>) {
+fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<ClusterSummary>>) {
     Effect::new(move || {
         let cluster = router.cluster();
         if !cluster.is_empty() {
@@ -266,16 +290,59 @@ fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<Strin
         }
     });
 
+    let user = expect_context::<CurrentUser>();
     Effect::new(move || {
-        let first = clusters.value(|names| names.first().cloned()).flatten();
-        if let Some(first) = first.filter(|_| is_at("/")) {
-            router.replace(Route::new(&first, Page::Overview));
+        let Some(all) = clusters.value(Vec::clone).filter(|_| is_at("/")) else {
+            return;
+        };
+
+        if let Some(reachable) = all.iter().find(|cluster| !cluster.is_unreachable()) {
+            router.replace(Route::new(&reachable.name, Page::Overview));
+        } else if let Some(first) = all.first().filter(|_| user.session().is_some()) {
+            let name = first.name.clone();
+            let is_administrator = user.is_administrator();
+
+            wasm_bindgen_futures::spawn_local(async move {
+                let can_connect = is_administrator && can_edit_clusters().await;
+                let page = if can_connect {
+                    Page::Clusters
+                } else {
+                    Page::Overview
+                };
+                if is_at("/") {
+                    router.replace(Route::new(&name, page));
+                }
+            });
+        }
+    });
+}
+
+async fn can_edit_clusters() -> bool {
+    let list = api::read_console(&ClusterSettingsRequest {}).await;
+    list.is_ok_and(|list| list.refusal.is_none())
+}
+
+fn is_on_clusters_page(router: Router) -> bool {
+    router
+        .route()
+        .is_some_and(|route| route.page == Page::Clusters)
+}
+
+/// Only the page of the clusters is the same in each. Any other must not show another cluster unasked.
+fn leave_removed_cluster(router: Router, stream: Stream) {
+    Effect::new(move || {
+        let names = stream.cluster_names().unwrap_or_default();
+        if is_on_clusters_page(router)
+            && !names.contains(&router.cluster())
+            && let Some(first) = names.first()
+        {
+            router.replace(Route::new(first, Page::Clusters));
         }
     });
 }
 
 /// The stream names the clusters, but it cannot be opened without a cluster in the URL, or for an unknown one.
-fn fetch_clusters(router: Router, stream: Stream) -> Fetch<Vec<String>> {
+fn fetch_clusters(router: Router, stream: Stream) -> Fetch<Vec<ClusterSummary>> {
     let is_needed = move || {
         let has_never_opened =
             stream.connection.get() == ConnectionState::Lost && stream.server.with(Option::is_none);

@@ -4,6 +4,7 @@ pub(crate) mod approvals;
 pub(crate) mod audit;
 mod audit_entry;
 mod charts;
+pub(crate) mod clusters;
 pub(crate) mod compare;
 mod contention;
 mod deadlocks;

@@ -42,6 +42,7 @@ pub enum Page {
     /// Its key.
     Program(String),
     Recipes,
+    Clusters,
     Tree(Option<String>),
     Ensemble,
     Compare,
@@ -61,7 +62,7 @@ pub struct ListPage {
 }
 
 #[rustfmt::skip]
-pub static PAGES: [ListPage; 15] = [
+pub static PAGES: [ListPage; 16] = [
     ListPage { page: Page::Overview, name: "Overview", key: "o" },
     ListPage { page: Page::Problems, name: "Problems", key: "i" },
     ListPage { page: Page::Locks, name: "Locks", key: "l" },
@@ -77,6 +78,7 @@ pub static PAGES: [ListPage; 15] = [
     ListPage { page: Page::Events, name: "Events", key: "e" },
     ListPage { page: Page::Approvals, name: "Approvals", key: "p" },
     ListPage { page: Page::Audit(None), name: "Audit", key: "a" },
+    ListPage { page: Page::Clusters, name: "Clusters", key: "u" },
 ];
 
 impl Page {
@@ -101,6 +103,7 @@ impl Page {
             Self::Programs => "programs",
             Self::Program(_) => "program",
             Self::Recipes => "recipes",
+            Self::Clusters => "clusters",
             Self::Tree(_) => "tree",
             Self::Ensemble => "ensemble",
             Self::Compare => "compare",
@@ -139,7 +142,7 @@ impl Page {
     pub fn is_available(&self, capabilities: Capabilities) -> bool {
         match self {
             Self::Ensemble => capabilities.servers,
-            Self::Approvals | Self::Audit(_) => capabilities.audit_log,
+            Self::Clusters | Self::Approvals | Self::Audit(_) => capabilities.audit_log,
             _ => true,
         }
     }
@@ -160,6 +163,7 @@ impl Page {
             Self::Programs
             | Self::Program(_)
             | Self::Recipes
+            | Self::Clusters
             | Self::Tree(_)
             | Self::Ensemble
             | Self::Compare
@@ -422,6 +426,7 @@ mod tests {
             Page::Problems,
             Page::Problem("deadlock:/a,/b c".to_owned()),
             Page::Recipes,
+            Page::Clusters,
             Page::Audit(None),
             Page::Audit(Some("4711".to_owned())),
             Page::Tree(None),

@@ -9,7 +9,9 @@ use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_i
 use crate::connection_status::ConnectionStatus;
 use crate::format::{Level, format_number};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, OpenProblems, Operations, Stream, capabilities, use_view};
+use crate::state::{
+    ClusterState, CurrentUser, OpenProblems, Operations, Stream, capabilities, use_view,
+};
 use crate::text;
 
 /// The number beside a link.
@@ -76,6 +78,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
     let operations = expect_context::<Operations>();
+    let user = expect_context::<CurrentUser>();
     let view = use_view(|| View::Overview);
 
     let count = move |read: fn(&Overview) -> Option<Badge>| {
@@ -137,6 +140,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
                     {group("Administration")}
                     {item(Page::Approvals, Icon::APPROVE, requests)}
                     {item(Page::Recipes, Icon::RECIPES, no_badge)}
+                    {when(move || user.is_administrator(), move || item(Page::Clusters, Icon::LINK, no_badge))}
                 </div>
                 {more_button(more_open, current, requests)}
             </nav>

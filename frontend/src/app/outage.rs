@@ -5,9 +5,10 @@ use leptos::prelude::*;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, notice};
 
-use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose};
+use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose, when};
 use crate::connection_status::ConnectionStatus;
-use crate::state::{ClusterState, ConnectionState, Stream};
+use crate::router::{Page, Router};
+use crate::state::{ClusterState, ConnectionState, CurrentUser, Stream};
 use crate::text;
 
 /// A connection that is made within this time is no outage.
@@ -60,6 +61,15 @@ pub(crate) fn OutageBanner() -> impl IntoView {
         })
     };
 
+    let router = expect_context::<Router>();
+    let user = expect_context::<CurrentUser>();
+    let can_correct = move || {
+        user.is_administrator()
+            && cluster.unavailable.get()
+            && stream.connection.get() == ConnectionState::Open
+    };
+    let link = move || view! { <a class="button small" href=router.live_href(Page::Clusters)>"Manage clusters"</a> };
+
     dynamic(move || {
         let title = title.get()?;
 
@@ -67,6 +77,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
             <section class="page-banner outage" aria-label="Outage" data-testid="outage">
                 {icon(Icon::CRITICAL)}
                 <p class="grow"><span class="strong" role="alert">{title}</span> {dynamic(details)}</p>
+                {when(can_correct, link)}
             </section>
         })
     })

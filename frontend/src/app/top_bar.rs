@@ -23,10 +23,14 @@ pub(crate) fn TopBar(
     freeze_dialog_state: FreezeDialogState,
 ) -> impl IntoView {
     let stream = expect_context::<Stream>();
+    let info = expect_context::<ClusterState>().info;
 
     let read_only = Memo::new(move |_| {
         if stream.is_read_only() {
             return Some(text::READ_ONLY_ACTIONS);
+        }
+        if info.read().as_ref().is_some_and(|info| info.read_only) {
+            return Some("This cluster is set to read-only: actions are disabled.");
         }
 
         // The files of a data directory need no such note.

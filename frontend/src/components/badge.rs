@@ -117,7 +117,7 @@ pub(crate) fn detection_note(explanation: String) -> impl IntoView {
 }
 
 /// `None` if the environment has no label.
-fn environment_label(environment: &Environment) -> Option<AnyView> {
+pub(crate) fn environment_label(environment: &Environment) -> Option<AnyView> {
     let label = text::environment(environment)?;
     let class = format!("environment env-{}", environment.colour);
     let production = environment.production;

@@ -15,8 +15,11 @@ pub(super) fn demo_hints() -> AnyView {
 
     let stored = storage().and_then(|storage| storage.get_item(STORAGE_KEY).ok()?);
     let is_dismissed = RwSignal::new(stored.is_some());
-    let is_shown =
-        move || !is_dismissed.get() && server.read().as_ref().is_some_and(|server| server.demo);
+    let is_shown = move || {
+        !is_dismissed.get()
+            && router.cluster() == "demo"
+            && server.read().as_ref().is_some_and(|server| server.demo)
+    };
 
     let dismiss = move || {
         if let Some(storage) = storage() {

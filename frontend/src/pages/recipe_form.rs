@@ -371,7 +371,7 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
     }
 }
 
-fn checkbox(
+pub(crate) fn checkbox(
     label: &'static str,
     help: Option<&'static str>,
     field: RwSignal<bool>,

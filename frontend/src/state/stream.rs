@@ -90,7 +90,7 @@ impl Heartbeat {
 #[derive(Default)]
 struct StreamInner {
     replica: RefCell<Replica>,
-    url: OnceCell<String>,
+    url: RefCell<Option<String>>,
     socket: RefCell<Option<WebSocket>>,
     /// Receives the events of the current socket.
     listener: OnceCell<Closure<dyn Fn(Event)>>,
@@ -130,7 +130,7 @@ impl Stream {
         }
     }
 
-    /// One connection serves all clusters. `cluster` only completes the URL.
+    /// One connection serves all clusters. `cluster` only completes the URL of the next connection, but it must exist then.
     pub(crate) fn connect(self, cluster: &str) {
         let location = window().location();
         let scheme = if location.protocol().is_ok_and(|scheme| scheme == "https:") {
@@ -143,7 +143,9 @@ impl Stream {
         let path = site_url(&api::cluster_url(cluster));
         let url = format!("{scheme}://{host}{path}/stream");
 
-        let is_first_call = self.inner.with_value(|inner| inner.url.set(url).is_ok());
+        let is_first_call = self
+            .inner
+            .with_value(|inner| inner.url.replace(Some(url)).is_none());
         if is_first_call {
             self.open_socket();
             self.watch_network();
@@ -266,7 +268,7 @@ impl Stream {
             inner.drawn_frames.set(0);
             inner.last_event_at.set(js_sys::Date::now());
 
-            let socket = WebSocket::new_with_str(inner.url.get()?, SUBPROTOCOL).ok()?;
+            let socket = WebSocket::new_with_str(inner.url.borrow().as_ref()?, SUBPROTOCOL).ok()?;
             socket.set_binary_type(web_sys::BinaryType::Arraybuffer);
 
             let listener = inner

@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
+use zooscope_protocol::Role;
 use zooscope_protocol::api::UserBody;
 use zooscope_protocol::request::CurrentUserRequest;
 
@@ -66,6 +67,11 @@ impl CurrentUser {
 
     pub(crate) fn with<T>(self, read: impl FnOnce(&UserBody) -> T) -> Option<T> {
         self.session.read().as_ref().map(read)
+    }
+
+    /// `false` until the user is known. Reactive.
+    pub(crate) fn is_administrator(self) -> bool {
+        self.with(|session| session.role) == Some(Role::Admin)
     }
 
     pub(crate) fn freeze_reason(self) -> Option<String> {

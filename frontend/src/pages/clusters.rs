@@ -1,0 +1,268 @@
+//! The clusters of the console, and the form that adds one. It is the first screen while no cluster is reachable.
+
+mod draft;
+mod form;
+mod test_result;
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::ClusterStatus;
+use zooscope_protocol::cluster_settings::{
+    ClusterList, ClusterOrigin, ClusterSettings, ListedCluster,
+};
+use zooscope_protocol::request::ClusterSettingsRequest;
+
+use self::form::cluster_form;
+use crate::api::{self, ClusterSummary};
+use crate::components::{
+    CopyButton, Icon, Submission, button, card_dialog, dynamic, empty_state, environment_label,
+    error_message, icon, level_mark, prose, skeleton, when,
+};
+use crate::format::Level;
+use crate::router::{Page, Route};
+use crate::state::{CurrentUser, Fetch, Toasts, use_fetch};
+use crate::text;
+
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy)]
+struct Clusters {
+    list: Fetch<ClusterList>,
+    summaries: Fetch<Vec<ClusterSummary>>,
+    /// `None` while the form adds a cluster.
+    edited: RwSignal<Option<ClusterSettings>>,
+    /// The cluster whose removal is to be confirmed.
+    removal: RwSignal<Option<String>>,
+}
+
+impl Clusters {
+    fn summary(self, name: &str) -> Option<ClusterSummary> {
+        self.summaries
+            .last_value(|all| all.iter().find(|cluster| cluster.name == name).cloned())?
+    }
+
+    fn refetch(self) {
+        self.list.refetch();
+        self.summaries.refetch();
+    }
+}
+
+pub(crate) fn clusters_page() -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let is_allowed = Memo::new(move |_| user.session().map(|_| user.is_administrator()));
+
+    dynamic(move || match is_allowed.get() {
+        None => skeleton(4),
+        Some(false) => empty_state(
+            Icon::SHIELD,
+            "For administrators",
+            "Ask one to add or change a cluster.",
+        ),
+        Some(true) => untrack(administration),
+    })
+    .into_any()
+}
+
+fn administration() -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let clusters = Clusters {
+        list: use_fetch(
+            move || Some(user.version()),
+            |_| api::read_console(&ClusterSettingsRequest {}),
+        ),
+        summaries: use_fetch(move || Some(user.version()), |_| api::clusters()),
+        edited: RwSignal::new(None),
+        removal: RwSignal::new(None),
+    };
+
+    clusters.summaries.refresh_every(REFRESH_INTERVAL, || true);
+
+    let list = Memo::new(move |_| clusters.list.last_value(ClusterList::clone));
+    let can_edit = Memo::new(move |_| {
+        list.read()
+            .as_ref()
+            .is_some_and(|list| list.refusal.is_none())
+    });
+
+    // Why the default address does not work, if the console has no other cluster.
+    let first_error = Memo::new(move |_| {
+        let first = list.get()?.items.into_iter().next()?;
+        let summary = clusters.summary(&first.settings.name)?;
+        let is_first_start =
+            can_edit.get() && first.origin == ClusterOrigin::Default && summary.is_unreachable();
+        Some(summary.error.filter(|_| is_first_start)?.to_string())
+    });
+    let is_first = move || first_error.read().is_some();
+
+    // `list` is read first. An effect misses the change of a memo that an earlier, unchanged memo has updated (reactive_graph 0.2).
+    let head = move || match (list.get(), first_error.get()) {
+        (_, Some(error)) => first_start_head(&error),
+        (Some(list), None) => cluster_list(&list, clusters),
+        (None, None) => skeleton(4),
+    };
+
+    let form = move || {
+        let edited = clusters.edited.get();
+        can_edit
+            .get()
+            .then(|| untrack(|| cluster_form(edited, clusters)))
+    };
+
+    view! {
+        <section class="page scrolls" aria-label="Clusters" data-testid="clusters-page">
+            <div class="clusters" class:first-start=is_first>
+                {dynamic(move || clusters.list.error().map(|error| error_message(&error.message())))}
+                {dynamic(head)}
+                {dynamic(form)}
+                {when(is_first, other_sources)}
+            </div>
+        </section>
+        {dynamic(move || clusters.removal.get().map(|name| removal_dialog(name, clusters)))}
+    }
+    .into_any()
+}
+
+fn first_start_head(error: &str) -> AnyView {
+    view! {
+        <h1>"Connect to ZooKeeper"</h1>
+        <p class="cluster-note" data-testid="default-cluster">{level_mark(Level::Warn)} <span>{prose(error)}</span></p>
+    }
+    .into_any()
+}
+
+fn cluster_list(list: &ClusterList, clusters: Clusters) -> AnyView {
+    let rows = list
+        .items
+        .iter()
+        .map(|cluster| row(cluster, list.refusal.is_none(), clusters));
+    let refusal = list.refusal.as_ref().map(|refusal| {
+        let sentence = prose(&text::as_sentence(&refusal.to_string()));
+        view! { <p class="cluster-note" data-testid="editing-off">{level_mark(Level::Info)} <span>{sentence}</span></p> }
+    });
+
+    view! { <h1>"Clusters"</h1> <ul class="panel">{rows.collect_view()}</ul> {refusal} }.into_any()
+}
+
+fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
+    let ClusterSettings {
+        name,
+        address,
+        chroot,
+        environment,
+        ..
+    } = &cluster.settings;
+    let settings = StoredValue::new(cluster.settings.clone());
+    let is_used = cluster.is_used;
+    let href = is_used.then(|| Route::new(name, Page::Overview).href());
+
+    let summary = Memo::new(move |_| {
+        clusters
+            .summary(&settings.read_value().name)
+            .filter(|_| is_used)
+    });
+    let state = move || {
+        let (class, label) = match summary.get() {
+            _ if !is_used => ("pill", "Not used"),
+            Some(summary) if summary.status == ClusterStatus::Live => ("pill ok", "Live"),
+            Some(summary) if summary.is_unreachable() => ("pill critical", "Not connected"),
+            Some(summary)
+                if matches!(
+                    summary.status,
+                    ClusterStatus::Stale | ClusterStatus::ReadOnly
+                ) =>
+            {
+                ("pill warn", "Not live")
+            }
+            _ => ("pill", "Connecting"),
+        };
+        view! { <span class=class>{label}</span> }
+    };
+    let error = move || {
+        let error = prose(&summary.get()?.error?.to_string());
+        Some(view! { <p class="cluster-error soft">{error}</p> })
+    };
+
+    let note = |text: &'static str| view! { <span class="quiet">{text}</span> }.into_any();
+    let tools = match cluster.origin {
+        ClusterOrigin::Saved if can_edit => view! {
+            <span class="row-buttons">
+                {button("cluster-edit", "Edit", move || clusters.edited.set(Some(settings.get_value())))}
+                {button("cluster-remove", "Remove…", move || clusters.removal.set(Some(settings.get_value().name)))}
+            </span>
+        }
+        .into_any(),
+        ClusterOrigin::Saved => note("added in the browser"),
+        ClusterOrigin::Configuration => note("from the configuration"),
+        ClusterOrigin::Default => note("the default address"),
+    };
+
+    view! {
+        <li class="cluster-row" data-testid="cluster-row" data-name=name.clone()>
+            <a class="strong" href=href>{name.clone()}</a>
+            {environment_label(environment)}
+            {dynamic(state)}
+            <span class="cluster-address mono soft">{format!("{address}{chroot}")}</span>
+            {tools}
+            {dynamic(error)}
+        </li>
+    }
+    .into_any()
+}
+
+fn removal_dialog(name: String, clusters: Clusters) -> AnyView {
+    let toasts = expect_context::<Toasts>();
+    let submission = Submission::default();
+    let close = move || _ = clusters.removal.try_set(None);
+    let effect =
+        format!("The console stops watching `{name}` for all users, and forgets its credentials.");
+
+    let remove = move |_| {
+        let name = name.clone();
+        submission.send(async move {
+            api::remove_cluster(&name).await?;
+            toasts.show_success(format!("Removed {name}."));
+
+            clusters.edited.try_maybe_update(|edited| {
+                (edited.take_if(|edited| edited.name == name).is_some(), ())
+            });
+            clusters.refetch();
+            close();
+            Ok(())
+        });
+    };
+
+    let content = view! {
+        <p>{prose(&effect)}</p>
+        <p class="soft">"Nothing changes in ZooKeeper. The audit log stays, and the recording is set aside."</p>
+        <div role="alert">{submission.error_view()}</div>
+        <div class="sheet-actions">
+            <button type="button" class="button danger" data-testid="cluster-remove-confirm" on:click=remove>"Remove cluster"</button>
+            {button("cluster-remove-cancel", "Cancel", close)}
+        </div>
+    };
+    card_dialog("Remove cluster", "cluster-removal", close, content)
+}
+
+/// These are commands, because the browser may neither name files nor start programs on the console's machine.
+fn other_sources() -> impl IntoView {
+    let card = |symbol: Icon, title: &'static str, body: &'static str, command: &'static str| {
+        view! {
+            <div class="panel">
+                {icon(symbol)}
+                <div>
+                    <h2>{title}</h2>
+                    <p class="soft">{body}</p>
+                    <p><code>{command}</code> <CopyButton value=command.to_owned() what="command"/></p>
+                </div>
+            </div>
+        }
+    };
+
+    view! {
+        <div class="other-sources">
+            {card(Icon::FOLDER, "Open a data directory", "Read snapshots and logs, without a server.", "zooscope open DIR")}
+            {card(Icon::PLAY, "Try the demo", "A small shop with a stuck lock to release.", "zooscope demo")}
+        </div>
+    }
+}

@@ -1,0 +1,173 @@
+//! The fields of the form for a cluster, and the request that they make.
+
+use leptos::prelude::*;
+use zooscope_protocol::cluster_settings::{
+    ClusterForm, ClusterSettings, Login, PasswordScheme, Tls,
+};
+use zooscope_protocol::{Colour, Environment};
+
+/// The colour of each, its label, and its name in the form.
+pub(super) const ENVIRONMENTS: [(Colour, &str, &str); 5] = [
+    (Colour::Grey, "", "None"),
+    (Colour::Green, "development", "Development"),
+    (Colour::Yellow, "test", "Test"),
+    (Colour::Orange, "staging", "Staging"),
+    (Colour::Red, "production", "Production"),
+];
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum SignIn {
+    #[default]
+    None,
+    Password(PasswordScheme),
+    Certificate,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Draft {
+    /// The cluster that is changed.
+    pub(super) saved: StoredValue<Option<ClusterSettings>>,
+    pub(super) name: RwSignal<String>,
+    pub(super) address: RwSignal<String>,
+    pub(super) chroot: RwSignal<String>,
+    pub(super) colour: RwSignal<Colour>,
+    pub(super) read_only: RwSignal<bool>,
+    pub(super) sign_in: RwSignal<SignIn>,
+    pub(super) user: RwSignal<String>,
+    pub(super) password: RwSignal<String>,
+    pub(super) allows_unencrypted: RwSignal<bool>,
+    pub(super) tls: RwSignal<bool>,
+    pub(super) ca: RwSignal<String>,
+    pub(super) certificate: RwSignal<String>,
+    pub(super) key: RwSignal<String>,
+}
+
+impl Draft {
+    pub(super) fn of(saved: ClusterSettings) -> Self {
+        let draft = Self::default();
+        draft.saved.set_value(Some(saved.clone()));
+        draft.name.set(saved.name);
+        draft.address.set(saved.address);
+        draft.chroot.set(saved.chroot);
+        draft.colour.set(saved.environment.colour);
+        draft.read_only.set(saved.read_only);
+        draft
+            .allows_unencrypted
+            .set(saved.allow_unencrypted_password);
+
+        if let Some(tls) = saved.tls {
+            draft.tls.set(true);
+            draft.ca.set(tls.ca);
+            if let Some(certificate) = tls.certificate {
+                draft.sign_in.set(SignIn::Certificate);
+                draft.certificate.set(certificate);
+            }
+        }
+
+        if let Some(login) = saved.login {
+            draft.sign_in.set(SignIn::Password(login.scheme));
+            draft.user.set(login.user);
+        }
+        draft
+    }
+
+    pub(super) fn is_new(self) -> bool {
+        self.saved.read_value().is_none()
+    }
+
+    pub(super) fn has_password(self) -> bool {
+        matches!(self.sign_in.get(), SignIn::Password(_))
+    }
+
+    pub(super) fn has_tls(self) -> bool {
+        self.tls.get() || self.sign_in.get() == SignIn::Certificate
+    }
+
+    /// Servers may ask for a certificate in addition to a password.
+    pub(super) fn offers_certificate(self) -> bool {
+        self.has_tls() && self.sign_in.get() != SignIn::None
+    }
+
+    pub(super) fn keeps_secrets(self) -> bool {
+        let saved = self.saved.read_value();
+        saved
+            .as_ref()
+            .is_some_and(|saved| self.request().settings.may_reuse_secrets_of(saved))
+    }
+
+    /// The first host of the address.
+    pub(super) fn default_name(self) -> String {
+        let address = self.address.read();
+        let servers = address
+            .split_once("://")
+            .map_or(address.trim(), |(_, rest)| rest);
+
+        let is_allowed = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+        let host: String = servers.chars().take_while(is_allowed).take(64).collect();
+        if host.is_empty() {
+            "zookeeper".to_owned()
+        } else {
+            host
+        }
+    }
+
+    /// Hidden fields are left out. Reactive.
+    pub(super) fn request(self) -> ClusterForm {
+        let trimmed = |field: RwSignal<String>| field.read().trim().to_owned();
+        let filled = |text: String| (!text.is_empty()).then_some(text);
+
+        let login = match self.sign_in.get() {
+            SignIn::Password(scheme) => Some(Login {
+                scheme,
+                user: trimmed(self.user),
+            }),
+            SignIn::None | SignIn::Certificate => None,
+        };
+        let certificate = match self.sign_in.get() {
+            SignIn::None => None,
+            SignIn::Password(_) => filled(self.certificate.get()),
+            SignIn::Certificate => Some(self.certificate.get()),
+        };
+
+        let settings = ClusterSettings {
+            name: filled(trimmed(self.name)).unwrap_or_else(|| self.default_name()),
+            address: trimmed(self.address),
+            chroot: trimmed(self.chroot),
+            environment: self.environment(),
+            read_only: self.read_only.get(),
+            login,
+            tls: self.has_tls().then(|| Tls {
+                ca: self.ca.get(),
+                certificate,
+            }),
+            allow_unencrypted_password: self.allows_unencrypted.get()
+                && self.has_password()
+                && !self.has_tls(),
+        };
+
+        ClusterForm {
+            settings,
+            password: filled(self.password.get()).filter(|_| self.has_password()),
+            key: filled(self.key.get()).filter(|_| self.offers_certificate()),
+        }
+    }
+
+    /// The API allows other labels than the form. They stay until another environment is chosen.
+    fn environment(self) -> Environment {
+        let colour = self.colour.get();
+        if let Some(saved) = &*self.saved.read_value()
+            && saved.environment.colour == colour
+        {
+            return saved.environment.clone();
+        }
+
+        let chosen = ENVIRONMENTS
+            .iter()
+            .find(|(own, label, _)| *own == colour && !label.is_empty());
+        Environment {
+            label: chosen.map(|(_, label, _)| (*label).to_owned()),
+            colour,
+            production: colour == Colour::Red,
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! The form that tests, adds and changes a cluster.
+
+use leptos::prelude::*;
+use zooscope_protocol::cluster_settings::{ClusterForm, ClusterSettings, PasswordScheme};
+
+use super::Clusters;
+use super::draft::{Draft, ENVIRONMENTS, SignIn};
+use super::test_result::test_result;
+use crate::api;
+use crate::browser::{find_element, set_focus};
+use crate::components::{Submission, button, segmented_control, when};
+use crate::pages::recipe_form::{checkbox, select_field};
+use crate::router::{Page, Route, Router};
+use crate::state::Toasts;
+
+const SIGN_INS: [(SignIn, &str); 4] = [
+    (SignIn::None, "None"),
+    (SignIn::Password(PasswordScheme::Digest), "Digest"),
+    (SignIn::Password(PasswordScheme::Sasl), "SASL"),
+    (SignIn::Certificate, "Certificate"),
+];
+const CERTIFICATE_HINT: &str = "-----BEGIN CERTIFICATE-----";
+
+/// `saved` is the cluster to change.
+pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -> AnyView {
+    let (title, verb) = match &saved {
+        Some(saved) => (format!("Edit {}", saved.name), "Save changes"),
+        None => ("Add cluster".to_owned(), "Add cluster"),
+    };
+    let draft = saved.map(Draft::of).unwrap_or_default();
+    let submission = Submission::default();
+
+    // A result is shown only as long as the form would connect in the same way.
+    let connection = Memo::new(move |_| connection_of(draft.request()));
+    let tested = RwSignal::new(None);
+    let result = Memo::new(move |_| {
+        let (request, result) = tested.get()?;
+        (request == connection.get()).then_some(result)
+    });
+
+    let testing = Submission::default();
+    let test = move || {
+        let request = untrack(|| draft.request());
+        tested.set(None);
+        testing.error.set(None);
+        submission.error.set(None);
+
+        testing.send(async move {
+            let result = api::test_connection(&request).await?;
+            tested.try_set(Some((connection_of(request), result)));
+            testing.reset();
+            Ok(())
+        });
+    };
+
+    let save = saver(draft, submission, clusters);
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        testing.error.set(None);
+        save();
+    };
+
+    let cancel = (!draft.is_new()).then(|| {
+        Effect::new(|| set_focus(find_element(".cluster-form input")));
+        button("cluster-cancel", "Cancel", move || {
+            clusters.edited.set(None);
+        })
+    });
+
+    view! {
+        <form class="panel cluster-form" method="post" aria-label=verb on:submit=submit>
+            <div class="cluster-fields">
+                <h2 class="wide">{title}</h2>
+                {address_fields(draft)}
+                {sign_in_fields(draft)}
+                {tls_fields(draft)}
+                {checkbox("Read-only", Some("Disables all actions in this cluster."), draft.read_only)}
+            </div>
+            {test_result(result, testing.is_running)}
+            <div class="cluster-actions sheet-actions">
+                <div role="alert" data-testid="cluster-error">{testing.error_view()} {submission.error_view()}</div>
+                {cancel}
+                {button("cluster-test", "Test connection", test)}
+                <button
+                    type="submit"
+                    class="button solid"
+                    data-testid="cluster-save"
+                    aria-disabled=move || submission.is_running.get().to_string()
+                >
+                    {verb}
+                </button>
+            </div>
+        </form>
+    }
+    .into_any()
+}
+
+/// Without the fields that make no difference to a test.
+fn connection_of(mut form: ClusterForm) -> ClusterForm {
+    form.settings.name.clear();
+    form.settings.environment = Default::default();
+    form.settings.read_only = false;
+    form
+}
+
+fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() {
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+    let is_new = draft.is_new();
+
+    move || {
+        let request = untrack(|| draft.request());
+        submission.send(async move {
+            let name = &request.settings.name;
+            if is_new {
+                api::add_cluster(&request).await?;
+                router.navigate(Route::new(name, Page::Overview));
+            } else {
+                api::change_cluster(&request).await?;
+                clusters.edited.try_set(None);
+                clusters.refetch();
+            }
+
+            toasts.show_success(format!("Saved {name}."));
+            Ok(())
+        });
+    }
+}
+
+fn address_fields(draft: Draft) -> AnyView {
+    let name = draft.is_new().then(|| {
+        let hint = Signal::derive(move || draft.default_name());
+        text_field("Name", "cluster-name", draft.name, hint)
+    });
+
+    view! {
+        <div class="wide">
+            {text_field("Address", "cluster-address", draft.address, "zk1:2181,zk2:2181,zk3:2181".into())}
+            <p class="help">"The connect string that your programs use."</p>
+        </div>
+        {name}
+        {text_field("Chroot (optional)", "cluster-chroot", draft.chroot, "/".into())}
+        {select_field("Environment", &ENVIRONMENTS, draft.colour, "cluster-environment")}
+    }
+    .into_any()
+}
+
+fn sign_in_fields(draft: Draft) -> AnyView {
+    let choice = segmented_control(
+        "Sign-in",
+        SIGN_INS.to_vec(),
+        move || draft.sign_in.get(),
+        move |chosen| draft.sign_in.set(chosen),
+    );
+
+    let password = move || {
+        view! {
+            {text_field("User", "cluster-user", draft.user, Signal::default())}
+            <label class="form-field">
+                <span>"Password"</span>
+                <input
+                    type="password"
+                    autocomplete="new-password"
+                    placeholder=secret_hint(draft)
+                    data-testid="cluster-password"
+                    bind:value=draft.password
+                />
+            </label>
+        }
+    };
+
+    view! {
+        <div class="form-field wide"><span>"Sign-in"</span> <div>{choice}</div></div>
+        {when(move || draft.has_password(), password)}
+    }
+    .into_any()
+}
+
+fn tls_fields(draft: Draft) -> AnyView {
+    let switch = move || view! { <div class="wide" data-testid="cluster-tls">{checkbox("TLS", None, draft.tls)}</div> };
+
+    let consent = move || {
+        let risk = "Anybody on the network path can capture it.";
+        let consent = checkbox(
+            "Send the password without TLS",
+            Some(risk),
+            draft.allows_unencrypted,
+        );
+        view! { <div class="wide" data-testid="cluster-unencrypted">{consent}</div> }
+    };
+
+    let ca = move || {
+        pem_field(
+            "CA certificate",
+            "cluster-ca",
+            draft.ca,
+            CERTIFICATE_HINT.into(),
+        )
+    };
+    let certificate = move || {
+        let hint = Signal::derive(move || match draft.has_password() {
+            true => "Only if the servers ask for one".to_owned(),
+            false => CERTIFICATE_HINT.to_owned(),
+        });
+
+        view! {
+            {pem_field("Client certificate", "cluster-certificate", draft.certificate, hint)}
+            {pem_field("Private key", "cluster-key", draft.key, secret_hint(draft))}
+        }
+    };
+
+    view! {
+        {when(move || draft.sign_in.get() != SignIn::Certificate, switch)}
+        {when(move || draft.has_password() && !draft.has_tls(), consent)}
+        {when(move || draft.has_tls(), ca)}
+        {when(move || draft.offers_certificate(), certificate)}
+    }
+    .into_any()
+}
+
+fn secret_hint(draft: Draft) -> Signal<String> {
+    Signal::derive(move || match draft.keeps_secrets() {
+        true => "Unchanged".to_owned(),
+        false if draft.is_new() => String::new(),
+        false => "Enter it again".to_owned(),
+    })
+}
+
+fn text_field(
+    label: &'static str,
+    testid: &'static str,
+    value: RwSignal<String>,
+    hint: Signal<String>,
+) -> AnyView {
+    view! {
+        <label class="form-field">
+            <span>{label}</span>
+            <input autocomplete="off" autocapitalize="none" spellcheck="false" placeholder=hint data-testid=testid bind:value=value/>
+        </label>
+    }
+    .into_any()
+}
+
+fn pem_field(
+    label: &'static str,
+    testid: &'static str,
+    value: RwSignal<String>,
+    hint: Signal<String>,
+) -> AnyView {
+    view! {
+        <label class="form-field wide">
+            <span>{label}</span>
+            <textarea rows="3" autocomplete="off" spellcheck="false" placeholder=hint data-testid=testid bind:value=value></textarea>
+        </label>
+    }
+    .into_any()
+}
