@@ -216,3 +216,45 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
 
     znodes
 }
+
+/// A server with the default whitelist, and a znode that only a digest user may read.
+#[derive(Debug)]
+pub struct ProtectedZooKeeper {
+    pub server: PrivateZooKeeper,
+    /// The resolver reads it as 127.0.0.2, but the console takes it for the name of another machine.
+    pub address: String,
+}
+
+impl ProtectedZooKeeper {
+    pub const USER: &str = "shop";
+    pub const PASSWORD: &str = "digest-canary-52c1";
+    pub const ZNODE: &str = "/shop/settings";
+    pub const DATA: &str = "only for the shop";
+
+    pub async fn start() -> Self {
+        let server = start(Options {
+            address: [127, 0, 0, 2].into(),
+            extra: vec!["4lw.commands.whitelist=srvr".to_owned()],
+            ..options()
+        })
+        .await;
+
+        let owner = client(&server.connect()).await;
+        let login = format!("{}:{}", Self::USER, Self::PASSWORD);
+        owner
+            .auth("digest", login.as_bytes())
+            .await
+            .expect("the login");
+
+        let private = CreateMode::Persistent.with_acls(Acls::creator_all());
+        for path in ["/shop", Self::ZNODE] {
+            owner
+                .create(path, Self::DATA.as_bytes(), &private)
+                .await
+                .expect("a znode");
+        }
+
+        let address = format!("127.2:{}", server.port());
+        Self { server, address }
+    }
+}

@@ -3,20 +3,20 @@
 use std::path::Path;
 use std::time::Duration;
 
-use harness::console::run_with_config;
+use harness::console::{run_command, run_with_config};
 use harness::lock_fixture::release_action;
 use harness::queue_fixture::requeue_action;
 use harness::service::unused_port;
 use harness::tls_server::{CertificateAuthority, ServerCertificate, TlsServer};
 use harness::user::users_config;
-use harness::zookeeper::{self, Options, PERSISTENT, SESSION_TIMEOUT, options};
+use harness::zookeeper::{self, Options, PERSISTENT, ProtectedZooKeeper, SESSION_TIMEOUT, options};
 use harness::{Console, TIMEOUT, eventually, write_private_file};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Error, Permission, SaslOptions};
 use zooscope_protocol::{ClusterStatus, Outcome, Role};
 
-const MIRROR_PASSWORD: &str = "mirror-canary-7af3";
+pub(crate) const MIRROR_PASSWORD: &str = "mirror-canary-7af3";
 const ACTOR_PASSWORD: &str = "actor-canary-91be";
 
 /// The mirror signs in as `mirror`, and actions as `actor`.
@@ -333,8 +333,62 @@ async fn plaintext_password_to_remote_host_is_refused() {
     }
 }
 
+#[tokio::test]
+async fn unencrypted_password_works_after_explicit_choice() {
+    let zookeeper = ProtectedZooKeeper::start().await;
+    let address = &zookeeper.address;
+    let folder = tempfile::tempdir().unwrap();
+    let file = write_private_file(folder.path(), "password", ProtectedZooKeeper::PASSWORD);
+    let file = file.to_str().unwrap();
+
+    let mut command = vec![
+        "get",
+        ProtectedZooKeeper::ZNODE,
+        "--zookeeper",
+        address,
+        "--user",
+        "shop",
+        "--password-file",
+        file,
+    ];
+    let (code, output) = run_command(&command).await;
+    assert_eq!(code, Some(2), "{output}");
+    assert!(output.contains("--allow-unencrypted-password"), "{output}");
+
+    command.push("--allow-unencrypted-password");
+    let (code, output) = run_command(&command).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert!(
+        output.contains(ProtectedZooKeeper::DATA) && output.contains("travels unencrypted"),
+        "{output}"
+    );
+
+    let two_clusters = [&["check-config", "--zookeeper", "other=h:1"], &command[2..]].concat();
+    let (code, output) = run_command(&two_clusters).await;
+    assert!(
+        code == Some(2) && output.contains("exactly one --zookeeper"),
+        "{output}"
+    );
+
+    let console = Console::start_configured(&format!(
+        "[[cluster]]\nname = 'test'\nzookeeper = '{address}'\nallow_unencrypted_password = true\n\
+         auth = {{ scheme = 'digest', user = 'shop', password_file = '{file}' }}"
+    ))
+    .await;
+    assert!(
+        console
+            .wait_until_live(TIMEOUT)
+            .await
+            .info
+            .has_unencrypted_password
+    );
+    console.wait_for_znode(ProtectedZooKeeper::ZNODE).await;
+    console.wait_for_log("travels unencrypted", 1).await;
+    assert_passwords_are_not_revealed(&console).await;
+}
+
 /// Requires SASL.
-fn sasl_server(folder: &Path) -> Options {
+pub(crate) fn sasl_server(folder: &Path) -> Options {
     let jaas = folder.join("jaas.conf");
     let users = format!(
         "Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required \
@@ -360,7 +414,7 @@ fn sasl_server(folder: &Path) -> Options {
 }
 
 /// Requires a client certificate of this authority. Returns the TLS port too.
-fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
+pub(crate) fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
     let mut options = options();
     let port = unused_port();
     options.extra.extend([

@@ -471,3 +471,27 @@ async fn test_alert_reports_whether_it_arrives() {
         "there is no receiver"
     );
 }
+
+#[tokio::test]
+async fn removal_of_a_cluster_resolves_its_alerts() {
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let tables = format!(
+        "{THRESHOLDS}[[alert]]\nurl = 'http://127.0.0.1:{port}/hook'\npath = '/locks/**'\n"
+    );
+    let fixture = Fixture::start_with_rules(&tables).await;
+    let kazoo = fixture.kazoo().await;
+    block_lock(&kazoo, "/locks/pay").await;
+    receiver.wait_for_messages(1, INCIDENT_TIMEOUT).await;
+
+    let console = &fixture.console;
+    console.reload_config(
+        &console
+            .read_config()
+            .replace("name = 'test'", "name = 'other'"),
+    );
+
+    let messages = receiver.wait_for_messages(2, ALERT_TIMEOUT).await;
+    assert_eq!(messages[1]["event"], "resolved");
+    assert_eq!(messages[1]["url"], messages[0]["url"]);
+}

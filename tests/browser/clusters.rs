@@ -1,0 +1,147 @@
+//! Connects to a ZooKeeper with the form.
+
+use harness::browser::Browser;
+use harness::console::NO_ZOOKEEPER;
+use harness::user::{USERS, users_config};
+use harness::zookeeper::ProtectedZooKeeper;
+use harness::{Console, HTTP};
+
+use crate::appearance::check_appearance;
+use crate::helpers::{sign_in, wait_until_live};
+
+const ERROR: &str = "[data-testid=cluster-error]";
+const RESULT: &str = "[data-testid=test-result]";
+const VERDICT: &str = "[data-testid=test-verdict]";
+
+/// Needs a machine without a ZooKeeper at the default address.
+#[tokio::test]
+async fn one_form_leads_from_first_start_to_protected_tree() {
+    let zookeeper = ProtectedZooKeeper::start().await;
+    let console = Console::start_with_client(Vec::new(), "", HTTP.clone()).await;
+    console.wait_for_log("cannot connect to ZooKeeper", 1).await;
+
+    let browser = Browser::start().await;
+    browser.open(&console.url("/")).await;
+    browser
+        .wait_for_texts(
+            "[data-testid=default-cluster]",
+            &["127.0.0.1:2181", "refused"],
+        )
+        .await;
+
+    browser.fill("cluster-address", NO_ZOOKEEPER).await;
+    browser.click("cluster-test").await;
+    browser.wait_for_texts(RESULT, &["Failed", "refused"]).await;
+
+    browser.fill("cluster-address", &zookeeper.address).await;
+    browser.wait_until_gone(VERDICT).await;
+    browser.fill("cluster-name", "shop").await;
+    browser
+        .click_selector(".cluster-form .segment:nth-child(2)")
+        .await;
+    browser.fill("cluster-user", ProtectedZooKeeper::USER).await;
+    browser
+        .fill("cluster-password", ProtectedZooKeeper::PASSWORD)
+        .await;
+    browser.click("cluster-save").await;
+    browser
+        .wait_for_text(ERROR, "would travel unencrypted")
+        .await;
+    browser.clear_console_errors().await;
+
+    browser
+        .click_selector("[data-testid=cluster-unencrypted] input")
+        .await;
+    browser.click("cluster-test").await;
+    browser
+        .wait_for_texts(RESULT, &["Signed in as shop", "travels unencrypted"])
+        .await;
+    check_appearance(&browser, "connect").await;
+
+    browser.click("cluster-save").await;
+    wait_until_live(&browser).await;
+    browser
+        .wait_for_value("the new cluster opens", "/c/shop/overview", async || {
+            browser.location().await
+        })
+        .await;
+    browser.find_id("unencrypted").await;
+
+    // A request for the replaced cluster may have been under way.
+    browser.clear_console_errors().await;
+    browser
+        .open(&console.url("/c/shop/tree?path=/shop/settings"))
+        .await;
+    browser
+        .wait_for_text("main", ProtectedZooKeeper::DATA)
+        .await;
+
+    change_and_remove(&browser).await;
+    browser.close().await;
+}
+
+async fn change_and_remove(browser: &Browser) {
+    browser.click_selector(".rail-item[title=Clusters]").await;
+    browser.click("cluster-edit").await;
+    browser
+        .wait_for_attribute("[data-testid=cluster-password]", "placeholder", "Unchanged")
+        .await;
+    browser
+        .click_selector("[data-testid=cluster-environment] [value=production]")
+        .await;
+    browser
+        .click_selector(".cluster-fields > .form-tick input")
+        .await;
+    browser.click("cluster-save").await;
+    browser
+        .wait_for_text(".bar [data-testid=environment]", "PRODUCTION")
+        .await;
+    browser.wait_for_text(".bar", "read-only").await;
+    browser
+        .wait_until_gone("[data-testid=cluster-cancel]")
+        .await;
+    browser
+        .wait_for_texts("[data-testid=cluster-row]", &["PRODUCTION", "Live"])
+        .await;
+
+    browser.click("cluster-edit").await;
+    browser
+        .click_selector("[data-testid=cluster-tls] input")
+        .await;
+    browser
+        .wait_for_attribute(
+            "[data-testid=cluster-password]",
+            "placeholder",
+            "Enter it again",
+        )
+        .await;
+    check_appearance(browser, "clusters").await;
+
+    browser.click("cluster-remove").await;
+    browser.find_id("cluster-removal").await;
+    check_appearance(browser, "cluster-removal").await;
+    browser.click("cluster-remove-confirm").await;
+    browser.find_id("default-cluster").await;
+    browser.clear_console_errors().await;
+}
+
+#[tokio::test]
+async fn operator_gets_the_outage_instead_of_the_form() {
+    let console = Console::start_with_config(NO_ZOOKEEPER, &users_config(&USERS)).await;
+    let browser = Browser::start().await;
+    browser.open(&console.url("/")).await;
+    sign_in(&browser, "ann").await;
+    browser.find_id("outage").await;
+    browser.clear_console_errors().await;
+    assert_eq!(browser.location().await, "/c/test/overview");
+
+    browser.open(&console.url("/c/test/clusters")).await;
+    browser.wait_for_text("main", "For administrators").await;
+    assert_eq!(
+        browser
+            .count(".rail-item[title=Clusters], [data-testid=invite-button]")
+            .await,
+        0
+    );
+    browser.close().await;
+}
