@@ -11,6 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 pub use zooscope_protocol::duration::format_duration;
 pub use zooscope_protocol::escape::escape_invisible;
+pub use zooscope_protocol::size::format_size;
 
 pub use self::bytes::*;
 pub use self::charset::*;
@@ -87,15 +88,6 @@ pub fn format_number(number: u64) -> String {
     }
 
     text
-}
-
-/// `512 B`, `1.5 kB` or `2.0 MB`.
-pub fn format_size(bytes: u64) -> String {
-    match bytes {
-        0..1_000 => format!("{bytes} B"),
-        1_000..1_000_000 => format!("{:.1} kB", bytes as f64 / 1e3),
-        _ => format!("{:.1} MB", bytes as f64 / 1e6),
-    }
 }
 
 /// The beginning of data as one line of text, or in hexadecimal if it is not text.

@@ -158,6 +158,7 @@ impl Page {
             | Self::Waits
             | Self::Sessions
             | Self::Session(_)
+            | Self::Ensemble
             | Self::Problems
             | Self::Problem(_) => true,
             Self::Programs
@@ -165,7 +166,6 @@ impl Page {
             | Self::Recipes
             | Self::Clusters
             | Self::Tree(_)
-            | Self::Ensemble
             | Self::Compare
             | Self::Search
             | Self::Events

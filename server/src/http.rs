@@ -161,6 +161,7 @@ fn cluster_routes() -> Routes {
     Routes::default()
         .read_console::<request::ClustersRequest>("List clusters")
         .read::<request::EnsembleRequest>("Get the health of the servers")
+        .read::<request::ClientHostsRequest>("List the clients by host")
         .read::<request::EventsRequest>("List events")
         .get(
             "/clusters/{cluster}/stream",
@@ -249,6 +250,7 @@ fn history_routes() -> Routes {
         .read::<request::HistoryStepRequest>("Find the nearest change")
         .read::<request::LockTimelineRequest>("Get the timeline of a lock")
         .read::<request::NearbyChangesRequest>("List the changes of locks around a moment")
+        .read::<request::LoadHistoryRequest>("Get the history of the servers")
         .read::<request::QueueHistoryRequest>("Get the history of a queue")
 }
 

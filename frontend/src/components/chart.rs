@@ -8,7 +8,7 @@ use zooscope_protocol::Timestamp;
 
 use crate::components::plot::{bar_names, measured_width, percent};
 use crate::components::{Plot, dynamic, legend_entry, short_time, time_axis, time_shapes};
-use crate::format::{format_duration, format_number, or_unknown};
+use crate::format::{format_duration, format_latency, format_number, format_size, or_unknown};
 use crate::state::Rewind;
 use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, label_lines, scale_top};
 
@@ -22,6 +22,8 @@ const MARK_CHARACTER_WIDTH: f64 = 7.0;
 pub(crate) enum Unit {
     Count,
     Seconds,
+    Microseconds,
+    Bytes,
 }
 
 impl Unit {
@@ -30,14 +32,18 @@ impl Unit {
             Self::Count if value < 10.0 && value.fract() > 0.05 => format!("{value:.1}"),
             Self::Count => format_number(value.round() as u64),
             Self::Seconds => format_duration((value * 1_000.0) as u64),
+            Self::Microseconds if value < 1e3 && value > 0.0 => format!("{:.2} ms", value / 1e3),
+            Self::Microseconds if value < 1e4 && value > 0.0 => format!("{:.1} ms", value / 1e3),
+            Self::Microseconds => format_latency((value / 1e3) as u64),
+            Self::Bytes => format_size(value as u64),
         }
     }
 }
 
 #[derive(Clone, PartialEq)]
 pub(crate) struct Series {
-    pub(crate) name: &'static str,
-    /// `series-1` to `series-4`.
+    pub(crate) name: String,
+    /// `series-1` to `series-4`, and `dashed` for further ones.
     pub(crate) class: &'static str,
     pub(crate) steps: Steps,
 }
@@ -45,6 +51,8 @@ pub(crate) struct Series {
 /// Its series share one scale, which starts at zero. A single series is drawn as an area.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Panel {
+    /// The quantity, unless the series are named after it.
+    pub(crate) title: Option<&'static str>,
     pub(crate) unit: Unit,
     pub(crate) series: Vec<Series>,
     /// How the values were measured, such as the window of an average.
@@ -84,7 +92,11 @@ impl ChartData {
     fn describe(&self, at: Timestamp) -> String {
         let values = self.panels.iter().flat_map(|panel| {
             let text = |series: &Series| panel.legend_text(series, Some(at));
-            panel.series.iter().map(text).collect::<Vec<_>>()
+            let title = panel.title.map(str::to_owned);
+            title
+                .into_iter()
+                .chain(panel.series.iter().map(text))
+                .collect::<Vec<_>>()
         });
         values.collect::<Vec<_>>().join(", ")
     }
@@ -93,7 +105,7 @@ impl ChartData {
 impl Panel {
     fn legend_text(&self, series: &Series, at: Option<Timestamp>) -> String {
         let Some(at) = at else {
-            return series.name.to_owned();
+            return series.name.clone();
         };
 
         let value = series
@@ -186,6 +198,9 @@ fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
         shapes.push(view! { <div class=series.class>{area} {line}</div> });
     }
 
+    let title = panel
+        .title
+        .map(|title| view! { <span class="chart-title">{title}</span> });
     let note = panel
         .note
         .clone()
@@ -200,7 +215,7 @@ fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
     view! {
         <div class="chart-panel" data-testid="chart-panel">
             <p class="legend num">
-                {dynamic(legend)} {note}
+                {title} {dynamic(legend)} {note}
                 <span class="quiet chart-peak" data-testid="chart-peak">{peak}</span>
             </p>
             <div class="chart-area">

@@ -90,9 +90,10 @@ pub(super) fn lock_chart_data(
     };
 
     let waiters = Panel {
+        title: None,
         unit: Unit::Count,
         series: vec![Series {
-            name: "Waiting",
+            name: "Waiting".to_owned(),
             class: "series-1",
             steps: waiter_steps(timeline, *received_at),
         }],
@@ -108,13 +109,13 @@ pub(super) fn lock_chart_data(
     }
 }
 
-fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
+pub(super) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
     ChartMark {
         at: mark.since,
         label: mark.label().to_string(),
         class: match mark.kind {
-            MarkKind::Election => "",
-            MarkKind::ServerOutage => "warn",
+            MarkKind::Election | MarkKind::ZxidElection => "",
+            MarkKind::ServerOutage | MarkKind::SlowWrites => "warn",
             MarkKind::Outage => "critical",
         },
     }
@@ -138,13 +139,13 @@ pub(super) fn lock_chart(
     view! { {chart(label, range, data)} {chart_note(history)} }.into_any()
 }
 
-fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
+pub(super) fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
     let rewind = expect_context::<Rewind>();
     Memo::new(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
 }
 
 /// Says why the chart is missing or old, or else how to use it.
-fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView {
+pub(super) fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView {
     let note = move || match history.last_error() {
         Some(error) => format!("The history is not available. {}", error.message()),
         None => text::CHART_HINT.to_owned(),
@@ -165,21 +166,27 @@ fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<QueueHistory
 }
 
 fn queue_panels(history: &QueueHistory) -> Vec<Panel> {
-    let series = |name, class, values: &[Option<f64>], factor: f64| {
+    let series = |name: &str, class, values: &[Option<f64>], factor: f64| {
         let values: Vec<_> = values
             .iter()
             .map(|value| value.map(|value| value * factor))
             .collect();
         let steps = Steps::of_columns(history.from, history.column_ms, &values);
-        Series { name, class, steps }
+        Series {
+            name: name.to_owned(),
+            class,
+            steps,
+        }
     };
     let panel = |unit, series| Panel {
+        title: None,
         unit,
         series: vec![series],
         note: None,
     };
 
     let rates = Panel {
+        title: None,
         unit: Unit::Count,
         series: vec![
             series("In", "series-2", &history.in_rate, 60.0),

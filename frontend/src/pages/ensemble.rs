@@ -1,14 +1,17 @@
 //! The health of ZooKeeper's servers: their page, and a panel for the overview.
 
+mod clients;
+mod load;
+
 use leptos::prelude::*;
-use zooscope_protocol::View;
 use zooscope_protocol::ensemble::{
-    BlindSpot, Ensemble, EnsembleHealth, EnsembleServer, ServerRole,
+    BlindSpot, CheckResult, Ensemble, EnsembleHealth, EnsembleServer, HealthCheck, ServerRole,
 };
+use zooscope_protocol::{Timestamp, View};
 
 use crate::components::{
     Icon, config_line, dynamic, error_state, figure, finding_list, icon, level_mark, prose,
-    section, skeleton, when,
+    section, skeleton, span_control, when,
 };
 use crate::format::{Level, format_number, or_unknown};
 use crate::router::{Page, Router};
@@ -33,7 +36,7 @@ impl Health {
 
     /// `None` without a recent sample. Reactive.
     fn with<T>(self, read: impl FnOnce(&Ensemble) -> T) -> Option<T> {
-        let now = self.stream.clock.present();
+        let now = Timestamp(self.stream.clock.now());
         self.view.read_current(|ensemble: &Ensemble| {
             let is_recent = ensemble.at?.millis_until(now) <= MAX_AGE_MS;
             is_recent.then(|| read(ensemble))
@@ -42,6 +45,7 @@ impl Health {
 }
 
 pub(crate) fn ensemble_page() -> AnyView {
+    let router = expect_context::<Router>();
     let health = Health::follow();
     let has_sample = Memo::new(move |_| health.with(|_| ()).is_some());
 
@@ -58,10 +62,12 @@ pub(crate) fn ensemble_page() -> AnyView {
 
     view! {
         <section class="page scrolls" aria-label="Ensemble" data-testid="ensemble-page">
-            <header class="page-head"><h1>"Ensemble"</h1></header>
-            <div class="body">
+            <header class="page-head"><h1>"Ensemble"</h1> <span class="spacer"></span> {span_control()}</header>
+            <div class="body ensemble">
                 <p class="answer verdict" data-testid="health">{dynamic(move || verdict(health))}</p>
                 {dynamic(body)}
+                {load::load_panel()}
+                {when(move || !router.is_rewound(), move || (clients::clients_panel(), console_load(health)))}
             </div>
         </section>
     }
@@ -117,6 +123,7 @@ pub(super) fn health_panel() -> AnyView {
                     <tbody>{dynamic(move || servers.get().into_iter().flatten().map(row).collect_view())}</tbody>
                 </table>
                 <p class="health">{dynamic(move || verdict(health))}</p>
+                <p class="health-caveats quiet">{dynamic(move || health.with(Ensemble::caveats))}</p>
             </section>
         }
     };
@@ -173,6 +180,11 @@ fn details(health: Health) -> AnyView {
         let findings = health.with(|ensemble| ensemble.findings.clone());
         findings.unwrap_or_default()
     });
+    let checks = Memo::new(move |_| {
+        health
+            .with(|ensemble| ensemble.checks.clone())
+            .unwrap_or_default()
+    });
     let whitelist = Memo::new(move |_| health.with(|ensemble| ensemble.whitelist.clone())?);
 
     let for_servers = move |render: fn(&EnsembleServer) -> AnyView| {
@@ -184,22 +196,46 @@ fn details(health: Health) -> AnyView {
     let setting = move || {
         let line = whitelist.get()?;
         Some(config_line(
-            "The missing values need this line in zoo.cfg:",
+            "The missing checks and values need this line in zoo.cfg:",
             &line,
         ))
     };
 
+    view! {
+        {dynamic(move || finding_list(&findings.read()))}
+        <ul class="health-checks" aria-label="Checks">{dynamic(move || checks.get().into_iter().map(check_item).collect_view())}</ul>
+        <ul class="servers" aria-label="Servers">{for_servers(server_card)}</ul>
+        <div class="server-notes soft">{for_servers(server_notes)} {dynamic(setting)}</div>
+    }
+    .into_any()
+}
+
+fn console_load(health: Health) -> AnyView {
     let load = move || {
         let figures = health.with(|ensemble| ensemble.console.figures())?;
         let figures = figures.map(|(name, value)| figure(name, None, or_unknown(value)));
         Some(Vec::from(figures))
     };
 
+    section(
+        "Load of this console",
+        (),
+        view! { <dl class="figures panel">{dynamic(load)}</dl> },
+    )
+}
+
+fn check_item(check: HealthCheck) -> AnyView {
+    let (class, symbol) = match check.result {
+        CheckResult::Passed => ("mark ok", Icon::CHECK),
+        CheckResult::Failed => ("mark warn", Icon::WARN),
+        CheckResult::Partial | CheckResult::Unchecked => ("mark info", Icon::INFO),
+    };
+
     view! {
-        {dynamic(move || finding_list(&findings.read()))}
-        <ul class="servers" aria-label="Servers">{for_servers(server_card)}</ul>
-        <div class="server-notes soft">{for_servers(server_notes)} {dynamic(setting)}</div>
-        {section("Load of this console", (), view! { <dl class="figures panel">{dynamic(load)}</dl> })}
+        <li data-testid="health-check">
+            <span class=class>{icon(symbol)}</span>
+            <span>{check.topic.label()} <span class="quiet">{check.outcome()}</span></span>
+        </li>
     }
     .into_any()
 }
@@ -236,8 +272,10 @@ fn server_notes(server: &EnsembleServer) -> AnyView {
         .then_some("The console's session is on this server.");
     let note = server.blind_spot.map(BlindSpot::advice).or(session);
 
-    note.map(
-        |note| view! { <p><span class="mono">{server.name.clone()}</span> ": " {prose(note)}</p> },
-    )
-    .into_any()
+    let aliases =
+        (!server.aliases.is_empty()).then(|| format!("Also at `{}`.", server.aliases.join("`, `")));
+
+    let notes: Vec<&str> = aliases.as_deref().into_iter().chain(note).collect();
+    let paragraph = || view! { <p><span class="mono">{server.name.clone()}</span> ": " {prose(&notes.join(" "))}</p> };
+    (!notes.is_empty()).then(paragraph).into_any()
 }

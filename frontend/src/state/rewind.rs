@@ -172,7 +172,10 @@ impl Rewind {
 
         let request = Memo::new(move |_| {
             let route = router.route()?;
-            let has_charts = matches!(route.page, Page::Overview | Page::Queue(_) | Page::Problems);
+            let has_charts = matches!(
+                route.page,
+                Page::Overview | Page::Queue(_) | Page::Problems | Page::Ensemble
+            );
             let is_shown = has_charts || clock.moment.get().is_some();
             is_shown.then(|| ChartRequest {
                 cluster: route.cluster,

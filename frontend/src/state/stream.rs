@@ -594,12 +594,11 @@ pub(crate) struct ViewHandle {
 #[derive(Clone, Copy)]
 pub(super) struct ClusterUnavailable(pub(super) Memo<bool>);
 
-/// The recorded past has locks, queues, sessions and problems. Other views always show the present.
+/// The recorded past has locks, queues, sessions, servers and problems. Other views always show the present.
 fn has_past(view: &View) -> bool {
     !matches!(
         view,
         View::Status
-            | View::Ensemble
             | View::Children(_)
             | View::Node { .. }
             | View::Watchers { .. }

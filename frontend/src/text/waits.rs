@@ -180,6 +180,15 @@ pub fn short_finding(code: FindingCode) -> &'static str {
         FindingCode::QuotaNearlyFull => "Quota nearly full",
         FindingCode::ReleasedHolderAlive => "released, but may be at work",
         FindingCode::RequestsPileUp => "Requests pile up",
+        FindingCode::ConnectionLimit => "Connection limit",
+        FindingCode::FilesRunOut => "File descriptors run out",
+        FindingCode::NeverPurged => "Logs never purged",
+        FindingCode::RequestsThrottled => "Requests throttled",
+        FindingCode::SeparateServers => "Not one ensemble",
+        FindingCode::SessionsLost => "Many sessions lost",
+        FindingCode::SlowWrites => "Slow writes",
+        FindingCode::UnlistedZnode => "Unlisted znode",
+        FindingCode::ZxidRunsOut => "Zxid runs out",
         FindingCode::ServerUnavailable => "Server unavailable",
     }
 }

@@ -7,9 +7,9 @@ use crate::timeline::{Shape, TimeRange, frame};
 /// The class of a mark's shape and of its swatch in a legend.
 pub fn mark_class(kind: MarkKind) -> &'static str {
     match kind {
-        MarkKind::Election => "mark-election",
+        MarkKind::Election | MarkKind::ZxidElection => "mark-election",
         MarkKind::Outage => "mark-outage",
-        MarkKind::ServerOutage => "mark-server",
+        MarkKind::ServerOutage | MarkKind::SlowWrites => "mark-server",
     }
 }
 

@@ -30,7 +30,7 @@ groups:
           description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
           runbook: /usr/share/doc/zooscope/docs/runbooks/stopped-queue.md
       - alert: ZooKeeperFinding
-        expr: sum by (cluster, code) (zooscope_findings{severity="critical", code!~"deadlock|held_long|waiting_long"}) > 0
+        expr: sum by (cluster, code) (zooscope_findings{severity="critical", code!~"deadlock|ensemble_down|held_long|waiting_long"}) > 0
         for: 1m
         labels:
           severity: critical

@@ -151,7 +151,31 @@ impl VisibleCluster {
 
     /// The health of the ZooKeeper servers.
     pub fn ensemble(&self) -> Ensemble {
-        let mut ensemble = Ensemble::clone(&self.cluster.unredacted.ensemble().current());
+        self.redact_ensemble(Ensemble::clone(
+            &self.cluster.unredacted.ensemble().current(),
+        ))
+    }
+
+    /// The same at a time in the past, or now.
+    pub async fn ensemble_at(&self, at: Option<Timestamp>) -> Result<Ensemble, Refusal> {
+        let Some(at) = at else {
+            return Ok(self.ensemble());
+        };
+        if at > self.now() {
+            return Err(ReadRefusal::TimeInFuture.into());
+        }
+
+        let cluster = self.cluster.unredacted.clone();
+        let recorded = tokio::task::spawn_blocking(move || cluster.monitor().ensemble_at(at)).await;
+        let Ok(Ok(recorded)) = recorded else {
+            tracing::error!(error = ?recorded, "cannot read the past of the servers");
+            return Err(ReadRefusal::RecordingUnreadable.into());
+        };
+
+        Ok(self.redact_ensemble(recorded.ok_or(ReadRefusal::ServersNotRecorded)?))
+    }
+
+    fn redact_ensemble(&self, mut ensemble: Ensemble) -> Ensemble {
         ensemble.redact(&self.visibility);
 
         // The difference to the visible count would be the number of hidden znodes.

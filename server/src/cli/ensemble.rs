@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use zooscope_protocol::ensemble::{Ensemble, EnsembleServer};
-use zooscope_protocol::request::EnsembleRequest;
+use zooscope_protocol::ensemble::{ClientHost, ClientHosts, Ensemble, EnsembleServer, HostSort};
+use zooscope_protocol::request::{ClientHostsRequest, EnsembleRequest};
 
 use super::client::{Client, ConnectionFlags, Json};
 use super::views::{cell, table};
@@ -16,6 +16,12 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
 pub(crate) struct EnsembleFlags {
+    /// List connections, sessions and requests by host, instead of the servers.
+    #[arg(long)]
+    clients: bool,
+    /// Also count the watches of each host, which is costly for the servers.
+    #[arg(long, requires = "clients")]
+    watches: bool,
     /// Print the JSON of the API on one line.
     #[arg(long)]
     json: bool,
@@ -36,6 +42,10 @@ pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
     let samples = if client.is_direct() { 2 } else { 1 };
     let body = wait_for_samples(&client, samples).await?;
 
+    if flags.clients {
+        return show_clients(&client, flags).await;
+    }
+
     let output = if flags.json {
         format!("{}\n", body.value)
     } else {
@@ -44,12 +54,82 @@ pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
     print(output).map(drop)
 }
 
+async fn show_clients(client: &Client, flags: &EnsembleFlags) -> Result<(), Failure> {
+    let mut request = ClientHostsRequest {
+        watches: flags.watches,
+        sort: if flags.watches {
+            HostSort::Watches
+        } else {
+            HostSort::Requests
+        },
+        limit: None,
+    };
+    let mut body = client.read_json(&request).await?;
+    request.watches = false;
+
+    // Rates need two lists.
+    let start = Instant::now();
+    let lacks_rate = |host: &ClientHost| host.requests_per_second.is_none();
+    while body.parse()?.hosts.iter().any(lacks_rate) && start.elapsed() < SAMPLE_TIMEOUT {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        body = client.read_json(&request).await?;
+    }
+
+    let output = if flags.json {
+        format!("{}\n", body.value)
+    } else {
+        client_report(&body.parse()?)
+    };
+    print(output).map(drop)
+}
+
+fn client_report(clients: &ClientHosts) -> String {
+    let number = |number: Option<u64>| cell(number.map(|number| number.to_string()));
+    let row = |host: &ClientHost| {
+        [
+            one_line(&host.host),
+            host.connections.to_string(),
+            host.share_of_limit(),
+            host.sessions.to_string(),
+            number(host.requests_per_second),
+            number(host.watches),
+        ]
+    };
+    let headings = [
+        "HOST",
+        "CONNECTIONS",
+        "TO ONE SERVER",
+        "SESSIONS",
+        "REQUESTS/S",
+        "WATCHES",
+    ];
+
+    let mut report = match clients.summary() {
+        Some(summary) => format!(
+            "{summary}.\n\n{}\n",
+            table(headings, clients.hosts.iter().map(row))
+        ),
+        None => "No server has listed its clients.\n".to_owned(),
+    };
+
+    let whitelist = clients.whitelist().map(whitelist_note);
+    for note in clients.caveats().into_iter().chain(whitelist) {
+        // Writing to a string never fails.
+        let _ = writeln!(report, "{}", one_line(&note));
+    }
+    report
+}
+
+fn whitelist_note(line: &str) -> String {
+    format!("The missing values need this line in zoo.cfg: {line}")
+}
+
 async fn wait_for_samples(client: &Client, count: usize) -> Result<Json<Ensemble>, Failure> {
     let start = Instant::now();
     let mut times = Vec::new();
 
     while start.elapsed() < SAMPLE_TIMEOUT {
-        let body = client.read_json(&EnsembleRequest {}).await?;
+        let body = client.read_json(&EnsembleRequest { at: None }).await?;
 
         times.extend(body.parse()?.at);
         times.dedup();
@@ -73,7 +153,8 @@ fn report(ensemble: &Ensemble) -> String {
         ensemble.servers.iter().map(row),
     );
 
-    let mut report = format!("{}.\n\n{servers}\n", ensemble.summary());
+    let verdict = format!("{}. {}", ensemble.summary(), ensemble.caveats());
+    let mut report = format!("{}\n\n{servers}\n", verdict.trim_end());
     for note in notes(ensemble) {
         // Writing to a string never fails.
         let _ = writeln!(report, "{}", one_line(&note));
@@ -90,9 +171,7 @@ fn notes(ensemble: &Ensemble) -> Vec<String> {
         .iter()
         .filter_map(|server| Some(format!("{}: {}", server.name, server.blind_spot?.advice())));
 
-    let whitelist = ensemble.whitelist.iter();
-    let whitelist =
-        whitelist.map(|line| format!("The empty columns need this line in zoo.cfg: {line}"));
+    let whitelist = ensemble.whitelist.as_deref().map(whitelist_note);
 
     let figures = ensemble.console.figures();
     let figures = figures.map(|(name, value)| format!("{name}: {}", cell(value)));

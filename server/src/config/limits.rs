@@ -127,6 +127,7 @@ pub(super) struct ThresholdsTable {
     wedged_s: Option<u64>,
     left_over_s: Option<u64>,
     abandoned_s: Option<u64>,
+    unpurged_s: Option<u64>,
 }
 
 impl ThresholdsTable {
@@ -152,6 +153,7 @@ impl ThresholdsTable {
             wedged: seconds("wedged_s", self.wedged_s.unwrap_or(default.wedged))?,
             left_over: seconds("left_over_s", self.left_over_s.unwrap_or(default.left_over))?,
             abandoned: seconds("abandoned_s", self.abandoned_s.unwrap_or(default.abandoned))?,
+            unpurged: seconds("unpurged_s", self.unpurged_s.unwrap_or(default.unpurged))?,
         })
     }
 }

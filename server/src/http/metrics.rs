@@ -359,13 +359,22 @@ impl ClusterGauges<'_> {
             confirmed.count() as f64,
         );
 
-        for findings in revision.get(&SeveritiesQuery) {
-            let severity = findings.severity.to_string();
+        let of_tree = revision.get(&SeveritiesQuery).into_iter();
+        let mut counts: BTreeMap<_, _> = of_tree
+            .map(|found| ((found.code, found.severity), found.count))
+            .collect();
+        for finding in cluster.ensemble().findings {
+            *counts
+                .entry((finding.code(), finding.severity))
+                .or_default() += 1;
+        }
+
+        for ((code, severity), count) in counts {
             self.add_with(
-                &[("code", findings.code.into()), ("severity", &severity)],
+                &[("code", code.into()), ("severity", &severity.to_string())],
                 "findings",
-                "Problems of locks, queues and sessions",
-                f64::from(findings.count),
+                "Problems of locks, queues, sessions and servers",
+                f64::from(count),
             );
         }
 

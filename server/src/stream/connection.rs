@@ -143,6 +143,7 @@ async fn past_content(
     let content = match view {
         View::Problems(filter) => Content::Problems(cluster.problems_at(at).await.list(filter)),
         View::Problem { key } => problem_content(cluster.problems_at(at).await, key),
+        View::Ensemble => Content::Ensemble(Box::new(cluster.ensemble_at(at).await?)),
         _ => {
             let revision = cluster.revision_at(at).await?;
             return Ok((revision.id(), revision.get(view)));

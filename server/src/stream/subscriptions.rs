@@ -428,9 +428,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         View::Children(_) | View::Node { .. } | View::Programs { .. } | View::Program { .. } => {
             capabilities.past_tree
         }
-        View::Ensemble | View::Watchers { .. } | View::Journal { .. } | View::Operations { .. } => {
-            false
-        }
+        View::Watchers { .. } | View::Journal { .. } | View::Operations { .. } => false,
         _ => true,
     };
     if at.is_some() && !is_recorded {

@@ -81,9 +81,6 @@ impl Cluster {
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
 
         let ensemble = EnsembleWatcher::default();
-        let watching = ensemble.clone().run(options.clone(), mirror.clone());
-        tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
-
         let monitor = Arc::new(Monitor::open(
             &options,
             mirror.clone(),
@@ -93,6 +90,14 @@ impl Cluster {
             ensemble.clone(),
         )?);
         tasks.spawn(monitor.clone().run(stop.clone()));
+
+        let watching = ensemble.clone().run(
+            options.clone(),
+            mirror.clone(),
+            demand.clone(),
+            monitor.last_ensemble(),
+        );
+        tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
 
         // The monitor has restored what earlier runs have learned, so the first tree is judged with it.
         tasks.spawn(mirror::follow(

@@ -1,25 +1,41 @@
 //! Watches the health of the ZooKeeper servers. They are asked directly, so this also works while the mirror has no session.
 
+mod checks;
+mod counters;
+mod disk;
 mod evaluation;
+mod expiry;
+mod hosts;
 mod lag;
 mod quotas;
+mod round;
+mod slow_writes;
+mod split;
 #[cfg(test)]
 mod tests;
+mod unlisted;
+mod zxid;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use zooscope_host::clock;
-use zooscope_protocol::ensemble::{Ensemble, EnsembleMark};
+use zooscope_host::clock::{self, ClockReading};
+use zooscope_protocol::cluster::MirrorErrorCode;
+use zooscope_protocol::ensemble::{CheckGap, ClientHosts, Ensemble, EnsembleMark};
 use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
 
-use self::evaluation::{Evaluation, OwnSession, Round};
+use self::disk::DiskWatch;
+use self::evaluation::Evaluation;
+use self::round::{OwnSession, Round};
+use self::unlisted::UnlistedZnodes;
+use crate::demand::Demand;
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::servers::Sampler;
-use crate::zookeeper::Error;
+use crate::servers::{DetailsRequest, Sampler};
+use crate::zookeeper::{Error, SessionHandle};
 
 pub use quotas::{HardQuota, hard_quotas};
 
@@ -27,7 +43,11 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause after reading the quotas, for each request that it took.
 const PAUSE_PER_QUOTA_REQUEST: Duration = Duration::from_millis(50);
-const MAX_UNSAVED_MARKS: usize = 1_000;
+const MAX_UNSAVED: usize = 1_000;
+const DISK_INTERVAL: Duration = Duration::from_secs(60);
+/// How long the hosts are queried after a request for them.
+const HOSTS_LIFETIME: Duration = Duration::from_secs(15);
+const HOSTS_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The health of one ensemble's servers, renewed every two seconds. Clones share it. Nothing that it returns is redacted.
 #[derive(Debug, Clone, Default)]
@@ -39,6 +59,12 @@ struct State {
     sample_count: u64,
     quotas: Vec<Finding>,
     unsaved_marks: Vec<EnsembleMark>,
+    unsaved_states: Vec<Arc<Ensemble>>,
+    unlisted: Option<Result<Vec<Finding>, CheckGap>>,
+    hosts_requested_at: Option<Instant>,
+    are_watches_requested: bool,
+    /// With the start of their round. `None` while they are not requested.
+    hosts: watch::Sender<Option<(Instant, ClientHosts)>>,
 }
 
 impl EnsembleWatcher {
@@ -52,7 +78,7 @@ impl EnsembleWatcher {
         self.0.lock().sample_count
     }
 
-    /// A fault of a server appears after two successive queries, within six seconds. It is gone with the first good answer.
+    /// An outage appears after two successive queries, within six seconds. It is gone with the first good answer.
     pub fn findings(&self) -> Vec<Finding> {
         self.current().findings.clone()
     }
@@ -62,16 +88,56 @@ impl EnsembleWatcher {
         std::mem::take(&mut self.0.lock().unsaved_marks)
     }
 
-    pub(crate) async fn run(self, options: Arc<Options>, mirror: Mirror) {
+    /// The values of [`Self::current`] since the last call, the oldest first.
+    pub(crate) fn take_states(&self) -> Vec<Arc<Ensemble>> {
+        std::mem::take(&mut self.0.lock().unsaved_states)
+    }
+
+    /// The clients by host, sorted by address. Unless they are being queried already, it waits up to six seconds for the next round.
+    /// However many callers ask, a server lists its connections at most every five seconds, and its watches every thirty.
+    pub async fn client_hosts(&self, counts_watches: bool) -> ClientHosts {
+        let now = Instant::now();
+        let mut rounds = {
+            let mut state = self.0.lock();
+            state.hosts_requested_at = Some(now);
+            state.are_watches_requested |= counts_watches;
+            state.hosts.subscribe()
+        };
+
+        let answer = rounds.wait_for(|round| {
+            round
+                .as_ref()
+                .is_some_and(|(at, _)| !counts_watches || *at >= now)
+        });
+        drop(timeout(HOSTS_TIMEOUT, answer).await);
+
+        let newest = rounds.borrow().clone();
+        newest.map(|(_, hosts)| hosts).unwrap_or_default()
+    }
+
+    /// `recorded` is the last state that an earlier run has saved.
+    pub(crate) async fn run(
+        self,
+        options: Arc<Options>,
+        mirror: Mirror,
+        demand: Demand,
+        recorded: Ensemble,
+    ) {
+        let disks = DiskWatch::new(options.thresholds.unpurged, &recorded);
         tokio::join!(
-            self.watch_servers(&options, &mirror),
-            self.watch_quotas(options.access.connect.chroot(), &mirror)
+            self.watch_servers(&options, &mirror, Evaluation::new(disks)),
+            self.watch_quotas(options.access.connect.chroot(), &mirror),
+            self.watch_listings(&mirror, &demand)
         );
     }
 
-    async fn watch_servers(&self, options: &Arc<Options>, mirror: &Mirror) {
+    async fn watch_servers(
+        &self,
+        options: &Arc<Options>,
+        mirror: &Mirror,
+        mut evaluation: Evaluation,
+    ) {
         let mut sampler = Sampler::new(options);
-        let mut evaluation = Evaluation::default();
         let mut ticks = clock::ticks(INTERVAL);
 
         loop {
@@ -79,22 +145,86 @@ impl EnsembleWatcher {
             refresh_members(&mut sampler, mirror).await;
 
             let now = mirror.clock().read();
-            let samples = sampler.sample().await;
+            let request = self.take_request(options, now);
+            let samples = sampler
+                .sample(request, working_session(mirror).as_ref())
+                .await;
+            let hosts = request
+                .hosts
+                .then(|| (now.instant, hosts::client_hosts(&samples)));
+
             let quotas = self.0.lock().quotas.clone();
+            let unlisted = self.0.lock().unlisted.clone();
             let (ensemble, marks) = evaluation.step(Round {
                 now,
                 samples,
+                are_distinct: sampler.are_servers_distinct(),
                 members: sampler.members(),
                 own: own_session(mirror),
+                unresponsive: unresponsive_server(mirror),
                 query_count: sampler.query_count(),
                 quotas,
+                unlisted: unlisted.unwrap_or(Err(CheckGap::Pending)),
             });
 
+            let ensemble = Arc::new(ensemble);
             let mut state = self.0.lock();
-            state.current = Arc::new(ensemble);
+            state.current = ensemble.clone();
             state.sample_count += 1;
+            state.hosts.send_replace(hosts);
+
             state.unsaved_marks.extend(marks);
-            state.unsaved_marks.truncate(MAX_UNSAVED_MARKS);
+            state.unsaved_marks.truncate(MAX_UNSAVED);
+            state.unsaved_states.push(ensemble);
+            state.unsaved_states.truncate(MAX_UNSAVED);
+        }
+    }
+
+    fn take_request(&self, options: &Options, now: ClockReading) -> DetailsRequest {
+        let mut state = self.0.lock();
+        DetailsRequest {
+            now,
+            hosts: state
+                .hosts_requested_at
+                .is_some_and(|at| at.elapsed() < HOSTS_LIFETIME),
+            watches: std::mem::take(&mut state.are_watches_requested),
+            disk_interval: DISK_INTERVAL.min(Duration::from_secs(options.thresholds.unpurged / 10)),
+        }
+    }
+
+    /// The recorder requests `dump` once a minute. After a reconnect it is requested at once, because a restart causes this fault.
+    async fn watch_listings(&self, mirror: &Mirror, demand: &Demand) {
+        let mut unlisted = UnlistedZnodes::new();
+        let mut last_session = None;
+
+        loop {
+            sleep(INTERVAL).await;
+
+            let revision = mirror.current();
+            let Some(session) = mirror
+                .session()
+                .filter(|_| revision.info.status == ClusterStatus::Live)
+            else {
+                let known = unlisted
+                    .findings()
+                    .ok()
+                    .filter(|findings| !findings.is_empty());
+                self.0.lock().unlisted = Some(known.ok_or(CheckGap::NoSession));
+                continue;
+            };
+
+            if last_session
+                .replace(session.id())
+                .is_some_and(|last| last != session.id())
+            {
+                unlisted.interrupt();
+                demand.request_sessions();
+            }
+
+            if let Err(error) = unlisted.step(&session, &revision).await {
+                tracing::debug!(%error, "cannot check for unlisted znodes");
+            }
+            self.0.lock().unlisted = Some(unlisted.findings());
         }
     }
 
@@ -130,11 +260,22 @@ async fn refresh_members(sampler: &mut Sampler, mirror: &Mirror) {
 }
 
 /// `None` unless the mirror's server answers and has a leader.
-fn own_session(mirror: &Mirror) -> Option<OwnSession> {
+fn working_session(mirror: &Mirror) -> Option<SessionHandle> {
     let status = mirror.current().info.status;
     let is_served = matches!(status, ClusterStatus::Live | ClusterStatus::Scanning);
-    let session = mirror.session().filter(|_| is_served)?;
+    mirror.session().filter(|_| is_served)
+}
 
+fn unresponsive_server(mirror: &Mirror) -> Option<String> {
+    let error = mirror.current().info.error.as_ref()?.code();
+    let session = mirror
+        .session()
+        .filter(|_| error == MirrorErrorCode::Unresponsive)?;
+    Some(session.server()?.to_string())
+}
+
+fn own_session(mirror: &Mirror) -> Option<OwnSession> {
+    let session = working_session(mirror)?;
     Some(OwnSession {
         id: session.id(),
         server: session.server()?.to_string(),

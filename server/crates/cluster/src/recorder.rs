@@ -12,6 +12,7 @@ mod periods;
 mod queues;
 mod reader;
 pub(crate) mod released_holders;
+pub(crate) mod servers;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;

@@ -8,10 +8,12 @@
 //! The [`Sampler`] uses the same members and clients to query the servers' statistics.
 
 mod admin_server;
+mod details;
 mod ensemble;
 #[cfg(test)]
 mod fixtures;
 mod four_letter;
+mod identity;
 mod members;
 mod merge;
 mod responses;
@@ -44,8 +46,9 @@ use merge::SessionMerger;
 use responses::{OwnerFilter, WatchFilter, belongs_to_lock};
 use server::{OwnSession, ServerAnswer};
 
+pub(crate) use details::{Details, DetailsRequest};
 pub(crate) use sampler::{Failure, MemberIds, Sample, Sampler};
-pub(crate) use statistics::Statistics;
+pub(crate) use statistics::{LatencyTotals, Statistics};
 
 /// The shortest time between two queries for sessions.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -530,6 +533,7 @@ impl SessionPoller {
     }
 
     fn publish(&self) {
+        let dump = self.owners_source().and_then(|answer| answer.dump.as_ref());
         self.reports.send_replace(Arc::new(SessionReport {
             at: self.sessions_at.map(|at| at.time).unwrap_or_default(),
             clients: self.clients.clone(),
@@ -543,6 +547,7 @@ impl SessionPoller {
             znode_watches: self.znode_watches.clone(),
             owners: self.owners.1.clone(),
             owners_at: self.owners.0,
+            unmirrored: dump.map(|dump| dump.unmirrored.clone()),
         }));
     }
 
@@ -554,10 +559,13 @@ impl SessionPoller {
             .get(&source.server)
             .filter(|_| source.problems.is_empty() && !self.watches.is_empty());
 
-        let lacks_clock = self
-            .own
-            .as_ref()
-            .is_some_and(|own| self.merger.lacks_clock(answer, own, Instant::now()));
+        // A standalone server has no local sessions. If it lacks the console's session, that is on a separate server.
+        let is_standalone = *self.ensemble.membership() == Membership::Known(Vec::new());
+        let lacks_clock = !is_standalone
+            && self
+                .own
+                .as_ref()
+                .is_some_and(|own| self.merger.lacks_clock(answer, own, Instant::now()));
         let lacks_members = *self.ensemble.membership() == Membership::Unknown;
 
         let more = [

@@ -23,6 +23,8 @@ pub struct SessionReport {
     pub owners: BTreeMap<ZnodePath, SessionId>,
     /// When the owners were asked for.
     pub owners_at: Timestamp,
+    /// Up to 1,000 ephemeral znodes that `dump` lists and the mirror lacked, with their owners. `None` if no server answers it.
+    pub unmirrored: Option<BTreeMap<ZnodePath, SessionId>>,
 }
 
 /// The data and exists watches at one lock. Servers do not report child watches.

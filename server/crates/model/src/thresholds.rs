@@ -34,6 +34,8 @@ pub struct Thresholds {
     pub left_over: u64,
     /// The age of a persistent lease whose client may be gone.
     pub abandoned: u64,
+    /// How long the files of a server grow without a purge.
+    pub unpurged: u64,
 }
 
 /// The number of seconds after which a finding has each severity.
@@ -66,6 +68,7 @@ impl Default for Thresholds {
             wedged: 120,
             left_over: 86_400,
             abandoned: 600,
+            unpurged: 172_800,
         }
     }
 }

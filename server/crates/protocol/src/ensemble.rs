@@ -5,6 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::redact::{Reader, Redact};
 use crate::{Finding, Timestamp};
 
+mod checks;
+mod load;
+
+pub use checks::{CheckGap, CheckResult, CheckTopic, HealthCheck};
+pub use load::{ClientHost, ClientHosts, HostSort, LoadHistory, LoadSeries, Metric, MissingServer};
+
 /// Answer to `GET /clusters/C/ensemble`. The servers are queried every two seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -14,11 +20,13 @@ pub struct Ensemble {
     pub health: EnsembleHealth,
     /// The number of voting members in `/zookeeper/config`. 1 for a standalone server.
     pub voters: Option<u32>,
-    /// Those of the connect string first, then the other members.
+    /// Each server once: those of the connect string first, then the other members.
     pub servers: Vec<EnsembleServer>,
     /// The most severe first.
     pub findings: Vec<Finding>,
-    /// The line for `zoo.cfg` that fills the empty columns. `None` if no server refuses them.
+    /// The evidence for `health`, with everything that could not be checked.
+    pub checks: Vec<HealthCheck>,
+    /// The line for `zoo.cfg` that allows the missing values and checks. `None` if no server refuses a query.
     pub whitelist: Option<String>,
     pub console: ConsoleLoad,
 }
@@ -31,26 +39,28 @@ pub enum EnsembleHealth {
     /// The console cannot query any server.
     #[default]
     Unknown,
-    /// Every member serves, and there is no finding about a server.
+    /// Every member serves, and no check has failed. Some checks may not be possible.
     Healthy,
     /// Nothing is wrong with the servers that the console can query, but there are or may be others.
     PartlyKnown,
-    /// A server does not serve, lags or is overloaded, or the versions differ.
+    /// A check has failed.
     Degraded,
     /// There is no leader, or no server answers.
     Down,
 }
 
-/// One address of an ensemble, or a member without one.
+/// One server, whatever addresses it has.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EnsembleServer {
     /// `HOST:PORT`, or `server.ID` if the client address is unknown.
     pub name: String,
+    /// Other addresses of the connect string that lead to it.
+    pub aliases: Vec<String>,
     /// Its `myid`.
     pub id: Option<u64>,
     pub role: ServerRole,
-    /// Why the role is `unknown`.
+    /// Why its role or its values are unknown.
     pub blind_spot: Option<BlindSpot>,
     /// Whether the console's session is on this server.
     pub has_console: bool,
@@ -60,6 +70,8 @@ pub struct EnsembleServer {
     pub latency_us: Option<u64>,
     /// The mean latency since the server started, in microseconds.
     pub lifetime_latency_us: Option<u64>,
+    /// The mean time to sync the transaction log since the previous query, in microseconds. Needs `mntr` and ZooKeeper 3.6.
+    pub fsync_us: Option<u64>,
     /// The requests that it has received and not yet answered.
     pub outstanding: Option<u64>,
     /// The requests of its clients since the previous query, including pings.
@@ -77,6 +89,18 @@ pub struct EnsembleServer {
     pub version: Option<String>,
     /// Needs `mntr` and ZooKeeper 3.6.
     pub uptime_ms: Option<u64>,
+    /// The size of its snapshots and logs, up to a minute old. Needs `dirs`.
+    pub disk_bytes: Option<u64>,
+    pub disk_low: Option<DiskLow>,
+}
+
+/// The size on disk after the last purge that the console has seen, or when it began to watch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DiskLow {
+    pub at: Timestamp,
+    pub bytes: u64,
+    pub is_purge: bool,
 }
 
 /// What a server says about itself.
@@ -111,6 +135,8 @@ pub enum BlindSpot {
     NoInterface,
     /// It serves the console's session, or something else answers at its address, but there is no valid answer to `srvr`.
     NoStatistics,
+    /// Its address leads to several servers, so successive answers cannot be compared.
+    LoadBalanced,
 }
 
 /// The load that the console puts on the ensemble, since the previous query.
@@ -125,14 +151,14 @@ pub struct ConsoleLoad {
     pub queries_per_minute: Option<u64>,
 }
 
-/// An election or an outage, for the time axis of a chart.
+/// An election, an outage or a slow period, for the time axis of a chart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EnsembleMark {
     pub kind: MarkKind,
     /// Its start, to about two seconds.
     pub since: Timestamp,
-    /// Its end. For an outage that continues, the time of the last query.
+    /// Its end. For a period that continues, the time of the last query.
     pub until: Timestamp,
     /// The new leader, or the server that was out.
     pub server: Option<String>,
@@ -145,10 +171,14 @@ pub struct EnsembleMark {
 pub enum MarkKind {
     /// A new epoch began. All clients had to reconnect.
     Election,
+    /// The same, when the counter in the zxid was at its end.
+    ZxidElection,
     /// There was no leader, or no server answered.
     Outage,
     /// One server did not serve. Its clients had to move.
     ServerOutage,
+    /// Writes took a second or more.
+    SlowWrites,
 }
 
 impl ServerRole {
@@ -166,7 +196,7 @@ impl ServerRole {
     }
 }
 
-/// Only findings about quotas have paths, and they don't affect the health.
+/// Only findings have paths. The health is the same for all readers.
 impl Redact for Ensemble {
     fn redact(&mut self, reader: &dyn Reader) {
         self.findings.redact(reader);

@@ -15,7 +15,7 @@ mod profile;
 pub use facts::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockAdviceCode, DeadlockWait, Exclusion,
     FindingCode, FindingFact, ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period,
-    QuotaUnit, RetryEvidence,
+    QuotaUnit, RefusedHost, RetryEvidence, SplitEvidence,
 };
 pub use harm::{Harm, HarmLevel};
 pub use profile::{CureKind, Evidence, Figure, FindingRole, Profile, Threshold};

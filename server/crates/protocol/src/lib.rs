@@ -42,6 +42,7 @@ pub mod request;
 mod schema;
 pub mod search;
 pub mod session;
+pub mod size;
 pub mod stat;
 pub mod team_note;
 pub mod view;

@@ -27,7 +27,7 @@ pub fn rollback(rollback: &Rollback) -> String {
 }
 
 /// The line for `zoo.cfg` that allows every four-letter word that the console uses.
-pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,cons,dump,wchs,wchp";
+pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,conf,cons,dirs,dump,wchs,wchp";
 
 /// For a cluster with `allow_unencrypted_password`.
 pub const UNENCRYPTED_PASSWORD: &str =

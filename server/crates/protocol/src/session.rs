@@ -154,6 +154,8 @@ fact!(
         /// The server has no quorum.
         NotServing,
         Unreachable,
+        /// The connection was accepted, and closed without an answer.
+        Closed,
         Timeout,
         AnswerTooLong {
             max_mib: u64,

@@ -29,11 +29,22 @@ mod tests;
 mod warning;
 
 use crate::fact::Wording;
+use crate::finding::Period;
 
 /// A number with a noun whose plural ends in `s`.
 fn counted(count: impl Into<u64>, noun: &str) -> String {
     match count.into() {
         1 => format!("1 {noun}"),
         count => format!("{count} {noun}s"),
+    }
+}
+
+/// A sentence with a space before it, or nothing.
+fn time_to_limit(estimate: Option<Period>) -> &'static str {
+    match estimate {
+        Some(Period::Hour) => " At the current rate, the limit is reached within an hour.",
+        Some(Period::Day) => " At the current rate, the limit is reached within a day.",
+        Some(Period::Week) => " At the current rate, the limit is reached within a week.",
+        None => "",
     }
 }

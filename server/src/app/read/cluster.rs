@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 
 use strum::IntoEnumIterator as _;
+use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
-use zooscope_protocol::ensemble::Ensemble;
-use zooscope_protocol::request::{EnsembleRequest, EventsRequest, PermissionsRequest};
+use zooscope_protocol::ensemble::{ClientHosts, Ensemble};
+use zooscope_protocol::request::{
+    ClientHostsRequest, EnsembleRequest, EventsRequest, PermissionsRequest,
+};
 use zooscope_protocol::{Event, Refusal};
 
 use super::{Read, Source, check_limit};
@@ -13,7 +16,26 @@ use crate::access::Permission;
 
 impl Read for EnsembleRequest {
     async fn answer(self, source: Source) -> Result<Ensemble, Refusal> {
-        Ok(source.visible.ensemble())
+        source.visible.ensemble_at(self.at).await
+    }
+}
+
+impl Read for ClientHostsRequest {
+    async fn answer(self, source: Source) -> Result<ClientHosts, Refusal> {
+        let limit = check_limit(self.limit, 500)?;
+        if source.visible.visibility.hides_znodes() {
+            return Err(ReadRefusal::ClientsHidden.into());
+        }
+        if !source.unredacted.capabilities().servers {
+            return Ok(ClientHosts::default());
+        }
+
+        let hosts = source
+            .unredacted
+            .ensemble()
+            .client_hosts(self.watches)
+            .await;
+        Ok(hosts.top(self.sort, limit))
     }
 }
 

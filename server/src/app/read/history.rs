@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use zooscope_cluster::{ChangesQuery, ContentionQuery};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::ensemble::{LoadHistory, Metric};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{
     ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
     RecordedPeriod,
 };
 use zooscope_protocol::request::{
-    ContentionRequest, HistoryStepRequest, LockTimelineRequest, NearbyChangesRequest,
-    QueueHistoryRequest, RecordedPeriodRequest,
+    ContentionRequest, HistoryStepRequest, LoadHistoryRequest, LockTimelineRequest,
+    NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
 };
 use zooscope_protocol::view::{IsLockQuery, MemberQuery};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
@@ -111,6 +112,26 @@ impl Read for QueueHistoryRequest {
 
         let recorder = source.unredacted.recorder();
         recorder.queue_history(queue, from, to).await
+    }
+}
+
+impl Read for LoadHistoryRequest {
+    async fn answer(self, source: Source) -> Result<LoadHistory, Refusal> {
+        let (from, to) = time_range(&source, self.from, self.to)?;
+
+        in_background(move || {
+            let history = source.unredacted.monitor().load_history(from, to);
+            let mut history = history
+                .map_err(|error| internal_error("cannot read the load of the servers", &error))?;
+
+            if source.visible.visibility.hides_znodes() {
+                history
+                    .series
+                    .retain(|series| series.metric != Metric::Znodes);
+            }
+            Ok(history)
+        })
+        .await
     }
 }
 

@@ -56,6 +56,17 @@ impl Read for FindingsRequest {
             code: self.code,
             limit: check_limit(self.limit, 500)?,
         };
-        Ok(source.visible.revision_at(self.at).await?.get(&query))
+        let mut list = source.visible.revision_at(self.at).await?.get(&query);
+
+        // The servers may have no record of this moment, as in a data directory.
+        let ensemble = source
+            .visible
+            .ensemble_at(self.at)
+            .await
+            .unwrap_or_default();
+        for finding in ensemble.findings.into_iter().rev() {
+            list.insert(finding, &query);
+        }
+        Ok(list)
     }
 }

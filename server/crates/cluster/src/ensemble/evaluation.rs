@@ -4,45 +4,29 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{
-    BlindSpot, ConsoleLoad, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer, MarkKind,
-    ServerRole,
+    BlindSpot, CheckGap, ConsoleLoad, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer,
+    MarkKind, ServerRole,
 };
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::notice::WHITELIST;
-use zooscope_protocol::{Finding, FindingFact, FindingScope, SessionId, Severity, Timestamp};
+use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 
+use super::checks::checks;
+use super::counters::ServerCounters;
+use super::disk::DiskWatch;
+use super::expiry::SessionExpiry;
 use super::lag::{LeaderProgress, epoch};
-use crate::servers::{Failure, MemberIds, Sample, Statistics};
+use super::round::{Round, Streak};
+use super::slow_writes::SlowWrites;
+use super::split::Split;
+use super::zxid::ZxidCounter;
+use crate::servers::{Failure, LatencyTotals, MemberIds, Sample, Statistics};
 
-/// One bad round is no finding: an election or a garbage collection takes that long.
-const MIN_ROUNDS: u32 = 2;
 const MAX_LAG_MS: u64 = 3_000;
 const MAX_OUTSTANDING: u64 = 100;
 /// By then the leader has dropped a lost follower (`syncLimit` ticks, usually 10 s). If it has not, only the console has lost it.
 const LEADER_NOTICES_WITHIN: Duration = Duration::from_secs(30);
-
-/// One query of all servers.
-#[derive(Debug)]
-pub(super) struct Round {
-    /// When it began.
-    pub(super) now: ClockReading,
-    pub(super) samples: Vec<Sample>,
-    pub(super) members: Option<MemberIds>,
-    pub(super) own: Option<OwnSession>,
-    /// The number of queries in all rounds.
-    pub(super) query_count: u64,
-    pub(super) quotas: Vec<Finding>,
-}
-
-/// The mirror's session while it works, which proves that its server runs and has a leader.
-#[derive(Debug, Clone)]
-pub(super) struct OwnSession {
-    pub(super) id: SessionId,
-    pub(super) server: String,
-    pub(super) request_count: u64,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Evaluation {
@@ -52,6 +36,11 @@ pub(super) struct Evaluation {
     epoch: Option<i64>,
     down: Streak,
     at_risk: Streak,
+    split: Split,
+    slow_writes: SlowWrites,
+    expiry: SessionExpiry,
+    zxid: ZxidCounter,
+    disks: DiskWatch,
 }
 
 #[derive(Debug, Default)]
@@ -62,13 +51,7 @@ struct ServerHistory {
     out: Streak,
     piling_up: Streak,
     lagging_since: Option<Timestamp>,
-}
-
-/// The successive rounds in which a condition has held.
-#[derive(Debug, Default)]
-struct Streak {
-    start: Option<ClockReading>,
-    rounds: u32,
+    counters: ServerCounters,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -76,23 +59,6 @@ struct Quorum {
     voters: u32,
     /// The voters that are not known to be out.
     available: u32,
-}
-
-impl Streak {
-    fn advance(&mut self, holds: bool, now: ClockReading) {
-        if holds {
-            self.start.get_or_insert(now);
-            self.rounds = self.rounds.saturating_add(1);
-        } else {
-            *self = Self::default();
-        }
-    }
-
-    /// `None` unless it is long enough for a finding.
-    fn since(&self) -> Option<Timestamp> {
-        let start = self.start.filter(|_| self.rounds >= MIN_ROUNDS)?;
-        Some(start.time)
-    }
 }
 
 impl Quorum {
@@ -106,26 +72,14 @@ impl Quorum {
     }
 }
 
-impl Round {
-    fn statistics(&self) -> impl Iterator<Item = (&str, &Statistics)> {
-        let samples = self.samples.iter();
-        samples.filter_map(|sample| Some((sample.name.as_str(), sample.answer.as_ref().ok()?)))
-    }
-
-    fn statistics_of(&self, server: &str) -> Option<&Statistics> {
-        let (_, statistics) = self.statistics().find(|(name, _)| *name == server)?;
-        Some(statistics)
-    }
-
-    /// A leader that was paused and replaced still calls itself one for a moment, with a lower zxid.
-    fn leader(&self) -> Option<(&str, &Statistics)> {
-        self.statistics()
-            .filter(|(_, statistics)| statistics.role == ServerRole::Leader)
-            .max_by_key(|(_, statistics)| statistics.zxid)
-    }
-}
-
 impl Evaluation {
+    pub(super) fn new(disks: DiskWatch) -> Self {
+        Self {
+            disks,
+            ..Self::default()
+        }
+    }
+
     /// Also returns the marks that began or grew in this round.
     pub(super) fn step(&mut self, round: Round) -> (Ensemble, Vec<EnsembleMark>) {
         if let Some((_, leader)) = round.leader()
@@ -135,9 +89,20 @@ impl Evaluation {
         }
 
         let rows = round.samples.iter().map(|sample| self.row(sample, &round));
-        let servers: Vec<EnsembleServer> = rows.collect();
+        let mut servers: Vec<EnsembleServer> = rows.collect();
+        self.disks.observe(&mut servers, round.now.time);
+
+        let previous = self.previous.as_ref();
+        self.split.observe(&round, previous, &servers);
+        self.slow_writes.observe(&round, previous, &servers);
+        self.expiry.observe(&round);
+
+        // Before the counter of the new epoch replaces the one that may have caused it.
+        let election = self.election(&round);
+        self.zxid.observe(&round);
+
         let had_loss = self.has_loss();
-        self.remember(&servers, round.now);
+        self.remember(&servers, &round);
 
         // The leader may count a returned follower one round late.
         if had_loss && !self.has_loss() {
@@ -150,19 +115,27 @@ impl Evaluation {
         self.at_risk
             .advance(quorum.is_some_and(Quorum::is_at_risk), round.now);
 
-        let mut findings = self.findings(&servers, quorum);
-        let health = if is_down {
-            EnsembleHealth::Down
-        } else {
-            health(&servers, &findings, round.members.as_ref())
+        let mut findings = self.findings(&servers, quorum, &round);
+        let is_split_open = !round.are_distinct || self.split.is_suspected();
+        let health = match health(&servers, &findings, round.members.as_ref()) {
+            _ if is_down => EnsembleHealth::Down,
+            EnsembleHealth::Healthy if is_split_open => EnsembleHealth::PartlyKnown,
+            health => health,
         };
+        let checks = checks(&round, &servers, &findings, &self.disks, is_split_open);
         findings.extend(round.quotas.iter().cloned());
         findings.sort_by_key(|finding| Reverse(finding.severity));
 
         let mut marks = self.outages(round.now.time);
-        marks.extend(self.election(&round));
+        marks.extend(election);
+        marks.extend(self.slow_writes.mark(round.now));
 
-        let needs_whitelist = round.statistics().any(|(_, found)| found.needs_whitelist);
+        let needs_whitelist = round.statistics().any(|(_, found)| found.needs_whitelist)
+            || round
+                .samples
+                .iter()
+                .any(|sample| sample.details.needs_whitelist())
+            || round.unlisted == Err(CheckGap::NeedsDump);
         let ensemble = Ensemble {
             at: Some(round.now.time),
             health,
@@ -171,6 +144,7 @@ impl Evaluation {
             console: self.console_load(&servers, &round),
             servers,
             findings,
+            checks,
         };
 
         self.previous = Some(round);
@@ -179,23 +153,29 @@ impl Evaluation {
 
     fn row(&self, sample: &Sample, round: &Round) -> EnsembleServer {
         let own = round.own.as_ref();
-        let has_console = own.is_some_and(|own| own.server == sample.name);
+        let has_console = own.is_some_and(|own| sample.has_address(&own.server));
         let has_answered = self.has_ever_answered(&sample.name);
         let is_reachable = sample.is_configured || has_answered;
         let is_blocked = sample.is_configured && !has_answered && self.are_queries_blocked(round);
 
         let (role, blind_spot) = match &sample.answer {
-            Ok(statistics) => (statistics.role, None),
+            Ok(statistics) => (
+                statistics.role,
+                sample.is_balanced.then_some(BlindSpot::LoadBalanced),
+            ),
             Err(Failure::NotServing) => (ServerRole::NotServing, None),
-            Err(Failure::Silent) if has_console || is_blocked => {
+            Err(Failure::Silent | Failure::Closed) if has_console || is_blocked => {
                 (ServerRole::Unknown, Some(BlindSpot::NoStatistics))
             }
-            Err(Failure::Silent) if is_reachable => (ServerRole::NoAnswer, None),
-            Err(Failure::Silent) => (ServerRole::Unknown, Some(BlindSpot::NeverReached)),
+            Err(Failure::Silent | Failure::Closed) if is_reachable => (ServerRole::NoAnswer, None),
+            Err(Failure::Silent | Failure::Closed) => {
+                (ServerRole::Unknown, Some(BlindSpot::NeverReached))
+            }
             Err(Failure::Blind(spot)) => (ServerRole::Unknown, Some(*spot)),
         };
         let row = EnsembleServer {
             name: sample.name.clone(),
+            aliases: sample.aliases.clone(),
             id: sample.id,
             role,
             blind_spot,
@@ -211,7 +191,12 @@ impl Evaluation {
 
         EnsembleServer {
             lag_ms: round.leader().and_then(|_| self.lag_ms(statistics)),
-            latency_us: earlier.and_then(|earlier| latency_us(earlier, statistics)),
+            latency_us: earlier.and_then(|earlier| {
+                LatencyTotals::mean_us(earlier.latencies, statistics.latencies)
+            }),
+            fsync_us: earlier
+                .and_then(|earlier| LatencyTotals::mean_us(earlier.fsyncs, statistics.fsyncs)),
+            disk_bytes: sample.details.disk_bytes.value().copied(),
             lifetime_latency_us: statistics.lifetime_latency_us,
             outstanding: statistics.outstanding,
             requests_per_second: earlier.and_then(|earlier| request_rate(earlier, statistics)),
@@ -243,7 +228,8 @@ impl Evaluation {
         };
 
         let is_own_silent = round.samples.iter().any(|sample| {
-            sample.name == own.server && matches!(sample.answer, Err(Failure::Silent))
+            sample.name == own.server
+                && matches!(sample.answer, Err(Failure::Silent | Failure::Closed))
         });
         is_own_silent && !self.has_ever_answered(&own.server)
     }
@@ -255,17 +241,21 @@ impl Evaluation {
     }
 
     /// Forgets servers that are no members any more.
-    fn remember(&mut self, servers: &[EnsembleServer], now: ClockReading) {
+    fn remember(&mut self, servers: &[EnsembleServer], round: &Round) {
+        let now = round.now;
         let mut known = std::mem::take(&mut self.servers);
-        for server in servers {
+        for (server, sample) in servers.iter().zip(&round.samples) {
             let mut history = known.remove(&server.name).unwrap_or_default();
             history.has_answered |= has_answered(server);
             history.version = server.version.clone().or(history.version);
 
             history.out.advance(server.role.is_out(), now);
-            history
-                .piling_up
-                .advance(server.outstanding >= Some(MAX_OUTSTANDING), now);
+            history.counters.observe(sample, server.has_console, now);
+
+            // Asynchronous clients keep hundreds of requests outstanding at a healthy server, but only for milliseconds each.
+            let is_piling_up =
+                server.outstanding >= server.requests_per_second.max(Some(MAX_OUTSTANDING));
+            history.piling_up.advance(is_piling_up, now);
 
             let lag_ms = server.lag_ms.filter(|lag_ms| *lag_ms >= MAX_LAG_MS);
             let began = lag_ms.map(|lag_ms| Timestamp(now.time.0.saturating_sub_unsigned(lag_ms)));
@@ -309,7 +299,12 @@ impl Evaluation {
     }
 
     /// An outage of the ensemble is the only finding, because the others follow from it.
-    fn findings(&self, servers: &[EnsembleServer], quorum: Option<Quorum>) -> Vec<Finding> {
+    fn findings(
+        &self,
+        servers: &[EnsembleServer],
+        quorum: Option<Quorum>,
+        round: &Round,
+    ) -> Vec<Finding> {
         let finding =
             |fact, severity| Finding::new(fact, severity, FindingScope::Ensemble, Vec::new());
         if let Some(since) = self.down.since() {
@@ -332,9 +327,28 @@ impl Evaluation {
 
         for server in servers {
             if let Some(history) = self.servers.get(&server.name) {
-                findings.extend(server_findings(server, history));
+                let unpurged = self.disks.fact(server, round.now.time);
+                let facts = server_facts(server, history).chain(unpurged);
+                let scope = || FindingScope::Server(server.name.clone());
+                findings.extend(
+                    facts.map(|fact| Finding::new(fact, Severity::Warn, scope(), Vec::new())),
+                );
             }
         }
+
+        if let Some(fact) = self.split.fact() {
+            findings.retain(|found| found.code() != FindingCode::FollowerLags);
+            findings.push(finding(fact, Severity::Critical));
+        }
+
+        if let Some(fact) = self.slow_writes.fact(round.now) {
+            findings.retain(|found| found.code() != FindingCode::RequestsPileUp);
+            findings.push(finding(fact, Severity::Warn));
+        }
+
+        let warnings = [self.expiry.fact(), self.zxid.fact()].into_iter().flatten();
+        findings.extend(warnings.map(|fact| finding(fact, Severity::Warn)));
+        findings.extend(round.unlisted.iter().flatten().cloned());
 
         let histories = self.servers.values();
         let versions: BTreeSet<&String> = histories
@@ -373,9 +387,10 @@ impl Evaluation {
 
     /// Each election starts an epoch, also if the same server wins or it is over before the next round.
     fn election(&mut self, round: &Round) -> Option<EnsembleMark> {
+        // The counter of a standalone server carries into the epoch, without an election.
         let serving = round
             .statistics()
-            .filter(|(_, found)| found.role.is_serving());
+            .filter(|(_, found)| found.role.is_serving() && found.role != ServerRole::Standalone);
         let newest = serving
             .filter_map(|(_, found)| found.zxid)
             .map(epoch)
@@ -390,7 +405,11 @@ impl Evaluation {
 
         let previous = self.previous.as_ref()?;
         (newest > known?).then(|| EnsembleMark {
-            kind: MarkKind::Election,
+            kind: if self.zxid.is_at_end() {
+                MarkKind::ZxidElection
+            } else {
+                MarkKind::Election
+            },
             since: previous.now.time,
             until: round.now.time,
             server: leader.map(|(name, _)| name.to_owned()),
@@ -424,10 +443,10 @@ impl Evaluation {
     }
 }
 
-fn server_findings(
+fn server_facts(
     server: &EnsembleServer,
     history: &ServerHistory,
-) -> impl Iterator<Item = Finding> {
+) -> impl Iterator<Item = FindingFact> {
     let name = || Verbatim::new(server.name.as_str());
     let facts = [
         history
@@ -454,10 +473,10 @@ fn server_findings(
             }),
     ];
 
-    facts.into_iter().flatten().map(move |fact| {
-        let scope = FindingScope::Server(server.name.clone());
-        Finding::new(fact, Severity::Warn, scope, Vec::new())
-    })
+    facts
+        .into_iter()
+        .chain(history.counters.facts(server))
+        .flatten()
 }
 
 /// An address without an id, such as a tunnel, counts only as far as it must stand for a voter that the console cannot see otherwise.
@@ -509,8 +528,7 @@ fn health(
     let is_standalone = servers
         .iter()
         .all(|server| server.role == ServerRole::Standalone);
-    let has_all_members =
-        members.is_some_and(|members| serving >= members.voters.len() + members.observers.len());
+    let has_all_members = members.is_some_and(|members| serving >= members.count());
 
     if serving == 0 {
         EnsembleHealth::Unknown
@@ -523,15 +541,6 @@ fn health(
 
 fn has_answered(server: &EnsembleServer) -> bool {
     !matches!(server.role, ServerRole::NoAnswer | ServerRole::Unknown)
-}
-
-/// `None` if the counters were reset, as by a restart.
-fn latency_us(earlier: &Statistics, later: &Statistics) -> Option<u64> {
-    let (earlier, later) = earlier.latencies.zip(later.latencies)?;
-    let sum_ms = later.sum_ms.checked_sub(earlier.sum_ms)?;
-    sum_ms
-        .saturating_mul(1_000)
-        .checked_div(later.count.checked_sub(earlier.count)?)
 }
 
 fn request_rate(earlier: &Statistics, later: &Statistics) -> Option<u64> {

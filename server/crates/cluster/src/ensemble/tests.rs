@@ -2,11 +2,13 @@ use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{
-    BlindSpot, Ensemble, EnsembleHealth, EnsembleMark, MarkKind, ServerRole,
+    BlindSpot, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer, MarkKind, ServerRole,
 };
 use zooscope_protocol::{Finding, FindingCode, SessionId, Timestamp};
 
-use super::evaluation::{Evaluation, OwnSession, Round};
+use super::disk::DiskWatch;
+use super::evaluation::Evaluation;
+use super::round::{OwnSession, Round};
 use crate::servers::{Failure, MemberIds, Sample, Statistics};
 
 const LEADER: &str = "Mode: leader\nZxid: 0x100000005";
@@ -50,14 +52,13 @@ impl Servers {
         self.now.time.0 += 2_000;
 
         let samples = (1..).zip(answers).map(|(id, answer)| Sample {
-            name: format!("zk{id}"),
-            id: Some(id),
             is_configured: id == 1,
             answer: match answer {
                 SILENT => Err(Failure::Silent),
                 NOT_SERVING => Err(Failure::NotServing),
                 lines => Ok(Statistics::from_lines(lines, self.now.instant).unwrap()),
             },
+            ..Sample::unaddressed(format!("zk{id}"), Some(id))
         });
         let round = Round {
             now: self.now,
@@ -69,6 +70,9 @@ impl Servers {
             own: self.own.clone(),
             query_count: 0,
             quotas: Vec::new(),
+            are_distinct: true,
+            unresponsive: None,
+            unlisted: Ok(Vec::new()),
         };
 
         let (ensemble, marks) = self.evaluation.step(round);
@@ -255,4 +259,113 @@ fn latency_covers_only_the_last_round() {
     assert_eq!(latency_us(1_500, 1_010), Some(50_000));
     assert_eq!(latency_us(1_500, 1_010), None);
     assert_eq!(latency_us(3, 2), None);
+}
+
+/// The codes after each answer of the leader.
+fn codes_by_round(leaders: impl IntoIterator<Item = String>) -> Vec<Vec<FindingCode>> {
+    let mut servers = Servers::new();
+    let step = |leader: String| {
+        codes(&servers.answer([&leader, &leader.replace("leader", "follower"), SILENT]))
+    };
+    leaders.into_iter().map(step).collect()
+}
+
+#[test]
+fn busy_server_that_keeps_up_is_healthy() {
+    let load = |per_round: u32| {
+        codes_by_round((0..3).map(|round| {
+            format!(
+                "{LEADER}\nOutstanding: 900\nReceived: {}",
+                round * per_round
+            )
+        }))
+        .concat()
+    };
+
+    assert_eq!(load(20_000), []);
+    assert!(load(200).contains(&FindingCode::RequestsPileUp));
+}
+
+#[test]
+fn one_pause_is_no_slow_disk() {
+    let syncs = |sums: [u32; 6]| {
+        let answers = sums.into_iter().enumerate();
+        codes_by_round(answers.map(|(count, sum)| {
+            format!("{LEADER}\nzk_sum_fsynctime\t{sum}\nzk_cnt_fsynctime\t{count}")
+        }))
+    };
+    assert_eq!(syncs([0, 4_000, 6_000, 6_001, 6_002, 9_000]).concat(), []);
+
+    let rounds = syncs([0, 2_000, 4_000, 6_000, 6_001, 6_002]);
+    assert_eq!(rounds[3], [FindingCode::SlowWrites]);
+    assert_eq!(rounds[5], []);
+}
+
+#[test]
+fn steady_expiry_is_no_mass_loss() {
+    let counts = (0..100).map(|round| round * 2).chain([300; 31]);
+    let rounds = codes_by_round(counts.map(|count| {
+        format!("{LEADER}\nzk_global_sessions\t100\nzk_stale_sessions_expired\t{count}")
+    }));
+
+    assert_eq!(rounds[50..100].concat(), []);
+    assert_eq!(rounds[100], [FindingCode::SessionsLost]);
+    assert_eq!(rounds[130], []);
+}
+
+#[test]
+fn zxid_is_reported_a_day_before_its_end() {
+    let writes = |per_round: i64| {
+        let zxids = (0..40).map(|round| 0x1_f000_0000 + round * per_round);
+        codes_by_round(zxids.map(|zxid| format!("Mode: leader\nZxid: {zxid:#x}"))).concat()
+    };
+
+    assert_eq!(writes(200), []);
+    assert!(writes(10_000).contains(&FindingCode::ZxidRunsOut));
+}
+
+#[test]
+fn replaced_leader_is_no_second_ensemble() {
+    let mut servers = Servers::healthy();
+    let answers = [LEADER, "Mode: leader\nZxid: 0x200000000", FOLLOWER];
+    for _ in 0..10 {
+        let ensemble = servers.answer(answers);
+        assert_eq!(
+            (ensemble.health, codes(&ensemble)),
+            (EnsembleHealth::PartlyKnown, vec![])
+        );
+    }
+
+    assert_eq!(
+        codes(&servers.answer(answers)),
+        [FindingCode::SeparateServers]
+    );
+}
+
+#[test]
+fn growth_on_disk_outlasts_a_short_restart() {
+    let observe = |disks: &mut DiskWatch, minute: i64, gigabytes: u64| {
+        let at = Timestamp(minute * 60_000);
+        let mut servers = vec![EnsembleServer {
+            disk_bytes: Some(gigabytes << 30),
+            ..EnsembleServer::default()
+        }];
+        disks.observe(&mut servers, at);
+
+        let is_reported = disks.fact(&servers[0], at).is_some();
+        (
+            is_reported,
+            Ensemble {
+                at: Some(at),
+                servers,
+                ..Ensemble::default()
+            },
+        )
+    };
+
+    let (_, recorded) = observe(&mut DiskWatch::new(600, &Ensemble::default()), 0, 5);
+    let is_reported =
+        |minute, gigabytes| observe(&mut DiskWatch::new(600, &recorded), minute, gigabytes).0;
+    assert!(is_reported(20, 7));
+    assert!(!is_reported(20, 5) && !is_reported(5, 7) && !is_reported(90, 7));
 }

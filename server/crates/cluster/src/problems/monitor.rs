@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{self, ClockReading};
 use zooscope_host::error_chain;
 use zooscope_model::{ReleasedHolder, Revision, UsualHolds, ensemble_causes, views};
-use zooscope_protocol::ensemble::EnsembleMark;
+use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
 use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::problem::{Cause, Culprit};
 use zooscope_protocol::redact::Masks;
@@ -26,7 +26,7 @@ use crate::options::Options;
 use crate::recorder::contention::{self, ContentionQuery, contention_map};
 use crate::recorder::summary::SummaryDatabase;
 use crate::recorder::{Recorder, marks};
-use crate::recorder::{released_holders, usual_holds};
+use crate::recorder::{released_holders, servers, usual_holds};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -70,6 +70,8 @@ pub struct Monitor {
     incidents: Mutex<Incidents>,
     sampling: Mutex<Sampling>,
     requested_addresses: Mutex<HashSet<SessionId>>,
+    /// Locked while the states of the ensemble are saved, which keeps them in order.
+    servers_saved_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug, Default)]
@@ -117,6 +119,7 @@ impl Monitor {
                 ..Sampling::default()
             }),
             requested_addresses: Mutex::default(),
+            servers_saved_at: Mutex::default(),
         })
     }
 
@@ -131,6 +134,8 @@ impl Monitor {
         }
 
         let save = move || {
+            self.save_servers(Duration::ZERO);
+
             let revision = self.mirror.current();
             let mut sampling = self.sampling.lock();
             self.save_holds(&revision, &mut sampling);
@@ -141,6 +146,7 @@ impl Monitor {
 
     fn observe(&self) {
         self.save_marks();
+        self.save_servers(SAVE_INTERVAL);
 
         self.sample(&self.mirror.current(), self.mirror.clock().read());
     }
@@ -350,6 +356,52 @@ impl Monitor {
             self.database
                 .write(|transaction| marks::save(transaction, &changed, retention_time));
         }
+    }
+
+    fn save_servers(&self, interval: Duration) {
+        let mut saved_at = self.servers_saved_at.lock();
+        if !is_due(&mut saved_at, interval, Instant::now()) {
+            return;
+        }
+
+        let states = self.ensemble.take_states();
+        if !states.is_empty() {
+            let retention_time = self.recorder.retention_time();
+            self.database
+                .write(|transaction| servers::save(transaction, &states, retention_time));
+        }
+    }
+
+    /// Empty if nothing was recorded.
+    pub(crate) fn last_ensemble(&self) -> Ensemble {
+        let read = |connection: &Connection| servers::last_state(connection, Timestamp(i64::MAX));
+        read_or_log(&self.database, &self.cluster, "states of the servers", read)
+            .unwrap_or_default()
+    }
+
+    /// The servers at a time in the past, or `None` if the console was not running. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn ensemble_at(&self, at: Timestamp) -> rusqlite::Result<Option<Ensemble>> {
+        self.save_servers(Duration::ZERO);
+        self.database
+            .read(|connection| servers::state_at(connection, at))
+    }
+
+    /// The figures of the servers in a range. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn load_history(&self, from: Timestamp, to: Timestamp) -> rusqlite::Result<LoadHistory> {
+        self.save_servers(Duration::ZERO);
+        let history = self
+            .database
+            .read(|connection| servers::history(connection, from, to))?;
+        Ok(LoadHistory {
+            marks: self.marks(from, to),
+            ..history
+        })
     }
 
     /// The elections and outages in a range, the oldest first. Waits for SQLite, so call it outside the async runtime. If the

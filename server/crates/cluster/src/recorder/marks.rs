@@ -8,7 +8,9 @@ use super::summary::KEEP_MS;
 
 /// A range with more marks gets the newest.
 const MAX_MARKS: u32 = 500;
-const KINDS: [(MarkKind, &str); 3] = [
+const KINDS: [(MarkKind, &str); 5] = [
+    (MarkKind::SlowWrites, "slow_writes"),
+    (MarkKind::ZxidElection, "zxid_election"),
     (MarkKind::Election, "election"),
     (MarkKind::Outage, "outage"),
     (MarkKind::ServerOutage, "server_outage"),

@@ -1,4 +1,4 @@
-//! `history/CLUSTER/summary.db`: contention and incidents, which are small and therefore kept the longest.
+//! `history/CLUSTER/summary.db`: contention, incidents and the load of the servers, which are small and therefore kept the longest.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,8 @@ const FILE: &str = "summary.db";
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
 /// `damage` has the time at which this file replaced a damaged one. `mark.server` is empty if the mark has none. `hold.durations`
-/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` is JSON.
+/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` and `ensemble.state` are JSON. `load` has the highest
+/// value of each `Metric` in each column of time.
 const SCHEMA: &str = "
 CREATE TABLE place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
 CREATE TABLE wait (
@@ -29,6 +30,12 @@ CREATE TABLE incident (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
 CREATE TABLE damage (at INTEGER NOT NULL) STRICT;
 CREATE TABLE mark (
     since INTEGER NOT NULL, kind TEXT NOT NULL, server TEXT NOT NULL, until INTEGER NOT NULL, PRIMARY KEY (since, kind, server)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
+CREATE TABLE load (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, server TEXT NOT NULL, latency_us INTEGER, lifetime_latency_us INTEGER, fsync_us INTEGER,
+    requests_per_second INTEGER, connections INTEGER, watches INTEGER, znodes INTEGER, disk_bytes INTEGER, lag_ms INTEGER, outstanding INTEGER,
+    PRIMARY KEY (width, start, server)
 ) STRICT, WITHOUT ROWID;
 CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
 CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;

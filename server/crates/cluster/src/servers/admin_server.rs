@@ -17,8 +17,9 @@ use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{SessionId, Zxid};
 
 use super::responses::{
-    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter,
-    ServerStatus, SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
+    ClientConnection, FolderSizes, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB,
+    OwnerFilter, ServerSettings, ServerStatus, SessionDump, Socket, WatchCounts, WatchFilter,
+    Watchers, normalize_address, printable_word,
 };
 use super::statistics::Fields;
 
@@ -26,7 +27,7 @@ use super::statistics::Fields;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The AdminServer of one server.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct AdminServer {
     client: Client<HttpConnector, String>,
     /// Such as `http://10.0.0.1:8080/commands`.
@@ -55,15 +56,27 @@ impl AdminServer {
         self.query("configuration", MAX_ANSWER_MIB, port).await
     }
 
-    /// The server's `myid`.
-    pub(super) async fn member_id(&self) -> Result<u64, QueryError> {
-        let id = self
-            .query("configuration", MAX_ANSWER_MIB, |answer: Configuration| {
-                answer.server_id
-            })
-            .await?;
-        id.and_then(|id| u64::try_from(id).ok())
-            .ok_or(QueryError::InvalidAnswer)
+    pub(super) async fn settings(&self) -> Result<ServerSettings, QueryError> {
+        let unsigned = |number: Option<i64>| u64::try_from(number?).ok();
+        let settings = move |answer: Configuration| ServerSettings {
+            id: unsigned(answer.server_id),
+            host_limit: unsigned(answer.max_client_cnxns).filter(|limit| *limit > 0),
+        };
+        self.query("configuration", 1, settings).await
+    }
+
+    pub(super) async fn folder_sizes(&self) -> Result<FolderSizes, QueryError> {
+        self.query("dirs", 1, |sizes| sizes).await
+    }
+
+    pub(super) async fn sockets(&self) -> Result<Vec<Socket>, QueryError> {
+        let sockets = |answer: Connections| {
+            answer
+                .all()
+                .filter_map(ConnectionInfo::into_socket)
+                .collect()
+        };
+        self.query("connections", MAX_ANSWER_MIB, sockets).await
     }
 
     pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
@@ -107,15 +120,26 @@ impl AdminServer {
 
     /// The watches on this server that match the filter.
     pub(super) async fn watches(&self, filter: &WatchFilter) -> Result<Watchers, QueryError> {
+        let filter = filter.clone();
+        self.list_watches(move |answer| answer.watchers(&filter))
+            .await
+    }
+
+    pub(super) async fn watch_counts(&self) -> Result<WatchCounts, QueryError> {
+        self.list_watches(WatchesByPath::counts).await
+    }
+
+    async fn list_watches<T: Send + 'static>(
+        &self,
+        convert: impl FnOnce(WatchesByPath) -> T + Send + 'static,
+    ) -> Result<T, QueryError> {
         let count = |answer: WatchSummary| answer.num_total_watches;
         let total = self.query("watch_summary", MAX_ANSWER_MIB, count).await?;
         if total > MAX_WATCHES {
             return Err(QueryError::TooManyWatches { count: total });
         }
 
-        let filter = filter.clone();
-        let watchers = move |answer: WatchesByPath| answer.watchers(&filter);
-        self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, watchers)
+        self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, convert)
             .await
     }
 
@@ -182,6 +206,7 @@ struct Configuration {
     /// -1 if there is only a port for TLS.
     client_port: i32,
     server_id: Option<i64>,
+    max_client_cnxns: Option<i64>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -208,6 +233,7 @@ struct ConnectionInfo {
     session_id: Option<i64>,
     session_timeout: Option<u32>,
     last_operation: Option<String>,
+    packets_received: Option<u64>,
 }
 
 /// Sessions by the server's monotonic clock. Followers report none.
@@ -229,15 +255,27 @@ struct WatchesByPath {
 }
 
 impl Connections {
-    fn into_client_connections(self) -> Vec<ClientConnection> {
+    fn all(self) -> impl Iterator<Item = ConnectionInfo> {
         let secure = self.secure_connections.unwrap_or_default();
-        let all = self.connections.into_iter().chain(secure);
-        all.filter_map(ConnectionInfo::into_client_connection)
+        self.connections.into_iter().chain(secure)
+    }
+
+    fn into_client_connections(self) -> Vec<ClientConnection> {
+        self.all()
+            .filter_map(ConnectionInfo::into_client_connection)
             .collect()
     }
 }
 
 impl ConnectionInfo {
+    fn into_socket(self) -> Option<Socket> {
+        Some(Socket {
+            client: normalize_address(&self.remote_socket_address?)?,
+            session: self.session_id.filter(|id| *id != 0).map(SessionId),
+            received: self.packets_received?,
+        })
+    }
+
     fn into_client_connection(self) -> Option<ClientConnection> {
         Some(ClientConnection {
             session: self.session_id.filter(|id| *id != 0).map(SessionId)?,
@@ -250,29 +288,30 @@ impl ConnectionInfo {
 
 impl SessionsByExpiry {
     fn into_dump(self, filter: &OwnerFilter) -> SessionDump {
-        let owners = self
-            .session_id_to_ephemeral_paths
-            .iter()
-            .flat_map(|(id, paths)| {
-                paths
-                    .iter()
-                    .filter_map(|path| Some((filter.matching_path(path)?, SessionId(*id))))
-            });
-
-        let owners = owners.collect();
-
-        let expiries = self.expiry_time_to_session_ids.into_iter();
-        let by_session =
-            |(at, ids): (i64, Vec<i64>)| ids.into_iter().map(move |id| (SessionId(id), at));
-        SessionDump {
-            expiries: expiries.flat_map(by_session).collect(),
-            owners,
-            ..SessionDump::default()
+        let mut dump = SessionDump::default();
+        for (id, paths) in &self.session_id_to_ephemeral_paths {
+            for path in paths {
+                dump.add_ephemeral(filter, path, SessionId(*id));
+            }
         }
+
+        for (at, ids) in self.expiry_time_to_session_ids {
+            dump.expiries
+                .extend(ids.into_iter().map(|id| (SessionId(id), at)));
+        }
+        dump
     }
 }
 
 impl WatchesByPath {
+    fn counts(self) -> WatchCounts {
+        let mut counts = WatchCounts::new();
+        for id in self.path_to_session_ids.into_values().flatten() {
+            *counts.entry(SessionId(id)).or_default() += 1;
+        }
+        counts
+    }
+
     fn watchers(self, filter: &WatchFilter) -> Watchers {
         let watches = self.path_to_session_ids.into_iter();
         let matching = watches.filter_map(|(path, ids)| {

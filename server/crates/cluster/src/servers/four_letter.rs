@@ -3,14 +3,17 @@
 //!
 //! The formats are those of ZooKeeper 3.4 to 3.9.
 
+use std::io;
+
 use chrono::NaiveDateTime;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 use super::responses::{
-    ClientConnection, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB, OwnerFilter,
-    ServerStatus, SessionDump, WatchFilter, Watchers, normalize_address, printable_word,
+    ClientConnection, FolderSizes, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB,
+    OwnerFilter, ServerSettings, ServerStatus, SessionDump, Socket, WatchCounts, WatchFilter,
+    Watchers, normalize_address, printable_word,
 };
 use super::statistics::Fields;
 use crate::zookeeper::Server;
@@ -67,18 +70,75 @@ pub(super) async fn monitor(server: &Server) -> Result<Fields, QueryError> {
     Ok(fields)
 }
 
-/// The server's `myid`.
-pub(super) async fn member_id(server: &Server) -> Result<u64, QueryError> {
-    let mut id = None;
-    query(server, "conf", 1, |line| {
-        id = id.or_else(|| line.strip_prefix("serverId=")?.parse().ok());
+pub(super) async fn settings(server: &Server) -> Result<ServerSettings, QueryError> {
+    let [id, limit] = numbers(server, "conf", ["serverId=", "maxClientCnxns="]).await?;
+    Ok(ServerSettings {
+        id: Some(id.ok_or(QueryError::InvalidAnswer)?),
+        host_limit: limit.filter(|limit| *limit > 0),
+    })
+}
+
+/// ZooKeeper 3.4 does not know `dirs`, and closes the connection.
+pub(super) async fn folder_sizes(server: &Server) -> Result<FolderSizes, QueryError> {
+    let [data, logs] = numbers(server, "dirs", ["datadir_size: ", "logdir_size: "]).await?;
+    let (datadir_size, logdir_size) = data.zip(logs).ok_or(QueryError::InvalidAnswer)?;
+    Ok(FolderSizes {
+        datadir_size,
+        logdir_size,
+    })
+}
+
+/// The numbers in the lines that start with these labels.
+async fn numbers<const N: usize>(
+    server: &Server,
+    word: &str,
+    labels: [&str; N],
+) -> Result<[Option<u64>; N], QueryError> {
+    let mut numbers = [None; N];
+    let on_line = |line: &str| {
+        for (number, label) in numbers.iter_mut().zip(labels) {
+            *number = number.or_else(|| line.strip_prefix(label)?.parse().ok());
+        }
+    };
+
+    query(server, word, 1, on_line).await?;
+    Ok(numbers)
+}
+
+pub(super) async fn sockets(server: &Server) -> Result<Vec<Socket>, QueryError> {
+    let mut sockets = Vec::new();
+    query(server, "cons", MAX_ANSWER_MIB, |line| {
+        sockets.extend(parse_socket(line));
     })
     .await?;
-    id.ok_or(QueryError::InvalidAnswer)
+
+    if sockets.is_empty() {
+        return Err(QueryError::InvalidAnswer);
+    }
+    Ok(sockets)
 }
 
 /// The watches on the server that match the filter.
 pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Watchers, QueryError> {
+    let mut parser = WatchesParser::new(filter);
+    list_watches(server, |line| parser.push_line(line)).await?;
+    parser.finish().ok_or(QueryError::InvalidAnswer)
+}
+
+/// `wchp` has the same pairs as `wchc`, so the whitelist needs only one of them.
+pub(super) async fn watch_counts(server: &Server) -> Result<WatchCounts, QueryError> {
+    let mut counts = WatchCounts::new();
+    let on_line = |line: &str| {
+        if let Some(Ok(session)) = line.strip_prefix('\t').map(str::parse) {
+            *counts.entry(session).or_default() += 1;
+        }
+    };
+
+    list_watches(server, on_line).await?;
+    Ok(counts)
+}
+
+async fn list_watches(server: &Server, on_line: impl FnMut(&str)) -> Result<(), QueryError> {
     let mut total = None;
     match query(server, "wchs", 1, |line| {
         total = total.or(total_watches(line));
@@ -93,12 +153,7 @@ pub(super) async fn watches(server: &Server, filter: &WatchFilter) -> Result<Wat
         return Err(QueryError::TooManyWatches { count: total });
     }
 
-    let mut parser = WatchesParser::new(filter);
-    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, |line| {
-        parser.push_line(line);
-    })
-    .await?;
-    parser.finish().ok_or(QueryError::InvalidAnswer)
+    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, on_line).await
 }
 
 /// Passes on each line of the answer, so that a long answer takes little memory.
@@ -108,15 +163,19 @@ async fn query(
     max_mib: usize,
     mut on_line: impl FnMut(&str),
 ) -> Result<(), QueryError> {
-    let unreachable = |_| QueryError::Unreachable;
+    let failure = |error: io::Error| match error.kind() {
+        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => QueryError::Closed,
+        _ => QueryError::Unreachable,
+    };
+
     let answer = server.send_word(word, max_mib as u64 * 1024 * 1024).await;
-    let mut answer = BufReader::new(answer.map_err(unreachable)?);
+    let mut answer = BufReader::new(answer.map_err(failure)?);
     let mut bytes = Vec::new();
     let mut first = true;
     while answer
         .read_until(b'\n', &mut bytes)
         .await
-        .map_err(unreachable)?
+        .map_err(failure)?
         > 0
     {
         let line = String::from_utf8_lossy(&bytes);
@@ -129,7 +188,7 @@ async fn query(
     }
 
     match (first, answer.into_inner().limit()) {
-        (true, _) => Err(QueryError::Unreachable),
+        (true, _) => Err(QueryError::Closed),
         (_, 0) => Err(QueryError::AnswerTooLong {
             max_mib: max_mib as u64,
         }),
@@ -156,20 +215,35 @@ fn push_connection(connections: &mut Option<Vec<ClientConnection>>, line: &str) 
     }
 }
 
-/// Parses ` /ADDRESS[OPS](queued=…,sid=0x…,lop=…,to=…,…)`. Returns `Some(None)` for a connection without a session.
-fn parse_connection(line: &str) -> Option<Option<ClientConnection>> {
+/// Splits ` /ADDRESS[OPS](queued=…,sid=0x…,lop=…,to=…,…)` into the address and a lookup of the fields.
+fn split_connection<'a>(line: &'a str) -> Option<(String, impl Fn(&str) -> Option<&'a str>)> {
     let (head, fields) = line.trim().strip_suffix(')')?.rsplit_once("](")?;
     // An IPv6 address has brackets too.
     let (client, _) = head.rsplit_once('[')?;
     let client = normalize_address(client)?;
 
-    let field = |name: &str| {
+    let field = move |name: &str| {
         fields
             .split(',')
             .find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
     };
 
     field("queued")?;
+    Some((client, field))
+}
+
+fn parse_socket(line: &str) -> Option<Socket> {
+    let (client, field) = split_connection(line)?;
+    Some(Socket {
+        client,
+        session: field("sid").and_then(|sid| sid.parse().ok()),
+        received: field("recved")?.parse().ok()?,
+    })
+}
+
+/// Returns `Some(None)` for a connection without a session.
+fn parse_connection(line: &str) -> Option<Option<ClientConnection>> {
+    let (client, field) = split_connection(line)?;
     let Some(session) = field("sid").and_then(|sid| sid.parse().ok()) else {
         return Some(None);
     };
@@ -234,11 +308,8 @@ impl DumpParser {
 
     /// Parses `0x…:`, which is followed by `\tPATH` for each znode of the session (`DataTree.dumpEphemerals`).
     fn push_ephemeral(&mut self, line: &str) {
-        match line.strip_prefix('\t') {
-            Some(path) => self
-                .dump
-                .owners
-                .extend(self.filter.matching_path(path).zip(self.owner)),
+        match line.strip_prefix('\t').zip(self.owner) {
+            Some((path, owner)) => self.dump.add_ephemeral(&self.filter, path, owner),
             None => self.owner = line.strip_suffix(':').and_then(|id| id.parse().ok()),
         }
     }
@@ -441,7 +512,7 @@ mod tests {
                 QueryError::InvalidAnswer,
             ),
             (b"\xff\xfe\x00\n\n\n", QueryError::InvalidAnswer),
-            (b"", QueryError::Unreachable),
+            (b"", QueryError::Closed),
         ] {
             let server = start_server(answer.to_vec()).await;
             let filter = WatchFilter {

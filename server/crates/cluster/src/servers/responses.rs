@@ -11,6 +11,7 @@ pub(super) const MAX_ANSWER_MIB: usize = 16;
 pub(super) const MAX_WATCHES_ANSWER_MIB: usize = 64;
 /// A server with more watches is not asked to list them, because it would be busy for too long.
 pub(super) const MAX_WATCHES: u64 = 200_000;
+const MAX_UNMIRRORED: usize = 1_000;
 const MAX_TEXT_BYTES: usize = 300;
 
 /// A client's connection to a server.
@@ -37,6 +38,46 @@ pub(super) struct ServerStatus {
     pub(super) is_standalone: bool,
 }
 
+/// Any connection that counts towards `maxClientCnxns`, with or without a session.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Socket {
+    /// As in [`ClientConnection`].
+    pub(super) client: String,
+    pub(super) session: Option<SessionId>,
+    /// The number of its requests.
+    pub(super) received: u64,
+}
+
+impl Socket {
+    pub(super) fn host(&self) -> &str {
+        let (host, _) = self.client.rsplit_once(':').unwrap_or_default();
+        host.trim_matches(['[', ']'])
+    }
+
+    /// Whether it carries a four-letter word, such as the one that has listed it.
+    pub(super) fn is_query(&self) -> bool {
+        self.session.is_none() && self.received > 0
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ServerSettings {
+    /// Its `myid`.
+    pub(super) id: Option<u64>,
+    /// `maxClientCnxns`. `None` if there is no limit.
+    pub(crate) host_limit: Option<u64>,
+}
+
+/// In bytes. If `dataLogDir` is not set, both are the size of the same folder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+pub(super) struct FolderSizes {
+    pub(super) datadir_size: u64,
+    pub(super) logdir_size: u64,
+}
+
+/// The number of data, exists and persistent watches of each session.
+pub(super) type WatchCounts = BTreeMap<SessionId, u64>;
+
 /// The sessions of the whole ensemble.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct SessionDump {
@@ -48,6 +89,8 @@ pub(super) struct SessionDump {
     pub(super) connections: Option<Vec<ClientConnection>>,
     /// The owners of the ephemeral znodes that match the [`OwnerFilter`].
     pub(super) owners: BTreeMap<ZnodePath, SessionId>,
+    /// The same for some that the filter's tree lacks. Most are newer than that tree.
+    pub(super) unmirrored: BTreeMap<ZnodePath, SessionId>,
 }
 
 /// Selects the znodes of a tree that the console may not read.
@@ -83,11 +126,27 @@ impl WatchFilter {
     }
 }
 
-impl OwnerFilter {
-    /// Returns the path below the chroot if its znode is unreadable.
-    pub(super) fn matching_path(&self, server_path: &str) -> Option<ZnodePath> {
-        let path = ZnodePath::parse(below_chroot(&self.chroot, server_path)?).ok()?;
-        (!self.tree.get(&path)?.readable()).then_some(path)
+impl SessionDump {
+    pub(super) fn add_ephemeral(
+        &mut self,
+        filter: &OwnerFilter,
+        server_path: &str,
+        owner: SessionId,
+    ) {
+        let Some(Ok(path)) = below_chroot(&filter.chroot, server_path).map(ZnodePath::parse) else {
+            return;
+        };
+
+        let is_readable = |path: &ZnodePath| filter.tree.get(path).map(|znode| znode.readable());
+        let has_readable_parent = || path.parent().as_ref().and_then(is_readable) == Some(true);
+        let list = match is_readable(&path) {
+            Some(false) => &mut self.owners,
+            None if self.unmirrored.len() < MAX_UNMIRRORED && has_readable_parent() => {
+                &mut self.unmirrored
+            }
+            _ => return,
+        };
+        list.insert(path, owner);
     }
 }
 

@@ -1,40 +1,74 @@
 //! Polls the statistics of all servers. Without a ZooKeeper session, it uses the last known list of members.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use zooscope_protocol::ensemble::{BlindSpot, ServerRole};
 use zooscope_protocol::session::QueryError;
 
 use super::QueryCounts;
+use super::details::{Details, DetailsPoller, DetailsRequest};
 use super::ensemble::{Membership, PolledEnsemble};
+use super::identity::{self, Destination};
+use super::members::Origin;
 use super::server::{OwnSession, PolledServer};
 use super::statistics::Statistics;
 use crate::options::Options;
-use crate::zookeeper::{Server, SessionHandle};
+use crate::zookeeper::SessionHandle;
+
+const COMPARISON_RETRY_PAUSE: Duration = Duration::from_secs(9);
+/// After this many answers that fit together, a load balancer is examined again.
+const STEADY_ROUNDS: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Sampler {
     ensemble: PolledEnsemble,
     /// Not those of the metrics, which count the queries that users cause.
     counts: Arc<QueryCounts>,
-    leader: Option<Server>,
+    /// One for each of the ensemble's `servers`, in the same order.
+    addresses: Vec<Address>,
+    comparison_failed_at: Option<Instant>,
 }
 
-/// The answer of one address, or a member without one.
+/// The results so far for one address.
+#[derive(Debug)]
+struct Address {
+    name: String,
+    origin: Origin,
+    answer: Result<Statistics, Failure>,
+    has_answered: bool,
+    /// From `conf` or from the console's session. Kept while the server is out.
+    reported_id: Option<u64>,
+    destination: Destination,
+    /// Whether `destination` is newer than the last break in its answers.
+    is_compared: bool,
+    steady_rounds: u32,
+    poller: DetailsPoller,
+}
+
+/// The answer of one server, whatever addresses it has.
 #[derive(Debug, Clone)]
 pub(crate) struct Sample {
     pub(crate) name: String,
+    /// Its other addresses in the connect string.
+    pub(crate) aliases: Vec<String>,
     pub(crate) id: Option<u64>,
-    /// Whether the address is in the connect string.
+    /// Whether it is in the connect string.
     pub(crate) is_configured: bool,
+    /// Whether the address leads to several servers. The answer then has no counters.
+    pub(crate) is_balanced: bool,
     pub(crate) answer: Result<Statistics, Failure>,
+    pub(crate) details: Details,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Failure {
     NotServing,
     Silent,
+    /// It closes the connection, as at a connection limit. So does a proxy without its server.
+    Closed,
     Blind(BlindSpot),
 }
 
@@ -45,13 +79,53 @@ pub(crate) struct MemberIds {
     pub(crate) observers: Vec<u64>,
 }
 
+impl MemberIds {
+    pub(crate) fn count(&self) -> usize {
+        self.voters.len() + self.observers.len()
+    }
+}
+
+impl Sample {
+    pub(crate) fn unaddressed(name: String, id: Option<u64>) -> Self {
+        Self {
+            name,
+            aliases: Vec::new(),
+            id,
+            is_configured: false,
+            is_balanced: false,
+            answer: Err(Failure::Blind(BlindSpot::NoAddress)),
+            details: Details::default(),
+        }
+    }
+
+    pub(crate) fn has_address(&self, address: &str) -> bool {
+        self.name == address || self.aliases.iter().any(|alias| alias == address)
+    }
+}
+
+impl From<QueryError> for Failure {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::NotServing => Self::NotServing,
+            QueryError::Unreachable | QueryError::Timeout => Self::Silent,
+            QueryError::Closed => Self::Closed,
+            QueryError::TurnedOff => Self::Blind(BlindSpot::NoInterface),
+            QueryError::NotAllowed
+            | QueryError::AnswerTooLong { .. }
+            | QueryError::InvalidAnswer
+            | QueryError::TooManyWatches { .. } => Self::Blind(BlindSpot::NoStatistics),
+        }
+    }
+}
+
 impl Sampler {
     pub(crate) fn new(options: &Arc<Options>) -> Self {
         let counts = Arc::default();
         Self {
             ensemble: PolledEnsemble::new(options, &counts),
             counts,
-            leader: None,
+            addresses: Vec::new(),
+            comparison_failed_at: None,
         }
     }
 
@@ -81,60 +155,304 @@ impl Sampler {
         self.counts.total()
     }
 
-    /// Asks the last known leader before the others. Otherwise new writes would look like lag.
-    pub(crate) async fn sample(&mut self) -> Vec<Sample> {
-        let servers = &mut self.ensemble.servers;
-        let position = servers
-            .iter()
-            .position(|server| Some(&server.target.server) == self.leader.as_ref());
+    /// Whether the samples with an answer are known to be from different servers.
+    pub(crate) fn are_servers_distinct(&self) -> bool {
+        let answering = || {
+            self.addresses
+                .iter()
+                .filter(|address| address.answer.is_ok())
+        };
+        answering().all(|address| address.is_compared)
+            || answering().all(|address| address.origin != Origin::Unmatched)
+    }
 
-        let mut first = None;
-        if let Some(index) = position {
-            first = Some((index, sample_server(&mut servers[index]).await));
+    /// One sample for each server. `session` is the mirror's, while it works.
+    pub(crate) async fn sample(
+        &mut self,
+        request: DetailsRequest,
+        session: Option<&SessionHandle>,
+    ) -> Vec<Sample> {
+        self.follow_targets();
+        self.query_statistics().await;
+        self.query_details(request, session.map(OwnSession::of))
+            .await;
+
+        let is_paused = self
+            .comparison_failed_at
+            .is_some_and(|at| at.elapsed() < COMPARISON_RETRY_PAUSE);
+        if !self.are_servers_distinct() && !is_paused {
+            self.compare_addresses().await;
         }
 
-        let mut others = Vec::new();
-        for (index, server) in servers.iter_mut().enumerate() {
-            if Some(index) != position {
-                others.push(sample_server(server));
+        let mut samples = self.distinct_samples();
+        for member in &self.ensemble.unaddressed {
+            if samples.iter().all(|sample| sample.id != Some(member.id)) {
+                samples.push(Sample::unaddressed(
+                    format!("server.{}", member.id),
+                    Some(member.id),
+                ));
             }
         }
-        let mut samples = join_all(others).await;
-        if let Some((index, sample)) = first {
-            samples.insert(index, sample);
+
+        self.drop_surplus(&mut samples);
+        samples
+    }
+
+    fn follow_targets(&mut self) {
+        let mut known = std::mem::take(&mut self.addresses);
+        for server in &self.ensemble.servers {
+            let new = Address::new(server);
+            let index = known
+                .iter()
+                .position(|old| old.name == new.name && old.origin == new.origin);
+            self.addresses
+                .push(index.map_or(new, |index| known.swap_remove(index)));
+        }
+    }
+
+    /// Asks the last known leader before the others. Otherwise new writes would look like lag.
+    async fn query_statistics(&mut self) {
+        let mut leaders = Vec::new();
+        let mut others = Vec::new();
+        for (address, server) in self.addresses.iter_mut().zip(&mut self.ensemble.servers) {
+            match address.role() {
+                Some(ServerRole::Leader) => leaders.push(address.query(server)),
+                _ => others.push(address.query(server)),
+            }
         }
 
-        let leader = samples.iter().position(|sample| {
-            let answer = sample.answer.as_ref();
-            answer.is_ok_and(|statistics| statistics.role == ServerRole::Leader)
-        });
-        self.leader = leader.map(|index| servers[index].target.server.clone());
+        join_all(leaders).await;
+        join_all(others).await;
+    }
 
-        samples.extend(self.ensemble.unaddressed.iter().map(|member| Sample {
-            name: format!("server.{}", member.id),
-            id: Some(member.id),
-            is_configured: false,
-            answer: Err(Failure::Blind(BlindSpot::NoAddress)),
-        }));
-        samples
+    async fn query_details(&mut self, request: DetailsRequest, own: Option<OwnSession>) {
+        let is_redundant = |address: &Address| match &address.destination {
+            Destination::OwnServer => false,
+            Destination::SameAs(name) => self.address(name).is_some_and(|main| main.answer.is_ok()),
+            Destination::SeveralServers => true,
+        };
+        let redundant: Vec<bool> = self.addresses.iter().map(is_redundant).collect();
+
+        let mut queries = Vec::new();
+        let pairs = self.addresses.iter_mut().zip(&mut self.ensemble.servers);
+        for ((address, server), is_redundant) in pairs.zip(redundant) {
+            if is_redundant {
+                address.poller = DetailsPoller::default();
+            } else {
+                queries.push(address.query_details(server, request, own.as_ref()));
+            }
+        }
+        join_all(queries).await;
+    }
+
+    async fn compare_addresses(&mut self) {
+        let mut answering = Vec::new();
+        for (address, server) in self.addresses.iter().zip(&mut self.ensemble.servers) {
+            if address.answer.is_ok() {
+                answering.push((server, address.id()));
+            }
+        }
+        answering.sort_by_key(|(server, _)| server.target.origin == Origin::Unmatched);
+
+        let Some(destinations) = identity::compare(answering).await else {
+            self.comparison_failed_at = Some(Instant::now());
+            return;
+        };
+
+        // Of an address that is listed twice, the first counts.
+        let destinations: BTreeMap<_, _> = destinations.into_iter().rev().collect();
+        for address in &mut self.addresses {
+            let Some(found) = destinations.get(&address.name) else {
+                continue;
+            };
+
+            let stays = match &address.destination {
+                Destination::OwnServer => address.origin != Origin::Unmatched,
+                Destination::SameAs(main) => {
+                    *found == Destination::OwnServer && !destinations.contains_key(main)
+                }
+                // A few answers in a row may come from one server by chance.
+                Destination::SeveralServers => address.is_compared,
+            };
+            if !stays {
+                address.destination = found.clone();
+                address.steady_rounds = 0;
+            }
+            address.is_compared = true;
+        }
+    }
+
+    fn address(&self, name: &str) -> Option<&Address> {
+        self.addresses.iter().find(|address| address.name == name)
+    }
+
+    /// A server appears under an address that answers, or has answered. Its own address as a member is preferred.
+    fn distinct_samples(&self) -> Vec<Sample> {
+        let mut groups: Vec<Vec<&Address>> = Vec::new();
+        for address in &self.addresses {
+            let is_same = |other: &&Address| address.is_same_server(other);
+            match groups.iter_mut().find(|group| group.iter().any(is_same)) {
+                Some(group) => group.push(address),
+                None => groups.push(vec![address]),
+            }
+        }
+
+        let samples = groups.iter().filter_map(|group| {
+            let main = group.iter().min_by_key(|address| {
+                (
+                    address.answer.is_err(),
+                    !address.has_answered,
+                    address.origin == Origin::Unmatched,
+                )
+            })?;
+            let configured = || {
+                group
+                    .iter()
+                    .filter(|address| address.origin.is_configured())
+            };
+            let aliases = configured().filter(|address| address.name != main.name);
+
+            let is_balanced = main.destination == Destination::SeveralServers;
+            let answer = match main.answer.clone() {
+                Ok(statistics) if is_balanced => Ok(statistics.without_counters()),
+                answer => answer,
+            };
+
+            Some(Sample {
+                name: main.name.clone(),
+                aliases: aliases.map(|address| address.name.clone()).collect(),
+                id: main
+                    .id()
+                    .or_else(|| group.iter().find_map(|address| address.id())),
+                is_configured: configured().next().is_some(),
+                is_balanced,
+                answer,
+                details: main.poller.details.clone(),
+            })
+        });
+        samples.collect()
+    }
+
+    /// An address without an id stands for one of the members that the console has never reached, although it cannot tell for which.
+    fn drop_surplus(&self, samples: &mut Vec<Sample>) {
+        let members = self.members().map_or(0, |members| members.count());
+        if members == 0 {
+            return;
+        }
+
+        // A load balancer may lead to any server that is reached directly.
+        let has_answered = |sample: &Sample| {
+            self.address(&sample.name)
+                .is_some_and(|address| address.has_answered)
+        };
+        if samples
+            .iter()
+            .any(|sample| !sample.is_balanced && has_answered(sample))
+        {
+            samples.retain(|sample| !sample.is_balanced);
+        }
+
+        if samples.len() <= members || samples.iter().all(|sample| sample.id.is_some()) {
+            return;
+        }
+
+        samples.retain(|sample| sample.is_configured || has_answered(sample));
+
+        for number in 1..=members.saturating_sub(samples.len()) {
+            samples.push(Sample::unaddressed(
+                format!("unreached server {number}"),
+                None,
+            ));
+        }
     }
 }
 
-async fn sample_server(server: &mut PolledServer) -> Sample {
-    let answer = server.statistics().await.map_err(|error| match error {
-        QueryError::NotServing => Failure::NotServing,
-        QueryError::Unreachable | QueryError::Timeout => Failure::Silent,
-        QueryError::TurnedOff => Failure::Blind(BlindSpot::NoInterface),
-        QueryError::NotAllowed
-        | QueryError::AnswerTooLong { .. }
-        | QueryError::InvalidAnswer
-        | QueryError::TooManyWatches { .. } => Failure::Blind(BlindSpot::NoStatistics),
-    });
+impl Address {
+    fn new(server: &PolledServer) -> Self {
+        Self {
+            name: server.target.server.to_string(),
+            origin: server.target.origin,
+            answer: Err(Failure::Silent),
+            has_answered: false,
+            reported_id: None,
+            destination: Destination::default(),
+            is_compared: false,
+            steady_rounds: 0,
+            poller: DetailsPoller::default(),
+        }
+    }
 
-    Sample {
-        name: server.target.server.to_string(),
-        id: server.target.origin.member_id(),
-        is_configured: server.target.origin.is_configured(),
-        answer,
+    fn role(&self) -> Option<ServerRole> {
+        self.answer.as_ref().ok().map(|statistics| statistics.role)
+    }
+
+    fn id(&self) -> Option<u64> {
+        let id = self.reported_id.or(self.origin.member_id());
+        id.filter(|_| self.destination != Destination::SeveralServers)
+    }
+
+    fn main_name(&self) -> &str {
+        match &self.destination {
+            Destination::SameAs(name) => name,
+            Destination::OwnServer | Destination::SeveralServers => &self.name,
+        }
+    }
+
+    /// Two that answer with the same id may be of different ensembles, so then only the comparison counts.
+    fn is_same_server(&self, other: &Self) -> bool {
+        let is_distinct = |address: &Self| address.answer.is_ok() && address.is_compared;
+        let has_same_id = self.id().is_some() && self.id() == other.id();
+        self.main_name() == other.main_name()
+            || has_same_id && !(is_distinct(self) && is_distinct(other))
+    }
+
+    async fn query(&mut self, server: &mut PolledServer) {
+        let answer = server.statistics().await.map_err(Failure::from);
+        let is_steady = matches!((&self.answer, &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
+
+        self.has_answered |= matches!(answer, Ok(_) | Err(Failure::NotServing));
+        self.steady_rounds = if is_steady {
+            self.steady_rounds.saturating_add(1)
+        } else {
+            0
+        };
+        self.answer = answer;
+
+        if self.destination == Destination::SeveralServers {
+            self.is_compared &= self.steady_rounds < STEADY_ROUNDS;
+        } else if !is_steady {
+            // The server may have restarted with other settings, or the address may lead to another one.
+            self.is_compared = false;
+            self.poller = DetailsPoller::default();
+            self.reported_id.take_if(|_| self.answer.is_ok());
+            server.forget_refusals();
+        }
+    }
+
+    async fn query_details(
+        &mut self,
+        server: &mut PolledServer,
+        request: DetailsRequest,
+        own: Option<&OwnSession>,
+    ) {
+        let Ok(statistics) = &self.answer else {
+            return;
+        };
+        self.poller
+            .poll(server, statistics, request, own.map(|own| own.id))
+            .await;
+
+        if self.origin == Origin::Unmatched && statistics.role != ServerRole::Standalone {
+            let by_settings = self
+                .poller
+                .details
+                .settings
+                .value()
+                .and_then(|settings| settings.id);
+            let own = own.filter(|own| own.server.as_ref() == Some(&server.target.server));
+            self.reported_id = by_settings
+                .or(own.map(OwnSession::member_id))
+                .or(self.reported_id);
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Queries one server through its AdminServer or, if that is not available, with four-letter words.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -18,7 +18,8 @@ use super::admin_server::AdminServer;
 use super::four_letter;
 use super::members::{Member, Origin, Target};
 use super::responses::{
-    ClientConnection, OwnerFilter, ServerStatus, SessionDump, WatchFilter, Watchers,
+    ClientConnection, FolderSizes, OwnerFilter, ServerSettings, ServerStatus, SessionDump, Socket,
+    WatchCounts, WatchFilter, Watchers,
 };
 use super::statistics::{Fields, Statistics};
 use crate::options::Options;
@@ -27,8 +28,8 @@ use crate::zookeeper::{Server, SessionHandle};
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Short enough that a silent server is asked every two seconds.
 const STATISTICS_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// ZooKeeper logs each refused word.
-const MNTR_RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// ZooKeeper logs each refused word, and its whitelist changes only with a restart.
+const WORD_RETRY_PAUSE: Duration = Duration::from_secs(600);
 /// How long an unavailable AdminServer is not tried again if four-letter words can be used.
 const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
 
@@ -36,8 +37,8 @@ const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
 pub(super) struct PolledServer {
     pub(super) target: Target,
     admin: Option<Admin>,
-    uses_four_letter_words: bool,
-    mntr_refused_at: Option<Instant>,
+    pub(super) uses_four_letter_words: bool,
+    refused_words: BTreeMap<&'static str, Instant>,
     /// The console's session, if it is connected to this address and was missing from an answer. The address is then that of a load
     /// balancer, and two answers may come from different servers.
     missed_session: Mutex<Option<SessionId>>,
@@ -120,6 +121,12 @@ impl OwnSession {
             timeout_ms,
             server: session.server(),
         }
+    }
+
+    /// A session id starts with the id of the server that created it (`SessionTrackerImpl.initializeNextSessionId`). The mirror's
+    /// session never moves to another server.
+    pub(super) fn member_id(&self) -> u64 {
+        self.id.0.to_be_bytes()[0].into()
     }
 }
 
@@ -233,7 +240,7 @@ impl PolledServer {
             target: target.clone(),
             admin,
             uses_four_letter_words: options.four_letter_words && !server.tls,
-            mntr_refused_at: None,
+            refused_words: BTreeMap::new(),
             missed_session: Mutex::default(),
             counts: counts.clone(),
         }
@@ -341,15 +348,12 @@ impl PolledServer {
         if answer.connections.is_none() || answer.is_balanced {
             return None;
         }
-        // A session id starts with the id of the server that created it (`SessionTrackerImpl.initializeNextSessionId`). The mirror's
-        // session never moves to another server.
         if let Some(own) = own.filter(|own| answer.has_connection_of(own.id)) {
-            return Some(own.id.0.to_be_bytes()[0].into());
+            return Some(own.member_id());
         }
 
-        self.query_either(AdminServer::member_id, four_letter::member_id)
-            .await
-            .ok()
+        let settings = self.query_either(AdminServer::settings, four_letter::settings);
+        settings.await.ok()?.id
     }
 
     pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
@@ -503,53 +507,112 @@ impl PolledServer {
             return self.admin_statistics().await;
         }
 
-        let basic = self.query(four_letter::basic_statistics(&self.target.server));
-        let basic = timeout(STATISTICS_TIMEOUT, basic).await;
-        // A restart may change the whitelist.
-        let basic = basic
-            .unwrap_or(Err(QueryError::Timeout))
-            .inspect_err(|_| self.mntr_refused_at = None)?;
+        let basic = self.srvr().await?;
         let at = Instant::now();
 
-        let more = self.more_statistics().await;
-        let needs_whitelist = more.is_none() && self.mntr_refused_at.is_some();
+        let command = |admin: AdminServer| async move { admin.monitor().await };
+        let word = |server| async move { four_letter::monitor(&server).await };
+        let more = self.query_allowed("mntr", command, word).await;
+
+        let needs_whitelist = matches!(more, Err(QueryError::NotAllowed));
         let mut fields = more.unwrap_or_default();
         fields.0.extend(basic.0);
-
         Ok(Statistics {
             needs_whitelist,
             ..fields.parse(at)?
         })
     }
 
-    /// From `mntr` or, if that is not allowed, from the AdminServer.
-    async fn more_statistics(&mut self) -> Option<Fields> {
-        if self
-            .mntr_refused_at
-            .is_none_or(|at| at.elapsed() >= MNTR_RETRY_PAUSE)
-        {
-            let answer = self.query(four_letter::monitor(&self.target.server)).await;
-            if !matches!(answer, Err(QueryError::NotAllowed)) {
-                self.mntr_refused_at = None;
-                return answer.ok();
-            }
-            self.mntr_refused_at = Some(Instant::now());
+    /// Like [`Self::statistics`], without `mntr`.
+    pub(super) async fn basic_statistics(&mut self) -> Result<Statistics, QueryError> {
+        if !self.uses_four_letter_words {
+            return self.admin_statistics().await;
+        }
+        self.srvr().await?.parse(Instant::now())
+    }
+
+    async fn srvr(&self) -> Result<Fields, QueryError> {
+        let answer = self.query(four_letter::basic_statistics(&self.target.server));
+        timeout(STATISTICS_TIMEOUT, answer)
+            .await
+            .unwrap_or(Err(QueryError::Timeout))
+    }
+
+    pub(super) async fn settings(&mut self) -> Result<ServerSettings, QueryError> {
+        let command = |admin: AdminServer| async move { admin.settings().await };
+        let word = |server| async move { four_letter::settings(&server).await };
+        self.query_allowed("conf", command, word).await
+    }
+
+    pub(super) async fn folder_sizes(&mut self) -> Result<FolderSizes, QueryError> {
+        let command = |admin: AdminServer| async move { admin.folder_sizes().await };
+        let word = |server| async move { four_letter::folder_sizes(&server).await };
+        self.query_allowed("dirs", command, word).await
+    }
+
+    pub(super) async fn sockets(&mut self) -> Result<Vec<Socket>, QueryError> {
+        let command = |admin: AdminServer| async move { admin.sockets().await };
+        let word = |server| async move { four_letter::sockets(&server).await };
+        self.query_allowed("cons", command, word).await
+    }
+
+    pub(super) async fn watch_counts(&mut self) -> Result<WatchCounts, QueryError> {
+        let command = |admin: AdminServer| async move { admin.watch_counts().await };
+        let word = |server| async move { four_letter::watch_counts(&server).await };
+        self.query_allowed("wchp", command, word).await
+    }
+
+    /// For a server that may have restarted with another whitelist.
+    pub(super) fn forget_refusals(&mut self) {
+        self.refused_words.clear();
+    }
+
+    /// Sends the word `name` or, if that is not allowed, the command of the AdminServer.
+    async fn query_allowed<T, A, W>(
+        &mut self,
+        name: &'static str,
+        command: impl FnOnce(AdminServer) -> A,
+        word: impl FnOnce(Server) -> W,
+    ) -> Result<T, QueryError>
+    where
+        A: Future<Output = Result<T, QueryError>>,
+        W: Future<Output = Result<T, QueryError>>,
+    {
+        if !self.uses_four_letter_words {
+            let admin = self.available_admin().ok_or(QueryError::TurnedOff)?;
+            return self.query(command(admin.clone())).await;
         }
 
-        let admin = self.admin.as_ref().filter(|admin| !admin.is_paused())?;
+        let refused_at = self.refused_words.get(name);
+        if refused_at.is_none_or(|at| at.elapsed() >= WORD_RETRY_PAUSE) {
+            match self.query(word(self.target.server.clone())).await {
+                Err(QueryError::NotAllowed) => self.refused_words.insert(name, Instant::now()),
+                answer => return answer,
+            };
+        }
+
+        let admin = self.admin.as_ref().filter(|admin| !admin.is_paused());
+        let admin = admin.ok_or(QueryError::NotAllowed)?;
         let answer = match self.verify(admin).await {
-            Ok(()) => self
-                .query(admin.server.monitor())
-                .await
-                .map_err(|error| admin.describe(error)),
+            Ok(()) => match self.query(command(admin.server.clone())).await {
+                Err(error)
+                    if admin.status != AdminStatus::Available
+                        || error == QueryError::Unreachable =>
+                {
+                    Err(admin.describe(error))
+                }
+                answer => Ok(answer),
+            },
             Err(problem) => Err(problem),
         };
 
-        self.admin.as_mut()?.status = match &answer {
-            Ok(_) => AdminStatus::Available,
-            Err(problem) => AdminStatus::Unavailable(Instant::now(), problem.clone()),
-        };
-        answer.ok()
+        if let Some(admin) = &mut self.admin {
+            admin.status = match &answer {
+                Ok(_) => AdminStatus::Available,
+                Err(problem) => AdminStatus::Unavailable(Instant::now(), problem.clone()),
+            };
+        }
+        answer.unwrap_or(Err(QueryError::NotAllowed))
     }
 
     /// An AdminServer that has never answered may be disabled, so its silence says nothing about the server.

@@ -35,8 +35,19 @@ pub(crate) struct Statistics {
     pub(crate) version: Option<String>,
     pub(crate) lifetime_latency_us: Option<u64>,
     pub(crate) latencies: Option<LatencyTotals>,
+    pub(crate) write_latencies: Option<LatencyTotals>,
+    pub(crate) fsyncs: Option<LatencyTotals>,
+    pub(crate) max_latency_ms: Option<u64>,
+    /// This and the next two count from the start of the process, also across elections.
+    pub(crate) refused_connections: Option<u64>,
+    pub(crate) throttled_requests: Option<u64>,
+    /// The leader expires all sessions but local ones. Closed sessions are not counted (`SessionTrackerImpl.run`).
+    pub(crate) expired_sessions: Option<u64>,
+    /// Those of the whole ensemble.
+    pub(crate) global_sessions: Option<u64>,
+    pub(crate) local_sessions: Option<u64>,
     pub(crate) outstanding: Option<u64>,
-    /// The number of requests since the server started.
+    /// The number of requests since the last election or the start, including four-letter words.
     pub(crate) received: Option<u64>,
     pub(crate) connections: Option<u64>,
     pub(crate) watches: Option<u64>,
@@ -50,11 +61,30 @@ pub(crate) struct Statistics {
     pub(crate) needs_whitelist: bool,
 }
 
-/// Reads and updates since the server started.
+/// Durations since the server started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LatencyTotals {
     pub(crate) sum_ms: u64,
     pub(crate) count: u64,
+}
+
+impl LatencyTotals {
+    /// `None` if nothing has finished in between, or the counters were reset, as by a restart.
+    pub(crate) fn mean_us(earlier: Option<Self>, later: Option<Self>) -> Option<u64> {
+        let sum_ms = later?.sum_ms.checked_sub(earlier?.sum_ms)?;
+        let count = later?.count.checked_sub(earlier?.count)?;
+        sum_ms.saturating_mul(1_000).checked_div(count)
+    }
+}
+
+impl Statistics {
+    /// Keeps only what is true of the ensemble, whichever server has answered.
+    pub(super) fn without_counters(self) -> Self {
+        Self {
+            version: self.version,
+            ..Fields::default().with_role(self.role, self.at)
+        }
+    }
 }
 
 impl Fields {
@@ -65,6 +95,7 @@ impl Fields {
 
         if label == "Latency min/avg/max" {
             self.insert("avg_latency", value.split('/').nth(1).unwrap_or_default());
+            self.insert("max_latency", value.split('/').nth(2).unwrap_or_default());
         } else if let Some((_, key)) = SRVR_LABELS.iter().find(|(known, _)| *known == label) {
             self.insert(key, value);
         }
@@ -109,10 +140,12 @@ impl Fields {
         zxid.ok().map(Zxid)
     }
 
-    fn latencies(&self) -> Option<LatencyTotals> {
+    fn totals(&self, summaries: &[&str]) -> Option<LatencyTotals> {
         let total = |prefix: &str| {
-            let reads = self.count(&format!("{prefix}_readlatency"))?;
-            reads.checked_add(self.count(&format!("{prefix}_updatelatency"))?)
+            let mut counts = summaries
+                .iter()
+                .map(|name| self.count(&format!("{prefix}_{name}")));
+            counts.try_fold(0_u64, |sum, count| sum.checked_add(count?))
         };
 
         Some(LatencyTotals {
@@ -130,15 +163,27 @@ impl Fields {
             Some("read-only") => ServerRole::ReadOnly,
             _ => return Err(QueryError::InvalidAnswer),
         };
+        Ok(self.with_role(role, at))
+    }
+
+    fn with_role(&self, role: ServerRole, at: Instant) -> Statistics {
         let version = self.0.get("version");
 
-        Ok(Statistics {
+        Statistics {
             at,
             role,
             zxid: self.zxid(),
             version: version.and_then(|text| printable_word(short_version(text))),
             lifetime_latency_us: self.number("avg_latency").map(|ms| (ms * 1_000.0) as u64),
-            latencies: self.latencies(),
+            latencies: self.totals(&["readlatency", "updatelatency"]),
+            write_latencies: self.totals(&["updatelatency"]),
+            fsyncs: self.totals(&["fsynctime"]),
+            max_latency_ms: self.count("max_latency"),
+            refused_connections: self.count("connection_rejected"),
+            throttled_requests: self.count("throttled_ops"),
+            expired_sessions: self.count("stale_sessions_expired"),
+            global_sessions: self.count("global_sessions"),
+            local_sessions: self.count("local_sessions"),
             outstanding: self.outstanding(),
             received: self.count("packets_received"),
             connections: self.count("num_alive_connections"),
@@ -149,7 +194,7 @@ impl Fields {
             uptime_ms: self.count("uptime"),
             synced_followers: self.count("synced_followers"),
             needs_whitelist: false,
-        })
+        }
     }
 }
 

@@ -40,6 +40,12 @@ fact!(
             znode: FactPath,
             since: Timestamp,
         },
+        /// A server refuses new connections, usually those of one host.
+        ConnectionLimit {
+            server: Verbatim,
+            since: Timestamp,
+            host: RefusedHost,
+        },
         /// The consumer that has taken an item has no connection.
         ConsumerDisconnected { claim: ItemClaim },
         /// A lock keeps its holder while other clients try to acquire it and give up.
@@ -71,6 +77,12 @@ fact!(
             since: Timestamp,
             /// The number of servers that answer, although they have no quorum.
             answering: u32,
+        },
+        /// A server uses at least 90 % of its file descriptors.
+        FilesRunOut {
+            server: Verbatim,
+            since: Timestamp,
+            limit: u64,
         },
         /// A follower or an observer lacks transactions that the leader has had for seconds.
         FollowerLags { server: Verbatim, since: Timestamp },
@@ -149,6 +161,13 @@ fact!(
         },
         /// The servers run different versions.
         MixedVersions { versions: Vec<Verbatim> },
+        /// The snapshots and logs of a server grow, and none is deleted.
+        NeverPurged {
+            server: Verbatim,
+            since: Timestamp,
+            /// Their size, rounded down.
+            size_gb: u64,
+        },
         /// A waiter has no watch.
         NeverWakes { waiter: Client, znode: FactPath },
         /// No item has left a queue for longer than the threshold.
@@ -283,12 +302,20 @@ fact!(
             since: Timestamp,
             min_outstanding: u64,
         },
+        /// A server fails requests that have waited for too long.
+        RequestsThrottled { server: Verbatim, since: Timestamp },
         /// A session holds a lock and waits for it.
         SelfWait {
             session: SessionId,
             waiter: FactPath,
             /// The contender of another session that is right before the waiter.
             predecessor: Option<OwnedZnode>,
+        },
+        /// The addresses of the cluster lead to servers with trees of their own.
+        SeparateServers {
+            servers: Vec<Verbatim>,
+            since: Timestamp,
+            evidence: SplitEvidence,
         },
         /// The sequence numbers of a directory are nearly or completely used up.
         SequenceEnd {
@@ -303,6 +330,17 @@ fact!(
             since: Timestamp,
             /// Whether it answers.
             is_running: bool,
+        },
+        /// Many sessions have expired within half a minute. Sessions that their clients close are not counted.
+        SessionsLost { since: Timestamp, count: u64 },
+        /// Writes keep taking a second or more.
+        SlowWrites {
+            servers: Vec<Verbatim>,
+            since: Timestamp,
+            /// The highest mean between two queries, rounded down.
+            seconds: u64,
+            /// Whether that is the time to sync the transaction log.
+            is_disk: bool,
         },
         /// The first item of a queue stays while later ones leave.
         StuckHead {
@@ -320,6 +358,12 @@ fact!(
             second: Client,
             exclusion: Exclusion,
         },
+        /// An ephemeral znode exists, but its directory does not list it.
+        UnlistedZnode {
+            znode: FactPath,
+            session: SessionId,
+            server: Verbatim,
+        },
         /// The first waiter of a lock has waited for longer than the threshold.
         WaitingLong { waiter: Client, since: Timestamp },
         /// A waiter watches a contender behind it, as kazoo's readers did before 2.9.
@@ -332,6 +376,12 @@ fact!(
         },
         /// A Curator semaphore grants no more leases.
         WedgedSemaphore { lease: FactPath, since: Timestamp },
+        /// The counter in the lower 32 bits of the zxid is near its end, which forces an election.
+        ZxidRunsOut {
+            leader: Verbatim,
+            percent: u32,
+            ends_in: Option<Period>,
+        },
         /// ZooKeeper has an earlier state than before.
         ZxidWentBack { at: Timestamp, from: Zxid, to: Zxid },
     }
@@ -483,5 +533,38 @@ fact!(
     pub enum QuotaUnit {
         Znodes,
         Bytes,
+    }
+);
+
+fact!(
+    /// The host whose connections a server refuses.
+    pub enum RefusedHost {
+        AtLimit {
+            host: Verbatim,
+            limit: u64,
+        },
+        /// The limit is unknown, and this host has the most connections.
+        Busiest {
+            host: Verbatim,
+        },
+        /// The server keeps the console's session, and closes its new connections.
+        Console,
+        /// No host is at `maxClientCnxns`.
+        NoneAtLimit,
+        /// The server does not list its connections.
+        Unknown,
+    }
+);
+
+fact!(
+    /// How the console knows that servers are not one ensemble.
+    #[derive(Copy)]
+    pub enum SplitEvidence {
+        /// They run alone, and there is another server.
+        Standalone,
+        /// Each of them leads.
+        Leaders,
+        /// They follow, but their ids or zxids don't fit the ensemble of the others.
+        OtherEnsemble,
     }
 );

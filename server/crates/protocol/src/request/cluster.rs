@@ -3,19 +3,42 @@
 use serde::{Deserialize, Serialize};
 
 use super::Request;
-use crate::ZnodePath;
 use crate::api::{JournalPage, PermissionsBody};
-use crate::ensemble::Ensemble;
+use crate::ensemble::{ClientHosts, Ensemble, HostSort};
 use crate::redact::{Reader, Redact};
+use crate::{Timestamp, ZnodePath};
 
 /// The health of the ZooKeeper servers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct EnsembleRequest {}
+#[serde(deny_unknown_fields)]
+pub struct EnsembleRequest {
+    /// A time in the past. By default now. The past has the highest values of each ten seconds.
+    pub at: Option<Timestamp>,
+}
 
 impl Request for EnsembleRequest {
     const PATH: &str = "/clusters/{cluster}/ensemble";
     type Answer = Ensemble;
+}
+
+/// Connections, sessions, requests and watches by host. It waits up to six seconds for the servers.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ClientHostsRequest {
+    /// Whether to count the watches. That is costly for a server, so it is done at most every 30 seconds, and up to 200,000 watches.
+    #[serde(default)]
+    pub watches: bool,
+    #[serde(default)]
+    pub sort: HostSort,
+    /// The maximum number of hosts, 1 to 10,000. By default 500.
+    pub limit: Option<u32>,
+}
+
+impl Request for ClientHostsRequest {
+    const PATH: &str = "/clusters/{cluster}/ensemble/clients";
+    type Answer = ClientHosts;
 }
 
 /// A page of events, the oldest first.

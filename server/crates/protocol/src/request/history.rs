@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Request;
+use crate::ensemble::LoadHistory;
 use crate::history::{
     ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
     RecordedPeriod,
@@ -89,6 +90,22 @@ pub struct QueueHistoryRequest {
 impl Request for QueueHistoryRequest {
     const PATH: &str = "/clusters/{cluster}/history/queue";
     type Answer = QueueHistory;
+}
+
+/// The latency, requests, connections, watches, znodes and size on disk of each server in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LoadHistoryRequest {
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for LoadHistoryRequest {
+    const PATH: &str = "/clusters/{cluster}/history/ensemble";
+    type Answer = LoadHistory;
 }
 
 /// How long clients were blocked in a time range.

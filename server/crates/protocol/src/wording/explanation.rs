@@ -42,6 +42,10 @@ impl FindingCode {
                 "Start the stopped servers, and check the network between them. If applications still work, check the network between \
                  the console and ZooKeeper.",
             ),
+            Self::FilesRunOut => (
+                "A server uses at least 90 % of its file descriptors. Each connection takes one. At the limit it accepts no more clients.",
+                "Look for a host with many connections on the Ensemble page. Otherwise raise the server's limit of open files.",
+            ),
             Self::FollowerLags => (
                 "A follower or an observer lacks a transaction that the leader had three seconds ago. Its clients read old data, and \
                  their watches fire late.",
@@ -140,6 +144,12 @@ impl FindingCode {
                 "The servers of the ensemble run different versions of ZooKeeper. This is normal during a rolling upgrade.",
                 "Finish the upgrade. The Ensemble page shows the version of each server.",
             ),
+            Self::NeverPurged => (
+                "The files of a server have not shrunk for `thresholds.unpurged_s`, and have grown by at least 1 GB. By default ZooKeeper \
+                 deletes no snapshot and no log. The console cannot see how much of the disk is free.",
+                "Set `autopurge.purgeInterval=1` in `zoo.cfg`, and restart one server at a time. `zkCleanup.sh` purges without a restart. \
+                 Never delete logs by hand.",
+            ),
             Self::NeverWakes => (
                 "A waiter does not watch its predecessor, according to two reports of its server. It will not notice its turn, and \
                  blocks the lock once it is first.",
@@ -224,15 +234,27 @@ impl FindingCode {
                  answers `dump` or has an AdminServer.",
             ),
             Self::RequestsPileUp => (
-                "A server has reported at least 100 outstanding requests twice in a row. Its clients get slow answers, and may lose \
-                 their sessions.",
+                "A server has reported at least 100 outstanding requests twice in a row, and more than it receives in a second. Its \
+                 clients get slow answers, and may lose their sessions.",
                 "Check the server's disk and its garbage collection, and look for a client that floods it.",
+            ),
+            Self::RequestsThrottled => (
+                "A server keeps answering requests with the error -127, because they have waited for longer than `throttled_op_wait_time`. \
+                 Clients then fail to acquire or release their locks.",
+                "Find the host with the most requests on the Ensemble page, and slow it down. Otherwise raise \
+                 `request_throttle_max_requests`.",
             ),
             Self::SelfWait => (
                 "A session holds a lock and also waits for it. That is harmless if two threads share the session. If one thread \
                  acquires a lock that is not reentrant a second time, it waits for ever.",
                 "Take a thread dump of the client. If the waiting thread is also the holder, restart the process, and correct the \
                  program.",
+            ),
+            Self::SeparateServers => (
+                "The connect string leads to standalone servers, or to several ensembles. Each has its own tree, and grants each lock \
+                 again. The console shows only the tree of its own server.",
+                "Correct the connect string if it is wrong. Otherwise stop the clients, choose the server whose data to keep, and move the \
+                 data of the others away. Give all the same `server.N` lines and each its `myid`. Start the chosen one first.",
             ),
             Self::SequenceEnd => (
                 "The sequence numbers of a directory have passed 2,000,000,000. At 2,147,483,647 they stop growing. Clients that use \
@@ -243,12 +265,32 @@ impl FindingCode {
             Self::ServerUnavailable => (
                 "A server does not answer the console, or runs outside the quorum. Its clients move to other servers, and the ensemble \
                  tolerates one failure less.",
-                "Check that the server runs, and read its log. Then check its network to the other servers and to the console.",
+                "Check that the server runs, and read its log. Then check its network to the other servers and to the console. A server also \
+                 seems silent if the console's own host has reached `maxClientCnxns`.",
+            ),
+            Self::SessionsLost => (
+                "Within 30 seconds, at least 10 sessions and a fifth of all have expired, or at least 100, and three times as many as \
+                 usual. Their locks went to other clients. Sessions that their clients close are not counted. The finding ends after a \
+                 minute.",
+                "Look for a slow period or an election on the Ensemble page, and for a failed host or network. Check that the old holders \
+                 have stopped working.",
+            ),
+            Self::SlowWrites => (
+                "In three queries, a server has needed at least a second for a write, or to sync its log. Locks change hands slowly, and \
+                 clients may lose their connections. Without `mntr`, only long delays show, and their cause is unknown.",
+                "Stop other work on the disk of the transaction log, or give `dataLogDir` a disk of its own. If the disk is fast, check \
+                 garbage collection and the network between the servers.",
             ),
             Self::StuckHead => (
                 "The first item of a queue has stayed for `thresholds.queue_s` while later items have left. Its consumer hangs, is \
                  slow, or cannot process it.",
                 "Read the item's data. If it blocks a consumer, requeue it, or move it to the dead letters.",
+            ),
+            Self::ConnectionLimit => (
+                "A host has as many connections to a server as `maxClientCnxns` allows, or the server keeps refusing connections. New \
+                 clients on that host cannot connect, and others cannot come back after an interruption.",
+                "Restart the program that leaks connections on that host. If many clients share its address, as behind NAT, raise \
+                 `maxClientCnxns`. Without such a host, check `maxCnxns`.",
             ),
             Self::ConsumerDisconnected => (
                 "A consumer has taken an item, and its session has no connection to any server. Other consumers skip the item \
@@ -285,6 +327,13 @@ impl FindingCode {
                 "If both hold it, stop one of the programs, and delete neither znode. Then use one library, or make each recognise the \
                  other's znodes, in kazoo with `extra_lock_patterns`.",
             ),
+            Self::UnlistedZnode => (
+                "An ephemeral znode exists, but its directory does not list it. Clients and the console overlook it, so a held lock is \
+                 granted again. ZooKeeper 3.9.5 and 3.9.6 can do this after a restart under load; the cause, ZOOKEEPER-4846, is in 3.8.5 \
+                 and 3.9.4 too. Only the server of the console's session is checked.",
+                "Restart the client that owns the znode, so that its session ends. Then check whether two clients have worked as the \
+                 holder.",
+            ),
             Self::WaitingLong => (
                 "The first waiter of a lock has waited for longer than `thresholds.waiting_s`. Either one holder keeps the lock, or \
                  many clients take turns too slowly.",
@@ -301,6 +350,11 @@ impl FindingCode {
                  pending leases wait for each other, because a znode of `locks` was deleted or the number of leases was reduced.",
                 "Use Repair, which deletes one pending lease; its client tries again. Wait for the next finding before you delete \
                  another one.",
+            ),
+            Self::ZxidRunsOut => (
+                "A leader can number 4.3 billion transactions. It has used 90 % and needs the rest within a day, or it has used 99.9 %. At \
+                 the end it forces an election, which disconnects all clients.",
+                "Restart the leader at a quiet time, while all other servers serve. Each election resets the counter.",
             ),
             Self::ZxidWentBack => (
                 "ZooKeeper has an earlier state than the console has seen, probably after a restore from a backup. Clients may believe \

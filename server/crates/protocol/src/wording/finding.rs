@@ -19,11 +19,13 @@ impl Wording for FindingFact {
             Self::Backlog { system, unit, oldest, worker, count, since, cure } => system::backlog(system, &system::backlog_size(*count, unit, worker.as_ref()), oldest, *since, cure),
             Self::BlockedQueue { item, host, since, is_running, waiting, cure, .. } => system::blocked_queue(item, host, *since, *is_running, *waiting, cure),
             Self::BlockedSemaphore { waiter, znode, since } => blocked_semaphore(waiter, znode, *since),
+            Self::ConnectionLimit { server, since, host } => ensemble::connection_limit(server, *since, host),
             Self::ConsumerDisconnected { claim } => taken_item(claim, "is not finished"),
             Self::ContendersGiveUp { holder, since } => contenders_give_up(holder, *since),
             Self::DeadMemberHasWork { shard, member, since, cure, .. } => system::dead_member_has_work(shard, member, *since, cure),
             Self::Deadlock { session_count, since, cycle, advice } => deadlock(*session_count, *since, cycle, advice),
             Self::EnsembleDown { since, answering } => ensemble::down(*since, *answering),
+            Self::FilesRunOut { server, since, limit } => ensemble::files_run_out(server, *since, *limit),
             Self::FollowerLags { server, since } => ensemble::follower_lags(server, *since),
             Self::ForeignChild { example, is_only, expected_creator, effect } => foreign_child(example.as_ref(), *is_only, *expected_creator, effect),
             Self::GrowingName { item } => growing_name(item),
@@ -41,6 +43,7 @@ impl Wording for FindingFact {
             Self::LeftOverDirectories { count, example, created } => left_over_directories(*count, example, *created),
             Self::ListSize { percent, full_in } => list_size(*percent, *full_in),
             Self::MixedVersions { versions } => ensemble::mixed_versions(versions),
+            Self::NeverPurged { server, since, size_gb } => ensemble::never_purged(server, *since, *size_gb),
             Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
             Self::NoConsumer { since, first_item, created, protection } => no_consumer(*since, first_item, *created, protection.as_ref()),
             Self::NoLeader { system, role, member, since, cure } => system::no_leader(system, role, member, *since, cure),
@@ -59,15 +62,21 @@ impl Wording for FindingFact {
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
             Self::ReleasedHolderAlive { lock, kind, holder, address, released, is_confirmed } => released_holder(lock, *kind, holder, address.as_ref(), *released, *is_confirmed),
             Self::RequestsPileUp { server, since, min_outstanding } => ensemble::requests_pile_up(server, *since, *min_outstanding),
+            Self::RequestsThrottled { server, since } => ensemble::requests_throttled(server, *since),
             Self::SelfWait { session, waiter, predecessor } => self_wait(*session, waiter, predecessor.as_ref()),
+            Self::SeparateServers { servers, since, evidence } => ensemble::separate_servers(servers, *since, *evidence),
             Self::SequenceEnd { next, last, holder_count } => sequence_end(*next, *last, *holder_count),
             Self::ServerUnavailable { server, since, is_running } => ensemble::server_unavailable(server, *since, *is_running),
+            Self::SessionsLost { since, count } => ensemble::sessions_lost(*since, *count),
+            Self::SlowWrites { servers, since, seconds, is_disk } => ensemble::slow_writes(servers, *since, *seconds, *is_disk),
             Self::StuckHead { item, since, protection } => stuck_head(item, *since, protection.as_ref()),
             Self::TakenLong { claim } => taken_item(claim, "is stuck"),
             Self::TwoLibraries { first, second, exclusion } => two_libraries(first, second, *exclusion),
+            Self::UnlistedZnode { znode, session, server } => ensemble::unlisted_znode(znode, *session, server),
             Self::WaitingLong { waiter, since } => waiting_long(waiter, *since),
             Self::WatchesSuccessor { waiter, znode, watched, has_cure } => watches_successor(waiter, znode, watched, *has_cure),
             Self::WedgedSemaphore { lease, since } => wedged_semaphore(lease, *since),
+            Self::ZxidRunsOut { leader, percent, ends_in } => ensemble::zxid_runs_out(leader, *percent, *ends_in),
             Self::ZxidWentBack { at, from, to } => zxid_went_back(*at, *from, *to),
         }
     }
@@ -80,6 +89,7 @@ impl FindingCode {
             Self::Backlog => ("backlog", "backlogs"),
             Self::BlockedQueue => ("queue blocked by a host", "queues blocked by a host"),
             Self::BlockedSemaphore => ("blocked semaphore", "blocked semaphores"),
+            Self::ConnectionLimit => ("connection limit reached", "connection limits reached"),
             Self::ConsumerDisconnected => (
                 "item of a disconnected consumer",
                 "items of disconnected consumers",
@@ -91,6 +101,10 @@ impl FindingCode {
             Self::DeadMemberHasWork => ("shard of a dead member", "shards of dead members"),
             Self::Deadlock => ("deadlock", "deadlocks"),
             Self::EnsembleDown => ("outage of ZooKeeper", "outages of ZooKeeper"),
+            Self::FilesRunOut => (
+                "shortage of file descriptors",
+                "shortages of file descriptors",
+            ),
             Self::FollowerLags => ("lagging follower", "lagging followers"),
             Self::ForeignChild => (
                 "directory with unexpected children",
@@ -118,6 +132,7 @@ impl FindingCode {
                 "directories near the listing limit",
             ),
             Self::MixedVersions => ("version mismatch", "version mismatches"),
+            Self::NeverPurged => ("unpurged data directory", "unpurged data directories"),
             Self::NeverWakes => (
                 "waiter that will never wake",
                 "waiters that will never wake",
@@ -148,27 +163,33 @@ impl FindingCode {
                 "released holders that may be at work",
             ),
             Self::RequestsPileUp => ("overloaded server", "overloaded servers"),
+            Self::RequestsThrottled => ("throttling server", "throttling servers"),
             Self::SelfWait => (
                 "session that waits for itself",
                 "sessions that wait for themselves",
             ),
+            Self::SeparateServers => ("split ensemble", "split ensembles"),
             Self::SequenceEnd => (
                 "sequence number near its limit",
                 "sequence numbers near their limit",
             ),
             Self::ServerUnavailable => ("unavailable server", "unavailable servers"),
+            Self::SessionsLost => ("mass expiry of sessions", "mass expiries of sessions"),
+            Self::SlowWrites => ("write slowdown", "write slowdowns"),
             Self::StuckHead => ("queue with a stuck head", "queues with a stuck head"),
             Self::TakenLong => ("stuck item", "stuck items"),
             Self::TwoLibraries => (
                 "lock shared by two libraries",
                 "locks shared by two libraries",
             ),
+            Self::UnlistedZnode => ("unlisted znode", "unlisted znodes"),
             Self::WaitingLong => ("long wait", "long waits"),
             Self::WatchesSuccessor => (
                 "waiter that watches the wrong znode",
                 "waiters that watch the wrong znode",
             ),
             Self::WedgedSemaphore => ("wedged semaphore", "wedged semaphores"),
+            Self::ZxidRunsOut => ("zxid near its end", "zxids near their end"),
             Self::ZxidWentBack => ("rollback of ZooKeeper", "rollbacks of ZooKeeper"),
         }
     }
@@ -734,12 +755,7 @@ fn list_size(percent: u32, full_in: Option<Period>) -> String {
         "exceeds the 1 MB that a Java client accepts by default, so getChildren fails".to_owned()
     };
 
-    let estimate = match full_in {
-        Some(Period::Hour) => " At the current rate, the limit is reached within an hour.",
-        Some(Period::Day) => " At the current rate, the limit is reached within a day.",
-        Some(Period::Week) => " At the current rate, the limit is reached within a week.",
-        None => "",
-    };
+    let estimate = super::time_to_limit(full_in);
 
     format!(
         "The list of this directory's children {size}. Let consumers catch up, or raise -Djute.maxbuffer on every client.{estimate}"

@@ -6,7 +6,7 @@ use super::event::action;
 use super::finding::growth_rate;
 use crate::event::EventNote;
 use crate::fact::{Client, Verbatim};
-use crate::finding::{DeadlockWait, FindingFact, RetryEvidence};
+use crate::finding::{DeadlockWait, FindingFact, RefusedHost, RetryEvidence};
 use crate::problem::{Culprit, HoldEnd, HoldStart, ProblemRow, ProblemStep, StepKind};
 use crate::{Event, Finding, Timestamp};
 
@@ -59,6 +59,7 @@ impl Finding {
             | Fact::PoisonLoop { item: znode, .. }
             | Fact::PossiblyAbandoned { lease: znode, .. }
             | Fact::StuckHead { item: znode, .. }
+            | Fact::UnlistedZnode { znode, .. }
             | Fact::WedgedSemaphore { lease: znode, .. } => znode.name().to_owned(),
             Fact::ForeignChild { example, .. } => example.as_ref()?.name().to_owned(),
             Fact::ConsumerDisconnected { claim } | Fact::TakenLong { claim } => match &claim.address {
@@ -70,11 +71,14 @@ impl Finding {
             Fact::Backlog { worker, .. } | Fact::NoProvider { applications: worker, .. } => worker.as_ref()?.text().to_owned(),
             Fact::BlockedQueue { host, .. } | Fact::DeadMemberHasWork { member: host, .. } | Fact::JobBlocked { member: host, .. } => host.text().to_owned(),
             Fact::FollowerLags { server, .. } | Fact::RequestsPileUp { server, .. } | Fact::ServerUnavailable { server, .. } => server.text().to_owned(),
+            Fact::FilesRunOut { server, .. } | Fact::NeverPurged { server, .. } | Fact::RequestsThrottled { server, .. } => server.text().to_owned(),
+            Fact::ConnectionLimit { host: RefusedHost::AtLimit { host, .. }, .. } => host.text().to_owned(),
+            Fact::SeparateServers { servers, .. } | Fact::SlowWrites { servers, is_disk: true, .. } => super::ensemble::listed(servers),
             Fact::EnsembleDown { .. } | Fact::Herd { .. } | Fact::HolderWaits { .. } | Fact::LeaderFlapping { .. } | Fact::LeaseEnded { .. }
             | Fact::LeaseValid { .. } | Fact::LeftOverDirectories { .. } | Fact::ListSize { .. } | Fact::MixedVersions { .. }
             | Fact::NoConsumer { .. } | Fact::NoLeader { .. } | Fact::OrphanedClaim { .. } | Fact::PersistentRegistration { .. }
             | Fact::QueueGrows { .. } | Fact::QuorumAtRisk { .. } | Fact::QuotaNearlyFull { .. } | Fact::SequenceEnd { .. }
-            | Fact::PartWithoutLeader { .. }
+            | Fact::PartWithoutLeader { .. } | Fact::ConnectionLimit { .. } | Fact::SessionsLost { .. } | Fact::SlowWrites { .. } | Fact::ZxidRunsOut { .. }
             | Fact::WaitingLong { .. } | Fact::ZxidWentBack { .. } => return None,
         })
     }
@@ -109,6 +113,12 @@ impl Finding {
                 released: since, ..
             }
             | Fact::RequestsPileUp { since, .. }
+            | Fact::ConnectionLimit { since, .. }
+            | Fact::FilesRunOut { since, .. }
+            | Fact::RequestsThrottled { since, .. }
+            | Fact::SeparateServers { since, .. }
+            | Fact::SessionsLost { since, .. }
+            | Fact::SlowWrites { since, .. }
             | Fact::ServerUnavailable { since, .. }
             | Fact::StuckHead { since, .. }
             | Fact::WaitingLong { since, .. }
@@ -229,12 +239,14 @@ fn summary(fact: &FindingFact) -> String {
         Fact::BlockedQueue { item, host, .. } => format!("{} has not finished {}, so later items wait.", host.text(), item.name()),
         Fact::Backlog { system, unit, count, worker, .. } => format!("{} has a backlog of {}.", system.text(), super::system::backlog_size(*count, unit, worker.as_ref())),
         Fact::BlockedSemaphore { waiter, .. } => format!("{} does not take its turn, and blocks this semaphore.", waiter.label()),
+        Fact::ConnectionLimit { server, host, .. } => format!("{} refuses {}.", server.text(), host.connections()),
         Fact::ConsumerDisconnected { claim } => format!("The consumer that took {} has no connection.", claim.item.name()),
         Fact::ContendersGiveUp { holder, .. } => format!("{} keeps this lock while other clients try it and give up.", holder.label()),
         Fact::DeadMemberHasWork { shard, member, .. } => format!("{} is gone, but shard {} is still assigned to it.", member.text(), shard.name()),
         Fact::Deadlock { session_count, cycle, .. } => format!("{} wait for each other's locks.", cycle_names(*session_count, cycle)),
         Fact::EnsembleDown { answering: 0, .. } => "No server of ZooKeeper answers the console.".to_owned(),
         Fact::EnsembleDown { .. } => "ZooKeeper has no leader.".to_owned(),
+        Fact::FilesRunOut { server, limit, .. } => format!("{} uses nearly all of its {limit} file descriptors.", server.text()),
         Fact::FollowerLags { server, .. } => format!("{} lags behind the leader.", server.text()),
         Fact::ForeignChild { .. } => "This directory has children that its clients did not create.".to_owned(),
         Fact::GrowingName { item } => format!("Consumers ignore {}, because its name has several sequence numbers.", item.name()),
@@ -252,6 +264,7 @@ fn summary(fact: &FindingFact) -> String {
         Fact::LeftOverDirectories { count, .. } => format!("This directory contains {count} empty directories of unused locks."),
         Fact::ListSize { percent, .. } => format!("The list of this directory's children has reached {percent} % of the limit of Java clients."),
         Fact::MixedVersions { .. } => "The servers run different versions.".to_owned(),
+        Fact::NeverPurged { server, size_gb, .. } => format!("{} has {size_gb} GB of snapshots and logs, and purges none.", server.text()),
         Fact::NeverWakes { waiter, .. } => format!("{} waits without watching its predecessor.", waiter.label()),
         Fact::NoConsumer { since, .. } => format!("No item has left this queue since {since:#}."),
         Fact::NoProvider { service, .. } => format!("{} has consumers, but no provider.", service.name()),
@@ -271,15 +284,21 @@ fn summary(fact: &FindingFact) -> String {
         Fact::QuotaNearlyFull { znode, percent, .. } => format!("{} uses {percent} % of its quota.", znode.text()),
         Fact::ReleasedHolderAlive { holder, .. } => format!("{} was released, but may still act as the holder.", holder.label()),
         Fact::RequestsPileUp { server, min_outstanding, .. } => format!("{} has at least {min_outstanding} unanswered requests.", server.text()),
+        Fact::RequestsThrottled { server, .. } => format!("{} fails requests, because it is overloaded.", server.text()),
         Fact::SelfWait { session, .. } => format!("Session {session} holds this lock and also waits for it."),
+        Fact::SeparateServers { .. } => "The servers are not one ensemble, so a lock can have several holders.".to_owned(),
         Fact::SequenceEnd { next, last, .. } => format!("The sequence numbers of this directory have reached {next} of {last}."),
         Fact::ServerUnavailable { server, is_running: true, .. } => format!("{} is outside the quorum.", server.text()),
         Fact::ServerUnavailable { server, .. } => format!("{} does not answer.", server.text()),
+        Fact::SessionsLost { count, .. } => format!("{count} sessions have expired at once."),
+        Fact::SlowWrites { servers, .. } => format!("Writes are slow on {}.", super::ensemble::listed(servers)),
         Fact::StuckHead { item, .. } => format!("{} stays first in this queue while later items leave.", item.name()),
         Fact::TakenLong { claim } => format!("A consumer took {} at {:#} and still has it.", claim.item.name(), claim.since),
         Fact::TwoLibraries { first, second, .. } => format!("{} and {} use this lock with different libraries.", first.label_among(&[second]), second.label_in_sentence(&[first])),
+        Fact::UnlistedZnode { znode, .. } => format!("{} exists, but its directory does not list it.", znode.name()),
         Fact::WatchesSuccessor { waiter, watched, .. } => format!("{} watches {}, which is behind it.", waiter.label(), watched.name()),
         Fact::WedgedSemaphore { lease, .. } => format!("This semaphore grants no leases while {} is pending.", lease.name()),
+        Fact::ZxidRunsOut { percent, .. } => format!("The leader has used {percent} % of its zxids."),
         Fact::ZxidWentBack { from, to, .. } => format!("ZooKeeper went back from zxid {from} to {to}."),
     }
 }

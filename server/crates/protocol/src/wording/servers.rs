@@ -1,7 +1,13 @@
 //! The summary of an ensemble and the table of its servers, for the site and the command line.
 
+use super::counted;
+use super::session::failed_queries;
 use crate::duration::format_duration;
-use crate::ensemble::{ConsoleLoad, Ensemble, EnsembleServer, ServerRole};
+use crate::ensemble::{
+    CheckGap, CheckResult, CheckTopic, ClientHost, ClientHosts, ConsoleLoad, Ensemble,
+    EnsembleServer, HealthCheck, ServerRole,
+};
+use crate::size::format_size;
 
 impl Ensemble {
     /// Without a full stop, such as `ZooKeeper is degraded: 2 of 3 servers serving`.
@@ -30,11 +36,107 @@ impl Ensemble {
             _ => format!("{known}, {unknown} unknown"),
         }
     }
+
+    /// The failed checks, and those that were not possible, in whole sentences. Empty if all have passed. It belongs to the summary.
+    pub fn caveats(&self) -> String {
+        let groups = [
+            (CheckResult::Failed, "Failed"),
+            (CheckResult::Unchecked, "Not checked"),
+            (CheckResult::Partial, "Partly checked"),
+        ];
+
+        let sentences = groups.into_iter().filter_map(|(result, title)| {
+            let checks = self.checks.iter().filter(|check| check.result == result);
+            let topics: Vec<_> = checks
+                .map(|check| check.topic.label().to_ascii_lowercase())
+                .collect();
+            (!topics.is_empty()).then(|| format!("{title}: {}.", topics.join(", ")))
+        });
+        sentences.collect::<Vec<_>>().join(" ")
+    }
+}
+
+impl CheckTopic {
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Servers => "Servers in sync",
+            Self::OneEnsemble => "One ensemble",
+            Self::WriteSpeed => "Write speed",
+            Self::Load => "Overload",
+            Self::ConnectionLimit => "Connection limit",
+            Self::OpenFiles => "Open files",
+            Self::SessionExpiry => "Lost sessions",
+            Self::ZxidCounter => "Zxid counter",
+            Self::DiskGrowth => "Growth on disk",
+            Self::Listings => "Unlisted znodes",
+        }
+    }
+}
+
+impl HealthCheck {
+    /// Such as `passed`, or `partly: needs mntr`.
+    pub fn outcome(&self) -> String {
+        let result = match self.result {
+            CheckResult::Passed => "passed",
+            CheckResult::Failed => "failed",
+            CheckResult::Partial => "partly",
+            CheckResult::Unchecked => "not checked",
+        };
+
+        let gap = match self.gap {
+            None => return result.to_owned(),
+            Some(CheckGap::NeedsMntr) => "needs mntr",
+            Some(CheckGap::NeedsDirs) => "needs dirs",
+            Some(CheckGap::NeedsDump) => "needs dump",
+            Some(CheckGap::NotReported) => "not reported",
+            Some(CheckGap::Pending) => "needs more time",
+            Some(CheckGap::ServersMissing) => "servers are missing",
+            Some(CheckGap::OwnServerOnly) => "on one server",
+            Some(CheckGap::NoSession) => "not connected",
+        };
+        format!("{result}: {gap}")
+    }
+}
+
+impl ClientHosts {
+    /// Such as `312 connections from 47 hosts`. `None` if no server has listed them.
+    pub fn summary(&self) -> Option<String> {
+        let connections = counted(self.connections, "connection");
+        self.at
+            .map(|_| format!("{connections} from {}", counted(self.total, "host")))
+    }
+
+    /// One sentence for each part that the figures lack. Names of servers are not escaped.
+    pub fn caveats(&self) -> Vec<String> {
+        let servers = self.missing.iter().map(|missing| {
+            let failure = failed_queries(std::slice::from_ref(&missing.failure));
+            format!("Incomplete for {}. {failure}.", missing.server)
+        });
+
+        let unlisted = self.unlisted_watches.filter(|count| *count > 0);
+        let watches = self.watches_at.map(|_| match unlisted {
+            Some(count) => format!(
+                "ZooKeeper does not say who watches children, which leaves out about {count}."
+            ),
+            None => "ZooKeeper does not say who watches children.".to_owned(),
+        });
+        servers.chain(watches).collect()
+    }
+}
+
+impl ClientHost {
+    /// Its connections to one server, such as `14 of 60`.
+    pub fn share_of_limit(&self) -> String {
+        match self.limit {
+            Some(limit) => format!("{} of {limit}", self.server_connections),
+            None => self.server_connections.to_string(),
+        }
+    }
 }
 
 impl EnsembleServer {
     /// The titles of [`Self::cells`].
-    pub const HEADINGS: [&'static str; 12] = [
+    pub const HEADINGS: [&'static str; 13] = [
         "Server",
         "Role",
         "Lag",
@@ -44,13 +146,14 @@ impl EnsembleServer {
         "Connections",
         "Watches",
         "Znodes",
+        "On disk",
         "Open files",
         "Version",
         "Uptime",
     ];
 
     /// Its row in a table, with `None` for unknown values. The name and the version are not escaped.
-    pub fn cells(&self, format_number: fn(u64) -> String) -> [Option<String>; 12] {
+    pub fn cells(&self, format_number: fn(u64) -> String) -> [Option<String>; 13] {
         let lifetime = || {
             Some(format!(
                 "{} since start",
@@ -72,6 +175,7 @@ impl EnsembleServer {
             self.connections.map(format_number),
             self.watches.map(format_number),
             self.znodes.map(format_number),
+            self.disk_bytes.map(format_size),
             files,
             self.version.clone(),
             self.uptime_ms.map(format_duration),

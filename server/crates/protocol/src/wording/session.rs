@@ -1,6 +1,7 @@
 //! Why details about the sessions of a server are missing, and which setting enables them.
 
 use super::Wording;
+use crate::notice::WHITELIST;
 use crate::session::{AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem};
 
 const NO_CLIENT_ADDRESS: &str = "/zookeeper/config has no client address for this server that the console can use. Add the address to \
@@ -36,7 +37,7 @@ impl Wording for SourceProblem {
                 admin.sentence()
             ),
             Self::WordsNotAllowed { failures, admin } => format!(
-                "{}. To allow them, set 4lw.commands.whitelist=srvr,cons,dump,wchs,wchp in zoo.cfg and restart the server, or enable \
+                "{}. To allow them, set {WHITELIST} in zoo.cfg and restart the server, or enable \
                  its AdminServer (admin.enableServer=true). {}",
                 failed_queries(failures),
                 admin.sentence()
@@ -84,7 +85,7 @@ fn watches_unknown(failure: &FailedQuery) -> String {
     )
 }
 
-fn failed_queries(failures: &[FailedQuery]) -> String {
+pub(super) fn failed_queries(failures: &[FailedQuery]) -> String {
     let parts: Vec<String> = failures.iter().map(failed_query).collect();
     parts.join(", ")
 }
@@ -103,6 +104,7 @@ fn query_error(error: QueryError) -> String {
         QueryError::TurnedOff => "turned off in the console's configuration".into(),
         QueryError::NotServing => "the server has no quorum".into(),
         QueryError::Unreachable => "no answer".into(),
+        QueryError::Closed => "no answer, connection closed".into(),
         QueryError::Timeout => "timed out".into(),
         QueryError::AnswerTooLong { max_mib } => format!("the answer is longer than {max_mib} MiB"),
         QueryError::InvalidAnswer => "the answer is not ZooKeeper's".into(),

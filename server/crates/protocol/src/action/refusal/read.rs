@@ -41,5 +41,7 @@ reasons!(
         NotDataDirectory => NotFound,
         ZxidOutsideFiles { zxid: Zxid } => BeforeHistory,
         MomentInGap => BeforeHistory,
+        ServersNotRecorded => BeforeHistory,
+        ClientsHidden => Forbidden,
     }
 );

@@ -70,6 +70,12 @@ impl Wording for ReadRefusal {
             Self::ZxidOutsideFiles { zxid } => {
                 &format!("the files have no tree at zxid {:#x}", zxid.0)
             }
+            Self::ServersNotRecorded => {
+                "the console has no record of the servers at this time; choose another one"
+            }
+            Self::ClientsHidden => {
+                "the list of clients covers the whole tree, so it needs access to all znodes"
+            }
             Self::MomentInGap => {
                 "this moment is in a gap of the files; choose another one, or add the folder of another server"
             }

@@ -4,7 +4,8 @@ use super::{CLIENT_NAME, DATA_TIME, assert_sentences, client, path, session, zno
 use crate::fact::{Client, Excerpt, RecipeText, Verbatim};
 use crate::finding::{
     ConsumerActivity, Creator, DeadlockAdvice, DeadlockWait, Exclusion, FindingCode, FindingFact,
-    ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, QuotaUnit, RetryEvidence,
+    ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period, QuotaUnit, RefusedHost,
+    RetryEvidence, SplitEvidence,
 };
 use crate::protection::Protection;
 use crate::recipe::DetectionReason;
@@ -467,8 +468,78 @@ fn servers() -> Vec<FindingFact> {
     ]
 }
 
+fn sick_servers() -> Vec<FindingFact> {
+    let server = || Verbatim::new("zk2:2181");
+    let servers = || vec![Verbatim::new("zk1:2181"), server()];
+    let host = || Verbatim::new("10.4.2.31");
+
+    let refused = |host| FindingFact::ConnectionLimit {
+        server: server(),
+        since: SINCE,
+        host,
+    };
+    let separate = |evidence| FindingFact::SeparateServers {
+        servers: servers(),
+        since: SINCE,
+        evidence,
+    };
+    let slow = |is_disk| FindingFact::SlowWrites {
+        servers: servers(),
+        since: SINCE,
+        seconds: 4,
+        is_disk,
+    };
+    let zxid = |ends_in| FindingFact::ZxidRunsOut {
+        leader: server(),
+        percent: 99,
+        ends_in,
+    };
+
+    vec![
+        refused(RefusedHost::AtLimit {
+            host: host(),
+            limit: 60,
+        }),
+        refused(RefusedHost::Busiest { host: host() }),
+        refused(RefusedHost::Console),
+        refused(RefusedHost::NoneAtLimit),
+        refused(RefusedHost::Unknown),
+        separate(SplitEvidence::Standalone),
+        separate(SplitEvidence::Leaders),
+        separate(SplitEvidence::OtherEnsemble),
+        slow(true),
+        slow(false),
+        zxid(Some(Period::Hour)),
+        zxid(None),
+        FindingFact::FilesRunOut {
+            server: server(),
+            since: SINCE,
+            limit: 1_024,
+        },
+        FindingFact::NeverPurged {
+            server: server(),
+            since: SINCE,
+            size_gb: 38,
+        },
+        FindingFact::RequestsThrottled {
+            server: server(),
+            since: SINCE,
+        },
+        FindingFact::SessionsLost {
+            since: SINCE,
+            count: 174,
+        },
+        FindingFact::UnlistedZnode {
+            znode: path("lock-0000000007"),
+            session: session(),
+            server: server(),
+        },
+    ]
+}
+
 fn examples() -> Vec<FindingFact> {
     let groups = [
+        sick_servers(),
         deadlocks(),
         holders(),
         waiters(),

@@ -168,6 +168,8 @@ fn read_refusals() {
             zxid: crate::Zxid(0x15e),
         },
         MomentInGap,
+        ServersNotRecorded,
+        ClientsHidden,
     ];
     assert_refusals("read_refusals", examples);
 }

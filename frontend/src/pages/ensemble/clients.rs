@@ -1,0 +1,173 @@
+//! The clients of the servers by host. Watches are counted only on a click, because that is costly for a server.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::ensemble::{ClientHost, ClientHosts, HostSort};
+use zooscope_protocol::request::ClientHostsRequest;
+
+use crate::api;
+use crate::components::{
+    button, config_line, dynamic, level_mark, option_control, prose, short_time, show_more,
+    skeleton,
+};
+use crate::format::{Level, format_number, or_unknown};
+use crate::router::{Router, UrlOption};
+use crate::state::{Load, use_fetch};
+
+const REFRESH_INTERVAL: Duration = Duration::from_secs(3);
+const FIRST_HOSTS: u32 = 10;
+const MAX_HOSTS: u32 = 500;
+const SORT: &str = "hosts";
+
+#[rustfmt::skip]
+static ORDERS: [UrlOption<HostSort>; 3] = [
+    UrlOption { value: HostSort::Connections, in_url: "", label: "Connections" },
+    UrlOption { value: HostSort::Requests, in_url: "requests", label: "Requests" },
+    UrlOption { value: HostSort::Watches, in_url: "watches", label: "Watches" },
+];
+
+pub(super) fn clients_panel() -> AnyView {
+    let router = expect_context::<Router>();
+    let shows_all = RwSignal::new(false);
+    let is_counting = RwSignal::new(false);
+
+    let key = move || {
+        Some((
+            router.cluster(),
+            router.option(SORT, &ORDERS),
+            shows_all.get(),
+        ))
+    };
+    let clients = use_fetch(key, move |(cluster, sort, shows_all)| async move {
+        let request = ClientHostsRequest {
+            watches: is_counting.try_get_untracked().unwrap_or_default(),
+            sort,
+            limit: Some(if shows_all { MAX_HOSTS } else { FIRST_HOSTS }),
+        };
+
+        let answer = api::read(&cluster, &request).await;
+        if request.watches {
+            is_counting.try_set(false);
+        }
+        answer
+    });
+    clients.refresh_every(REFRESH_INTERVAL, move || {
+        untrack(|| clients.error()).is_none_or(|error| error.code().is_none())
+    });
+
+    let count_watches = move || {
+        is_counting.set(true);
+        clients.refetch();
+    };
+    let watches_state = move || match is_counting.get() {
+        true => Some("Counting…".to_owned()),
+        false => clients
+            .value(|clients| Some(format!("Counted at {}", short_time(clients.watches_at?))))?,
+    };
+
+    let table = move || {
+        clients.with(|load| match load {
+            Load::Pending => skeleton(3),
+            Load::Failed(error) => {
+                view! { <p class="panel-body soft">{error.message()}</p> }.into_any()
+            }
+            Load::Ready(clients) => clients.at.map(|_| host_table(&clients.hosts)).into_any(),
+        })
+    };
+
+    // These have buttons, which must keep the focus while the figures change.
+    let rest = Memo::new(move |_| {
+        clients.value(|clients| (clients.total as usize).saturating_sub(clients.hosts.len()))
+    });
+    let more = move || {
+        rest.get()
+            .filter(|rest| *rest > 0)
+            .map(|rest| show_more(rest, shows_all, !shows_all.get()))
+    };
+    let whitelist = Memo::new(move |_| clients.value(ClientHosts::whitelist)?);
+    let setting = move || {
+        whitelist
+            .get()
+            .map(|line| config_line("The hosts need this line in zoo.cfg:", line))
+    };
+
+    let caveats = move || {
+        let sentences = clients.value(ClientHosts::caveats).unwrap_or_default();
+        sentences
+            .iter()
+            .map(|sentence| view! { <p>{prose(sentence)}</p> })
+            .collect_view()
+    };
+
+    view! {
+        <section class="panel" aria-label="Clients" data-testid="client-hosts">
+            <header class="panel-head">
+                <h2>"Clients"</h2>
+                <span class="quiet">{dynamic(move || clients.value(ClientHosts::summary))}</span>
+                <span class="spacer"></span>
+                <span class="quiet" role="status">{dynamic(watches_state)}</span>
+                {button("count-watches", "Count watches", count_watches)}
+                {option_control("Sort hosts by", SORT, &ORDERS)}
+            </header>
+            {dynamic(table)}
+            <div class="server-notes panel-body soft">{dynamic(more)} {dynamic(caveats)} {dynamic(setting)}</div>
+        </section>
+    }
+    .into_any()
+}
+
+fn host_table(hosts: &[ClientHost]) -> AnyView {
+    view! {
+        <table class="summary o-hosts" aria-label="Clients by host">
+            <thead>
+                <tr>
+                    <th scope="col" class="o-path">"Host"</th>
+                    <th scope="col" class="o-state">"Connections to one server"</th>
+                    <th scope="col" class="o-count right">"Connections"</th>
+                    <th scope="col" class="o-count right">"Sessions"</th>
+                    <th scope="col" class="o-count right">"Requests/s"</th>
+                    <th scope="col" class="o-count right">"Watches"</th>
+                </tr>
+            </thead>
+            <tbody>{hosts.iter().map(host_row).collect_view()}</tbody>
+        </table>
+    }
+    .into_any()
+}
+
+fn host_row(host: &ClientHost) -> AnyView {
+    let level = if host.is_at_limit() {
+        Level::Warn
+    } else {
+        Level::Ok
+    };
+    let own = host
+        .has_console
+        .then(|| view! { <span class="quiet">" with this console"</span> });
+
+    let refusal = host
+        .is_at_limit()
+        .then(|| format!(": {} refuses more", host.busiest_server));
+    let meter = host.limit.map(|limit| {
+        let width = format!(
+            "{}%",
+            (host.server_connections * 100 / limit.max(1)).min(100)
+        );
+        view! { <span class="meter" aria-hidden="true"><span style:width=width></span></span> }
+    });
+
+    let figure = |label: &'static str, value: Option<u64>| view! { <td class="right num" data-label=label>{or_unknown(value.map(format_number))}</td> };
+
+    view! {
+        <tr class:at-limit=host.is_at_limit() data-testid="client-host">
+            <td class="o-path"><span class="o-mark">{level_mark(level)}</span> <span class="mono">{host.host.clone()}</span> {own}</td>
+            <td class="o-state" data-label="To one server">{meter} {host.share_of_limit()} {refusal}</td>
+            {figure("Connections", Some(host.connections))}
+            {figure("Sessions", Some(host.sessions))}
+            {figure("Requests/s", host.requests_per_second)}
+            {figure("Watches", host.watches)}
+        </tr>
+    }
+    .into_any()
+}

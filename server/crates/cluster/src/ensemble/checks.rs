@@ -1,0 +1,134 @@
+//! Says for each check whether it has passed, has failed, or lacks evidence.
+
+use zooscope_protocol::ensemble::{
+    CheckGap, CheckResult, CheckTopic, EnsembleServer, HealthCheck, ServerRole,
+};
+use zooscope_protocol::session::QueryError;
+use zooscope_protocol::{Finding, FindingCode};
+
+use super::disk::DiskWatch;
+use super::round::Round;
+use crate::servers::Sample;
+
+/// The findings that fail each check.
+#[rustfmt::skip]
+const TOPICS: [(CheckTopic, &[FindingCode]); 10] = [
+    (CheckTopic::Servers,         &[FindingCode::EnsembleDown, FindingCode::FollowerLags, FindingCode::MixedVersions, FindingCode::QuorumAtRisk]),
+    (CheckTopic::OneEnsemble,     &[FindingCode::SeparateServers]),
+    (CheckTopic::WriteSpeed,      &[FindingCode::SlowWrites]),
+    (CheckTopic::Load,            &[FindingCode::RequestsPileUp, FindingCode::RequestsThrottled]),
+    (CheckTopic::ConnectionLimit, &[FindingCode::ConnectionLimit]),
+    (CheckTopic::OpenFiles,       &[FindingCode::FilesRunOut]),
+    (CheckTopic::SessionExpiry,   &[FindingCode::SessionsLost]),
+    (CheckTopic::ZxidCounter,     &[FindingCode::ZxidRunsOut]),
+    (CheckTopic::DiskGrowth,      &[FindingCode::NeverPurged]),
+    (CheckTopic::Listings,        &[FindingCode::UnlistedZnode]),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Coverage {
+    Full,
+    Partial(CheckGap),
+    Nothing(CheckGap),
+}
+
+pub(super) fn checks(
+    round: &Round,
+    servers: &[EnsembleServer],
+    findings: &[Finding],
+    disks: &DiskWatch,
+    is_split_open: bool,
+) -> Vec<HealthCheck> {
+    let is_standalone = servers
+        .iter()
+        .all(|server| server.role == ServerRole::Standalone);
+    let has_all_members = is_standalone || round.members.is_some();
+    let has_leader_zxid = round
+        .leader()
+        .is_some_and(|(_, leader)| leader.zxid.is_some());
+
+    let coverage = |topic| match topic {
+        CheckTopic::OneEnsemble if is_split_open => Coverage::Nothing(CheckGap::Pending),
+        CheckTopic::ZxidCounter if is_standalone || has_leader_zxid => Coverage::Full,
+        CheckTopic::ZxidCounter => Coverage::Nothing(CheckGap::ServersMissing),
+        CheckTopic::Listings => match round.unlisted {
+            Ok(_) if has_all_members && servers.len() == 1 => Coverage::Full,
+            Ok(_) => Coverage::Partial(CheckGap::OwnServerOnly),
+            Err(gap) => Coverage::Nothing(gap),
+        },
+        _ => {
+            let missing = Coverage::Nothing(CheckGap::ServersMissing);
+            let known = servers.iter().zip(&round.samples);
+            let known = known.map(|(server, sample)| {
+                Coverage::of_server(topic, sample, disks.can_judge(server, round.now.time))
+            });
+            known
+                .chain((!has_all_members).then_some(missing))
+                .reduce(Coverage::join)
+                .unwrap_or(missing)
+        }
+    };
+
+    let check = |(topic, codes): (CheckTopic, &[FindingCode])| {
+        let has_finding = findings
+            .iter()
+            .any(|finding| codes.contains(&finding.code()));
+        let lacks_server =
+            topic == CheckTopic::Servers && servers.iter().any(|server| server.role.is_out());
+
+        let (result, gap) = match coverage(topic) {
+            _ if has_finding || lacks_server => (CheckResult::Failed, None),
+            Coverage::Full => (CheckResult::Passed, None),
+            Coverage::Partial(gap) => (CheckResult::Partial, Some(gap)),
+            Coverage::Nothing(gap) => (CheckResult::Unchecked, Some(gap)),
+        };
+        HealthCheck { topic, result, gap }
+    };
+    TOPICS.map(check).into()
+}
+
+impl Coverage {
+    fn of_server(topic: CheckTopic, sample: &Sample, can_judge_disk: bool) -> Self {
+        let Some(statistics) = sample.answer.as_ref().ok().filter(|_| !sample.is_balanced) else {
+            return Self::Nothing(CheckGap::ServersMissing);
+        };
+
+        let details = &sample.details;
+        let knows_hosts = details.settings.value().is_some() && details.hosts.error().is_none();
+        let gap = if statistics.needs_whitelist {
+            CheckGap::NeedsMntr
+        } else {
+            CheckGap::NotReported
+        };
+
+        match topic {
+            CheckTopic::WriteSpeed if statistics.write_latencies.is_none() => Self::Partial(gap),
+            CheckTopic::Load if statistics.needs_whitelist => Self::Partial(gap),
+            CheckTopic::ConnectionLimit
+                if statistics.refused_connections.is_none() && !knows_hosts =>
+            {
+                Self::Nothing(gap)
+            }
+            CheckTopic::OpenFiles if statistics.max_files.is_none() => Self::Nothing(gap),
+            CheckTopic::SessionExpiry if statistics.expired_sessions.is_none() => {
+                Self::Nothing(gap)
+            }
+            CheckTopic::DiskGrowth if !can_judge_disk => {
+                Self::Nothing(match details.disk_bytes.error() {
+                    Some(QueryError::NotAllowed) => CheckGap::NeedsDirs,
+                    Some(_) => CheckGap::NotReported,
+                    None => CheckGap::Pending,
+                })
+            }
+            _ => Self::Full,
+        }
+    }
+
+    fn join(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Full, Self::Full) | (Self::Nothing(_), Self::Nothing(_)) => self,
+            (Self::Partial(gap) | Self::Nothing(gap), _)
+            | (_, Self::Partial(gap) | Self::Nothing(gap)) => Self::Partial(gap),
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Detects the limits that one server has reached: connections, file descriptors and requests.
+
+use std::time::{Duration, Instant};
+
+use zooscope_host::clock::ClockReading;
+use zooscope_protocol::ensemble::EnsembleServer;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::RefusedHost;
+use zooscope_protocol::{FindingFact, Timestamp};
+
+use super::round::Streak;
+use crate::servers::{Details, Failure, Sample};
+
+/// A counter that stands still for this long ends its finding. Clients retry more often.
+const QUIET_PERIOD: Duration = Duration::from_secs(15);
+const MAX_FILES_PERCENT: u64 = 90;
+
+#[derive(Debug, Default)]
+pub(super) struct ServerCounters {
+    has_answered: bool,
+    refusals: ErrorCounter,
+    throttling: ErrorCounter,
+    console_refused: Streak,
+    few_files: Streak,
+    refused: Option<(Timestamp, RefusedHost)>,
+}
+
+/// The rounds in which a counter has grown, since it was last quiet.
+#[derive(Debug, Default)]
+struct ErrorCounter {
+    value: Option<u64>,
+    grown_at: Option<Instant>,
+    growth: Streak,
+}
+
+impl ErrorCounter {
+    fn observe(&mut self, value: Option<u64>, now: ClockReading) {
+        let has_grown = self.value.is_some() && value > self.value;
+        self.value = value;
+
+        if has_grown {
+            self.grown_at = Some(now.instant);
+            self.growth.advance(true, now);
+        } else if self
+            .grown_at
+            .is_some_and(|at| now.instant.duration_since(at) >= QUIET_PERIOD)
+        {
+            self.growth = Streak::default();
+        }
+    }
+}
+
+impl ServerCounters {
+    pub(super) fn observe(&mut self, sample: &Sample, has_console: bool, now: ClockReading) {
+        let statistics = sample.answer.as_ref().ok();
+        self.has_answered |= statistics.is_some();
+        self.refusals
+            .observe(statistics.and_then(|found| found.refused_connections), now);
+        self.throttling
+            .observe(statistics.and_then(|found| found.throttled_requests), now);
+
+        let files = statistics.and_then(|found| found.open_files.zip(found.max_files));
+        let percent = files.and_then(|(open, max)| open.saturating_mul(100).checked_div(max));
+        self.few_files
+            .advance(percent >= Some(MAX_FILES_PERCENT), now);
+
+        // If it has never answered, a proxy may block four-letter words.
+        let is_closed = matches!(sample.answer, Err(Failure::Closed));
+        self.console_refused
+            .advance(is_closed && has_console && self.has_answered, now);
+
+        let found = self.refused_host(&sample.details, now);
+        let known_since = self.refused.take().map(|(since, _)| since);
+        self.refused = found.map(|(since, host)| (known_since.unwrap_or(since), host));
+    }
+
+    fn refused_host(
+        &mut self,
+        details: &Details,
+        now: ClockReading,
+    ) -> Option<(Timestamp, RefusedHost)> {
+        if let Some(since) = self.console_refused.since() {
+            return Some((since, RefusedHost::Console));
+        }
+
+        if let Some((host, limit)) = details.host_at_limit() {
+            // This explains the refusals so far, so they end with it.
+            self.refusals.growth = Streak::default();
+            let host = Verbatim::new(host);
+            return Some((now.time, RefusedHost::AtLimit { host, limit }));
+        }
+
+        let since = self.refusals.growth.since()?;
+        let host = match (&self.refused, details.busiest_host()) {
+            // After the cure, an innocent host has the most connections.
+            (Some((_, known)), _) if *known != RefusedHost::Unknown => known.clone(),
+            (_, Some(_)) if details.settings.value().is_some() => RefusedHost::NoneAtLimit,
+            (_, Some((host, _))) => RefusedHost::Busiest {
+                host: Verbatim::new(host),
+            },
+            (_, None) => RefusedHost::Unknown,
+        };
+        Some((since, host))
+    }
+
+    pub(super) fn facts(&self, row: &EnsembleServer) -> [Option<FindingFact>; 3] {
+        let server = || Verbatim::new(&row.name);
+        let files = self.few_files.since().zip(row.max_files);
+        let throttled_since = self.throttling.growth.since();
+
+        [
+            files.map(|(since, limit)| FindingFact::FilesRunOut {
+                server: server(),
+                since,
+                limit,
+            }),
+            self.refused
+                .clone()
+                .map(|(since, host)| FindingFact::ConnectionLimit {
+                    server: server(),
+                    since,
+                    host,
+                }),
+            throttled_since.map(|since| FindingFact::RequestsThrottled {
+                server: server(),
+                since,
+            }),
+        ]
+    }
+}

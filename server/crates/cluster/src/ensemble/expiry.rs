@@ -1,0 +1,121 @@
+//! Detects that many sessions expire at once, from the servers' counters.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use zooscope_host::clock::ClockReading;
+use zooscope_protocol::{FindingFact, Timestamp};
+
+use super::round::Round;
+
+/// The clients of one outage have different timeouts.
+const WINDOW: Duration = Duration::from_secs(30);
+/// The time from which the usual rate is taken. Some programs exit without closing their sessions all day.
+const BASELINE: Duration = Duration::from_secs(600);
+const SHOWN_FOR: Duration = Duration::from_secs(60);
+const MIN_SESSIONS: u64 = 10;
+/// This many count whatever their share is.
+const MANY_SESSIONS: u64 = 100;
+
+#[derive(Debug, Default)]
+pub(super) struct SessionExpiry {
+    /// The last count of each server, with its time. It is kept across a short silence, in which sessions are often lost.
+    counters: BTreeMap<String, (Instant, u64)>,
+    /// The oldest first.
+    rounds: VecDeque<RoundCounts>,
+    loss: Option<Loss>,
+}
+
+#[derive(Debug)]
+struct RoundCounts {
+    at: ClockReading,
+    expired: u64,
+    sessions: u64,
+}
+
+#[derive(Debug)]
+struct Loss {
+    since: Timestamp,
+    grown_at: Instant,
+    count: u64,
+}
+
+impl SessionExpiry {
+    pub(super) fn observe(&mut self, round: &Round) {
+        let now = round.now.instant;
+        let expired = self.newly_expired(round);
+        let global = round
+            .statistics()
+            .filter_map(|(_, found)| found.global_sessions)
+            .max();
+        let local = round
+            .statistics()
+            .filter_map(|(_, found)| found.local_sessions);
+
+        self.rounds
+            .retain(|counts| now.duration_since(counts.at.instant) < BASELINE);
+        self.rounds.push_back(RoundCounts {
+            at: round.now,
+            expired,
+            sessions: local.chain(global).fold(0, u64::saturating_add),
+        });
+
+        self.loss
+            .take_if(|loss| now.duration_since(loss.grown_at) >= SHOWN_FOR);
+        if let Some(found) = self.loss_in_window(now).filter(|_| expired > 0) {
+            self.loss = Some(match self.loss.take() {
+                Some(known) => Loss {
+                    since: known.since,
+                    grown_at: now,
+                    count: known.count.saturating_add(expired),
+                },
+                None => found,
+            });
+        }
+    }
+
+    fn newly_expired(&mut self, round: &Round) -> u64 {
+        let now = round.now.instant;
+        self.counters
+            .retain(|_, (at, _)| now.duration_since(*at) < 2 * WINDOW);
+
+        let growth = round.statistics().filter_map(|(name, statistics)| {
+            let count = statistics.expired_sessions?;
+            let (_, earlier) = self.counters.insert(name.to_owned(), (now, count))?;
+            count.checked_sub(earlier)
+        });
+        growth.fold(0, u64::saturating_add)
+    }
+
+    fn loss_in_window(&self, now: Instant) -> Option<Loss> {
+        let is_recent = |counts: &&RoundCounts| now.duration_since(counts.at.instant) < WINDOW;
+        let (recent, earlier): (Vec<_>, Vec<_>) = self.rounds.iter().partition(is_recent);
+        let sum = |rounds: &[&RoundCounts]| {
+            rounds
+                .iter()
+                .map(|counts| counts.expired)
+                .fold(0, u64::saturating_add)
+        };
+
+        let count = sum(&recent);
+        let sessions = recent.iter().map(|counts| counts.sessions).max()?;
+        let is_many = count >= (sessions / 5).clamp(MIN_SESSIONS, MANY_SESSIONS);
+
+        let usual = sum(&earlier)
+            .saturating_mul(recent.len() as u64)
+            .checked_div(earlier.len() as u64);
+        let is_unusual = count / 3 >= usual.unwrap_or_default();
+
+        let since = recent.iter().find(|counts| counts.expired > 0)?.at.time;
+        (is_many && is_unusual).then_some(Loss {
+            since,
+            grown_at: now,
+            count,
+        })
+    }
+
+    pub(super) fn fact(&self) -> Option<FindingFact> {
+        let Loss { since, count, .. } = *self.loss.as_ref()?;
+        Some(FindingFact::SessionsLost { since, count })
+    }
+}

@@ -1,0 +1,87 @@
+//! Adds up the clients of all servers by host.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::ensemble::{ClientHost, ClientHosts, MissingServer};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::session::{FailedQuery, QueryError};
+
+use crate::servers::{Failure, Sample};
+
+pub(super) fn client_hosts(samples: &[Sample]) -> ClientHosts {
+    let mut by_host: BTreeMap<&str, (ClientHost, Option<f64>)> = BTreeMap::new();
+    for Sample { name, details, .. } in samples {
+        for (host, load) in details
+            .hosts
+            .value()
+            .into_iter()
+            .flat_map(|hosts| hosts.iter())
+        {
+            let (row, rate) = by_host.entry(host).or_default();
+            row.has_console |= load.has_console;
+            row.connections += load.connections;
+            row.sessions += load.sessions;
+
+            if let Some(requests) = load.requests_per_second {
+                *rate.get_or_insert(0.0) += requests;
+            }
+            if let Some(watches) = details
+                .watches
+                .value()
+                .and_then(|watches| watches.by_host.get(host))
+            {
+                *row.watches.get_or_insert(0) += watches;
+            }
+
+            let limit = details.host_limit();
+            let is_at_limit = limit.is_some_and(|limit| load.connections >= limit);
+            if (is_at_limit, load.connections) > (row.is_at_limit(), row.server_connections) {
+                row.busiest_server.clone_from(name);
+                row.server_connections = load.connections;
+                row.limit = limit;
+            }
+        }
+    }
+
+    let rows = by_host.into_iter().map(|(host, (row, rate))| ClientHost {
+        host: host.to_owned(),
+        requests_per_second: rate.map(|rate| rate.round() as u64),
+        ..row
+    });
+    let hosts: Vec<ClientHost> = rows.collect();
+
+    let details = || samples.iter().map(|sample| &sample.details);
+    ClientHosts {
+        at: details()
+            .filter_map(|found| Some(found.hosts.answered_at()?.time))
+            .min(),
+        watches_at: details()
+            .filter_map(|found| Some(found.watches.answered_at()?.time))
+            .min(),
+        total: u32::try_from(hosts.len()).unwrap_or(u32::MAX),
+        connections: hosts.iter().map(|host| host.connections).sum(),
+        hosts,
+        unlisted_watches: details()
+            .filter_map(|found| found.watches.value()?.unlisted)
+            .reduce(u64::saturating_add),
+        missing: samples.iter().filter_map(missing_server).collect(),
+    }
+}
+
+fn missing_server(sample: &Sample) -> Option<MissingServer> {
+    let (word, error) = match (&sample.answer, sample.details.hosts.error()) {
+        (Err(Failure::NotServing), _) => ("cons", QueryError::NotServing),
+        (_, Some(error)) => ("cons", error),
+        _ if sample.details.hosts.value().is_none() => ("cons", QueryError::Unreachable),
+        _ => ("wchp", sample.details.watches.error()?),
+    };
+
+    let failure = FailedQuery {
+        command: Verbatim::new(word),
+        error,
+    };
+    Some(MissingServer {
+        server: sample.name.clone(),
+        failure,
+    })
+}

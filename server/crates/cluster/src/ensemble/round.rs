@@ -1,0 +1,79 @@
+//! The input of the evaluation, and a counter of successive rounds.
+
+use zooscope_host::clock::ClockReading;
+use zooscope_protocol::ensemble::{CheckGap, ServerRole};
+use zooscope_protocol::{Finding, SessionId, Timestamp};
+
+use crate::servers::{MemberIds, Sample, Statistics};
+
+/// One bad round is no finding: an election or a garbage collection takes that long.
+const MIN_ROUNDS: u32 = 2;
+
+/// One query of all servers.
+#[derive(Debug)]
+pub(super) struct Round {
+    /// When it began.
+    pub(super) now: ClockReading,
+    pub(super) samples: Vec<Sample>,
+    /// Whether the samples with an answer are known to be from different servers.
+    pub(super) are_distinct: bool,
+    pub(super) members: Option<MemberIds>,
+    pub(super) own: Option<OwnSession>,
+    /// The address of the mirror's server, while that leaves its `sync` unanswered.
+    pub(super) unresponsive: Option<String>,
+    /// The number of queries in all rounds.
+    pub(super) query_count: u64,
+    pub(super) quotas: Vec<Finding>,
+    pub(super) unlisted: Result<Vec<Finding>, CheckGap>,
+}
+
+/// The mirror's session while it works, which proves that its server runs and has a leader.
+#[derive(Debug, Clone)]
+pub(super) struct OwnSession {
+    pub(super) id: SessionId,
+    pub(super) server: String,
+    pub(super) request_count: u64,
+}
+
+/// The successive rounds in which a condition has held.
+#[derive(Debug, Default)]
+pub(super) struct Streak {
+    pub(super) start: Option<ClockReading>,
+    pub(super) rounds: u32,
+}
+
+impl Streak {
+    pub(super) fn advance(&mut self, holds: bool, now: ClockReading) {
+        if holds {
+            self.start.get_or_insert(now);
+            self.rounds = self.rounds.saturating_add(1);
+        } else {
+            *self = Self::default();
+        }
+    }
+
+    /// `None` unless it is long enough for a finding.
+    pub(super) fn since(&self) -> Option<Timestamp> {
+        let start = self.start.filter(|_| self.rounds >= MIN_ROUNDS)?;
+        Some(start.time)
+    }
+}
+
+impl Round {
+    pub(super) fn statistics(&self) -> impl Iterator<Item = (&str, &Statistics)> {
+        let samples = self.samples.iter();
+        samples.filter_map(|sample| Some((sample.name.as_str(), sample.answer.as_ref().ok()?)))
+    }
+
+    pub(super) fn statistics_of(&self, server: &str) -> Option<&Statistics> {
+        let (_, statistics) = self.statistics().find(|(name, _)| *name == server)?;
+        Some(statistics)
+    }
+
+    /// A leader that was paused and replaced still calls itself one for a moment, with a lower zxid.
+    pub(super) fn leader(&self) -> Option<(&str, &Statistics)> {
+        self.statistics()
+            .filter(|(_, statistics)| statistics.role == ServerRole::Leader)
+            .max_by_key(|(_, statistics)| statistics.zxid)
+    }
+}

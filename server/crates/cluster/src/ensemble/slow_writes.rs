@@ -1,0 +1,203 @@
+//! Detects slow writes: from the sums of `mntr`, or else from the latency in `srvr` and the mirror's unanswered `sync`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use zooscope_host::clock::ClockReading;
+use zooscope_protocol::ensemble::{EnsembleMark, EnsembleServer, MarkKind, ServerRole};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{FindingFact, Timestamp};
+
+use super::round::Round;
+use crate::servers::{LatencyTotals, Statistics};
+
+/// ZooKeeper's own `fsync.warningthresholdms`.
+const SLOW_MS: u64 = 1_000;
+/// One pause, as for a garbage collection, can spoil two rounds.
+const MIN_SLOW_ROUNDS: u32 = 3;
+const MIN_FAST_ROUNDS: u32 = 2;
+/// A server that nothing is written to cannot show that it is fast again.
+const MAX_EVIDENCE_AGE: Duration = Duration::from_secs(20);
+
+#[derive(Debug, Default)]
+pub(super) struct SlowWrites {
+    /// Both by server. They are apart, because the quorum does not wait for one slow disk, and a fast disk does not help against two.
+    disks: BTreeMap<String, SlowPeriod>,
+    requests: BTreeMap<String, SlowPeriod>,
+    /// Fixed while the finding lasts, so that its mark grows.
+    since: Option<Timestamp>,
+}
+
+#[derive(Debug)]
+struct SlowPeriod {
+    since: Timestamp,
+    last_slow: ClockReading,
+    slow_rounds: u32,
+    /// Since the last slow one.
+    fast_rounds: u32,
+    worst_ms: u64,
+}
+
+impl SlowWrites {
+    pub(super) fn observe(
+        &mut self,
+        round: &Round,
+        previous: Option<&Round>,
+        servers: &[EnsembleServer],
+    ) {
+        for (server, sample) in servers.iter().zip(&round.samples) {
+            let earlier = previous.and_then(|previous| previous.statistics_of(&server.name));
+            let (Some(earlier), Ok(later)) = (earlier, &sample.answer) else {
+                continue;
+            };
+
+            // Without its leader a follower cannot answer either, and other findings say that.
+            let has_leader = server.role == ServerRole::Standalone
+                || round.leader().is_some() && server.lag_ms < Some(SLOW_MS);
+            let is_awaited = has_leader
+                && round
+                    .unresponsive
+                    .as_ref()
+                    .is_some_and(|own| sample.has_address(own));
+
+            record(
+                &mut self.disks,
+                &server.name,
+                server.fsync_us.map(|micros| micros / 1_000),
+                round.now,
+            );
+            record(
+                &mut self.requests,
+                &server.name,
+                write_ms(earlier, later, is_awaited),
+                round.now,
+            );
+        }
+
+        for periods in [&mut self.disks, &mut self.requests] {
+            periods.retain(|name, _| servers.iter().any(|server| server.name == *name));
+        }
+
+        let start = self
+            .all_confirmed(round.now)
+            .map(|period| period.since)
+            .min();
+        self.since = start.map(|start| self.since.unwrap_or(start));
+    }
+
+    /// Names only the servers with a slow disk, if there are any: the others wait for them.
+    pub(super) fn fact(&self, now: ClockReading) -> Option<FindingFact> {
+        let is_disk = confirmed(&self.disks, now).next().is_some();
+        let slow = || confirmed(if is_disk { &self.disks } else { &self.requests }, now);
+
+        Some(FindingFact::SlowWrites {
+            servers: slow().map(|(name, _)| Verbatim::new(name)).collect(),
+            since: self.since?,
+            seconds: slow().map(|(_, period)| period.worst_ms / 1_000).max()?,
+            is_disk,
+        })
+    }
+
+    pub(super) fn mark(&self, now: ClockReading) -> Option<EnsembleMark> {
+        Some(EnsembleMark {
+            kind: MarkKind::SlowWrites,
+            since: self.since?,
+            until: self
+                .all_confirmed(now)
+                .map(|period| period.last_slow.time)
+                .max()?,
+            server: None,
+        })
+    }
+
+    fn all_confirmed(&self, now: ClockReading) -> impl Iterator<Item = &SlowPeriod> {
+        let all = confirmed(&self.disks, now).chain(confirmed(&self.requests, now));
+        all.map(|(_, period)| period)
+    }
+}
+
+impl SlowPeriod {
+    fn is_recent(&self, now: ClockReading) -> bool {
+        now.instant.duration_since(self.last_slow.instant) < MAX_EVIDENCE_AGE
+    }
+}
+
+fn confirmed(
+    periods: &BTreeMap<String, SlowPeriod>,
+    now: ClockReading,
+) -> impl Iterator<Item = (&String, &SlowPeriod)> {
+    periods
+        .iter()
+        .filter(move |(_, period)| period.slow_rounds >= MIN_SLOW_ROUNDS && period.is_recent(now))
+}
+
+/// `millis` is `None` for a round in which nothing was written. Such rounds don't end a period, so that rare writes count too.
+fn record(
+    periods: &mut BTreeMap<String, SlowPeriod>,
+    server: &str,
+    millis: Option<u64>,
+    now: ClockReading,
+) {
+    let Some(millis) = millis else { return };
+    let known = periods.remove(server);
+
+    let period = if millis >= SLOW_MS {
+        let running = known.as_ref().filter(|known| known.is_recent(now));
+        Some(SlowPeriod {
+            since: running.map_or(
+                Timestamp(now.time.0.saturating_sub_unsigned(millis)),
+                |known| known.since,
+            ),
+            last_slow: now,
+            worst_ms: running.map_or(millis, |known| known.worst_ms.max(millis)),
+            slow_rounds: known.map_or(1, |known| known.slow_rounds.saturating_add(1)),
+            fast_rounds: 0,
+        })
+    } else {
+        known.map(|known| SlowPeriod {
+            fast_rounds: known.fast_rounds + 1,
+            ..known
+        })
+    };
+
+    if let Some(period) = period.filter(|period| period.fast_rounds < MIN_FAST_ROUNDS) {
+        periods.insert(server.to_owned(), period);
+    }
+}
+
+/// How long writes took between two answers. Without `mntr` it is only `SLOW_MS` or 0.
+fn write_ms(earlier: &Statistics, later: &Statistics, is_awaited: bool) -> Option<u64> {
+    if let Some(micros) = LatencyTotals::mean_us(earlier.write_latencies, later.write_latencies) {
+        return Some(micros / 1_000);
+    }
+
+    // A `sync` waits for the writes before it. The server's own figures rule out the console's network.
+    let has_written = earlier.zxid != later.zxid;
+    let was_ever_slow = later.max_latency_ms >= Some(SLOW_MS);
+    let has_backlog = earlier.outstanding > Some(0) && later.outstanding > Some(0);
+    if is_awaited && has_backlog && (was_ever_slow || !has_written) {
+        return Some(SLOW_MS);
+    }
+
+    let is_slow = later.write_latencies.is_none()
+        && was_ever_slow
+        && estimated_latency_ms(earlier, later) >= Some(SLOW_MS);
+    has_written.then_some(if is_slow { SLOW_MS } else { 0 })
+}
+
+/// The mean latency of the new requests, from the rise of the mean of all. `None` unless it has risen beyond its rounding, which is
+/// to whole milliseconds before ZooKeeper 3.6.
+fn estimated_latency_ms(earlier: &Statistics, later: &Statistics) -> Option<u64> {
+    let old_mean = earlier.lifetime_latency_us?;
+    let new_mean = later.lifetime_latency_us?;
+    let rounding = if old_mean % 1_000 == 0 && new_mean % 1_000 == 0 {
+        1_000
+    } else {
+        1
+    };
+    let rise = new_mean.checked_sub(old_mean.saturating_add(rounding))?;
+
+    let requests = later.received?.checked_sub(earlier.received?)?;
+    let excess = rise.saturating_mul(later.received?).checked_div(requests)?;
+    Some(old_mean.saturating_add(excess) / 1_000)
+}

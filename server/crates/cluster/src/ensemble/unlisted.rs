@@ -1,0 +1,166 @@
+//! Finds ephemeral znodes that their directory does not list. The suspects come from `dump`, and the mirror's session confirms them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use zooscope_model::{Revision, SessionReport};
+use zooscope_protocol::ensemble::CheckGap;
+use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::session::SourceProblemCode;
+use zooscope_protocol::{Finding, FindingFact, FindingScope, SessionId, Severity, ZnodePath, Zxid};
+
+use crate::zookeeper::{Error, SessionHandle};
+
+/// Each step checks this many suspects, and this many confirmed znodes.
+const MAX_CHECKS: usize = 10;
+const MAX_CONFIRMED: usize = 100;
+
+#[derive(Debug)]
+pub(super) struct UnlistedZnodes {
+    report: Arc<SessionReport>,
+    suspects: BTreeMap<ZnodePath, SessionId>,
+    /// The next to be checked again is first.
+    confirmed: Vec<UnlistedZnode>,
+    gap: Option<CheckGap>,
+}
+
+#[derive(Debug)]
+struct UnlistedZnode {
+    path: ZnodePath,
+    owner: SessionId,
+    server: String,
+}
+
+impl UnlistedZnodes {
+    pub(super) fn new() -> Self {
+        Self {
+            report: Arc::default(),
+            suspects: BTreeMap::new(),
+            confirmed: Vec::new(),
+            gap: Some(CheckGap::Pending),
+        }
+    }
+
+    /// A new session may be on a server that has restarted.
+    pub(super) fn interrupt(&mut self) {
+        self.gap = Some(CheckGap::Pending);
+    }
+
+    pub(super) fn findings(&self) -> Result<Vec<Finding>, CheckGap> {
+        if let Some(gap) = self.gap.filter(|_| self.confirmed.is_empty()) {
+            return Err(gap);
+        }
+
+        let mut findings: Vec<Finding> =
+            self.confirmed.iter().map(UnlistedZnode::finding).collect();
+        findings.sort_by(|one, other| one.members.cmp(&other.members));
+        Ok(findings)
+    }
+
+    /// Sends no request unless there is a suspect.
+    pub(super) async fn step(
+        &mut self,
+        session: &SessionHandle,
+        revision: &Revision,
+    ) -> Result<(), Error> {
+        // The fault stays on its server if the console moves to another, which lists the znode.
+        let server = session
+            .server()
+            .map(|server| server.to_string())
+            .unwrap_or_default();
+        self.confirmed
+            .retain(|known| known.server != server || revision.tree.get(&known.path).is_none());
+
+        for _ in 0..self.confirmed.len().min(MAX_CHECKS) {
+            let exists = session.exists(&self.confirmed[0].path).await?;
+            self.confirmed.rotate_left(1);
+            if !exists {
+                self.confirmed.pop();
+            }
+        }
+
+        let report = &revision.session_report;
+        if report.at != self.report.at
+            || report.unmirrored != self.report.unmirrored
+            || report.sources != self.report.sources
+        {
+            self.take_suspects(report);
+        }
+
+        let is_confirmed =
+            |path: &ZnodePath| self.confirmed.iter().any(|known| known.path == *path);
+        self.suspects
+            .retain(|path, _| revision.tree.get(path).is_none() && !is_confirmed(path));
+
+        for _ in 0..MAX_CHECKS.min(MAX_CONFIRMED - self.confirmed.len()) {
+            let Some((path, owner)) = self.suspects.pop_first() else {
+                break;
+            };
+            match is_unlisted(session, &path).await {
+                Ok(true) => self.confirmed.push(UnlistedZnode {
+                    path,
+                    owner,
+                    server: server.clone(),
+                }),
+                Ok(false) | Err(Error::NoNode | Error::NoAuth) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn take_suspects(&mut self, report: &Arc<SessionReport>) {
+        let mut problems = report.sources.iter().flat_map(|source| &source.problems);
+        let is_refused =
+            problems.any(|problem| problem.code() == SourceProblemCode::WordsNotAllowed);
+
+        self.gap = match &report.unmirrored {
+            // An old report was discarded.
+            None if report.sources.is_empty() => return,
+            None if is_refused => Some(CheckGap::NeedsDump),
+            None => Some(CheckGap::NotReported),
+            Some(_) => None,
+        };
+
+        self.suspects = report.unmirrored.clone().unwrap_or_default();
+        self.report = report.clone();
+    }
+}
+
+/// Whether the same znode exists before and after a list of its directory that lacks it.
+async fn is_unlisted(session: &SessionHandle, path: &ZnodePath) -> Result<bool, Error> {
+    let directory = path.parent().ok_or(Error::NoNode)?;
+    let before = incarnation(session, path, &directory).await?;
+
+    let is_listed = session
+        .children(&directory)
+        .await?
+        .iter()
+        .any(|name| name == path.name());
+    Ok(!is_listed && incarnation(session, path, &directory).await? == before)
+}
+
+/// A number that changes when the znode is deleted and created again. A private znode has no stat, so its directory has to tell.
+async fn incarnation(
+    session: &SessionHandle,
+    path: &ZnodePath,
+    directory: &ZnodePath,
+) -> Result<Zxid, Error> {
+    match session.stat(path).await {
+        Err(Error::NoAuth) => Ok(session.stat(directory).await?.ok_or(Error::NoNode)?.pzxid),
+        stat => Ok(stat?.ok_or(Error::NoNode)?.czxid),
+    }
+}
+
+impl UnlistedZnode {
+    fn finding(&self) -> Finding {
+        let fact = FindingFact::UnlistedZnode {
+            znode: FactPath::from(&self.path),
+            session: self.owner,
+            server: Verbatim::new(&self.server),
+        };
+
+        let scope = FindingScope::Directory(self.path.parent().unwrap_or_default());
+        Finding::new(fact, Severity::Critical, scope, vec![self.path.clone()])
+    }
+}

@@ -1,0 +1,97 @@
+//! Detects that the leader's counter of transactions runs out. At `0xffffffff` the leader resigns (`Leader.propose`).
+
+use std::time::{Duration, Instant};
+
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::Period;
+use zooscope_protocol::{FindingFact, Zxid};
+
+use super::lag::epoch;
+use super::round::Round;
+
+const LAST: i64 = 0xffff_ffff;
+/// A shorter burst of writes says little about the next day.
+const MIN_MEASUREMENT: Duration = Duration::from_secs(60);
+/// About two rounds of a very busy ensemble.
+const END_MARGIN: i64 = 100_000;
+
+#[derive(Debug, Default)]
+pub(super) struct ZxidCounter(Option<LastTenth>);
+
+/// The part of an epoch after 90 % of its counter.
+#[derive(Debug)]
+struct LastTenth {
+    leader: String,
+    first: (Zxid, Instant),
+    left: i64,
+    ends_in: Option<Period>,
+    /// Stays set, so that the finding does not come and go with the load.
+    is_reported: bool,
+}
+
+impl ZxidCounter {
+    pub(super) fn observe(&mut self, round: &Round) {
+        let Some((name, leader)) = round.leader() else {
+            // The console may not reach the new leader.
+            let newest = round
+                .statistics()
+                .filter_map(|(_, found)| found.zxid.map(epoch))
+                .max();
+            self.0.take_if(|known| newest > Some(epoch(known.first.0)));
+            return;
+        };
+        let Some(zxid) = leader.zxid else { return };
+
+        let known = self
+            .0
+            .take()
+            .filter(|known| epoch(known.first.0) == epoch(zxid));
+        let left = LAST - (zxid.0 & LAST);
+        if left > LAST / 10 {
+            return;
+        }
+
+        let first = known
+            .as_ref()
+            .map_or((zxid, leader.at), |known| known.first);
+        let ends_in = estimate(left, zxid.0 - first.0.0, leader.at.duration_since(first.1));
+        let is_near = left <= LAST / 1_000 || matches!(ends_in, Some(Period::Hour | Period::Day));
+
+        self.0 = Some(LastTenth {
+            leader: name.to_owned(),
+            first,
+            left,
+            ends_in,
+            is_reported: is_near || known.is_some_and(|known| known.is_reported),
+        });
+    }
+
+    pub(super) fn is_at_end(&self) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|known| known.left <= END_MARGIN)
+    }
+
+    pub(super) fn fact(&self) -> Option<FindingFact> {
+        let known = self.0.as_ref().filter(|known| known.is_reported)?;
+        Some(FindingFact::ZxidRunsOut {
+            leader: Verbatim::new(&known.leader),
+            percent: u32::try_from((LAST - known.left) * 100 / LAST).ok()?,
+            ends_in: known.ends_in,
+        })
+    }
+}
+
+fn estimate(left: i64, used: i64, elapsed: Duration) -> Option<Period> {
+    if elapsed < MIN_MEASUREMENT || used <= 0 {
+        return None;
+    }
+
+    let hours = left as f64 / used as f64 * elapsed.as_secs_f64() / 3_600.0;
+    match hours {
+        ..=1.0 => Some(Period::Hour),
+        ..=24.0 => Some(Period::Day),
+        ..=168.0 => Some(Period::Week),
+        _ => None,
+    }
+}

@@ -1,0 +1,273 @@
+//! The rarer queries of the sampler: a server's settings, its size on disk, and its clients by host. Each runs only when it is due.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use zooscope_host::clock::ClockReading;
+use zooscope_protocol::SessionId;
+use zooscope_protocol::session::QueryError;
+
+use super::responses::{MAX_WATCHES, ServerSettings, Socket, WatchCounts};
+use super::server::PolledServer;
+use super::statistics::Statistics;
+
+/// Settings change with a restart, which resets all details, or through JMX.
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(600);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// While a page shows the hosts, or the server refuses connections.
+const HOSTS_INTERVAL: Duration = Duration::from_secs(5);
+/// While the server has enough connections for one host to be at its limit.
+const LIMIT_INTERVAL: Duration = Duration::from_secs(19);
+/// Both intervals grow in proportion beyond this number of connections.
+const CHEAP_CONNECTIONS: u64 = 2_000;
+const WATCHES_INTERVAL: Duration = Duration::from_secs(30);
+const WATCHES_MAX_AGE: Duration = Duration::from_secs(600);
+
+/// The needs of one round.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DetailsRequest {
+    pub(crate) now: ClockReading,
+    pub(crate) hosts: bool,
+    pub(crate) watches: bool,
+    pub(crate) disk_interval: Duration,
+}
+
+/// The last answer to a query, with its time.
+#[derive(Debug, Clone)]
+pub(crate) struct Polled<T>(pub(crate) Option<(ClockReading, Result<T, QueryError>)>);
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Details {
+    pub(crate) settings: Polled<ServerSettings>,
+    pub(crate) disk_bytes: Polled<u64>,
+    /// Empty while nothing needs them.
+    pub(crate) hosts: Polled<Arc<BTreeMap<String, HostLoad>>>,
+    pub(crate) watches: Polled<Arc<HostWatches>>,
+}
+
+/// The clients of one host on one server.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct HostLoad {
+    pub(crate) connections: u64,
+    pub(crate) sessions: u64,
+    pub(crate) requests_per_second: Option<f64>,
+    pub(crate) has_console: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct HostWatches {
+    pub(crate) by_host: BTreeMap<String, u64>,
+    /// The rest of the number in `mntr`, which includes the watches on children (`DataTree.getWatchCount`).
+    pub(crate) unlisted: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct DetailsPoller {
+    pub(super) details: Details,
+    /// The list from which `details.hosts` was made, by address.
+    sockets: BTreeMap<String, Socket>,
+    refused_connections: Option<u64>,
+    /// Remembered, because the server measures that folder twice, and it may grow in between.
+    has_one_folder: bool,
+}
+
+impl<T> Default for Polled<T> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
+impl<T> Polled<T> {
+    pub(crate) fn value(&self) -> Option<&T> {
+        self.0.as_ref()?.1.as_ref().ok()
+    }
+
+    pub(crate) fn error(&self) -> Option<QueryError> {
+        self.0.as_ref()?.1.as_ref().err().copied()
+    }
+
+    /// `None` also after an error.
+    pub(crate) fn answered_at(&self) -> Option<ClockReading> {
+        let (at, answer) = self.0.as_ref()?;
+        answer.is_ok().then_some(*at)
+    }
+
+    fn is_due(&self, interval: Duration, now: ClockReading) -> bool {
+        self.0
+            .as_ref()
+            .is_none_or(|(at, _)| now.instant.duration_since(at.instant) >= interval)
+    }
+}
+
+impl Details {
+    pub(crate) fn host_limit(&self) -> Option<u64> {
+        self.settings.value()?.host_limit
+    }
+
+    /// The host with the most connections, and their number.
+    pub(crate) fn busiest_host(&self) -> Option<(&str, u64)> {
+        let hosts = self.hosts.value()?.iter();
+        let counts = hosts.map(|(host, load)| (host.as_str(), load.connections));
+        counts.max_by_key(|(_, connections)| *connections)
+    }
+
+    /// With that limit.
+    pub(crate) fn host_at_limit(&self) -> Option<(&str, u64)> {
+        let limit = self.host_limit()?;
+        let (host, connections) = self.busiest_host()?;
+        (connections >= limit).then_some((host, limit))
+    }
+
+    pub(crate) fn needs_whitelist(&self) -> bool {
+        [self.settings.error(), self.disk_bytes.error()].contains(&Some(QueryError::NotAllowed))
+    }
+}
+
+impl DetailsPoller {
+    pub(super) async fn poll(
+        &mut self,
+        server: &mut PolledServer,
+        statistics: &Statistics,
+        request: DetailsRequest,
+        own: Option<SessionId>,
+    ) {
+        let now = request.now;
+
+        let interval = self
+            .details
+            .settings
+            .error()
+            .map_or(SETTINGS_INTERVAL, |_| RETRY_INTERVAL);
+        if self.details.settings.is_due(interval, now) {
+            self.details.settings.0 = Some((now, server.settings().await));
+        }
+
+        if self.details.disk_bytes.is_due(request.disk_interval, now) {
+            self.details.disk_bytes.0 = Some((now, self.disk_bytes(server, statistics).await));
+        }
+
+        let are_watches_due = request.watches && self.details.watches.is_due(WATCHES_INTERVAL, now);
+        match self.hosts_interval(statistics, request) {
+            Some(interval) if are_watches_due || self.details.hosts.is_due(interval, now) => {
+                let hosts = server
+                    .sockets()
+                    .await
+                    .map(|sockets| self.by_host(sockets, now, own));
+                self.details.hosts.0 = Some((now, hosts.map(Arc::new)));
+            }
+            None if self.details.hosts.is_due(HOSTS_INTERVAL, now) => {
+                self.details.hosts = Polled::default();
+                self.sockets.clear();
+            }
+            _ => {}
+        }
+        self.refused_connections = statistics.refused_connections;
+
+        if are_watches_due && self.details.hosts.value().is_some() {
+            let counts = match statistics.watches {
+                Some(count) if count > MAX_WATCHES => Err(QueryError::TooManyWatches { count }),
+                _ => server.watch_counts().await,
+            };
+            let watches = counts.map(|counts| self.watches_by_host(&counts, statistics));
+            self.details.watches.0 = Some((now, watches.map(Arc::new)));
+        } else if self.details.watches.is_due(WATCHES_MAX_AGE, now) {
+            self.details.watches = Polled::default();
+        }
+    }
+
+    async fn disk_bytes(
+        &mut self,
+        server: &mut PolledServer,
+        statistics: &Statistics,
+    ) -> Result<u64, QueryError> {
+        // ZooKeeper 3.4 would log the unknown word as a broken request.
+        if statistics
+            .version
+            .as_ref()
+            .is_some_and(|version| version.starts_with("3.4."))
+        {
+            return Err(QueryError::InvalidAnswer);
+        }
+
+        let sizes = server.folder_sizes().await?;
+        self.has_one_folder |= sizes.datadir_size == sizes.logdir_size;
+
+        let logs = if self.has_one_folder {
+            0
+        } else {
+            sizes.logdir_size
+        };
+        Ok(sizes.datadir_size.saturating_add(logs))
+    }
+
+    /// `None` if the list of connections is not needed.
+    fn hosts_interval(&self, statistics: &Statistics, request: DetailsRequest) -> Option<Duration> {
+        // This number includes the connection of `srvr`.
+        let connections = statistics.connections.unwrap_or_default();
+        let is_refusing = self
+            .refused_connections
+            .is_some_and(|earlier| statistics.refused_connections > Some(earlier));
+
+        let interval = if request.hosts || is_refusing || self.details.host_at_limit().is_some() {
+            HOSTS_INTERVAL
+        } else if connections >= self.details.host_limit()? {
+            LIMIT_INTERVAL
+        } else {
+            return None;
+        };
+
+        let factor = connections.div_ceil(CHEAP_CONNECTIONS).clamp(1, 100);
+        Some(interval * factor as u32)
+    }
+
+    fn by_host(
+        &mut self,
+        sockets: Vec<Socket>,
+        now: ClockReading,
+        own: Option<SessionId>,
+    ) -> BTreeMap<String, HostLoad> {
+        let earlier = std::mem::take(&mut self.sockets);
+        let period = self
+            .details
+            .hosts
+            .answered_at()
+            .map(|at| now.instant.duration_since(at.instant));
+
+        let mut hosts: BTreeMap<String, HostLoad> = BTreeMap::new();
+        for socket in sockets.into_iter().filter(|socket| !socket.is_query()) {
+            let load = hosts.entry(socket.host().to_owned()).or_default();
+            load.connections += 1;
+            load.sessions += u64::from(socket.session.is_some());
+            load.has_console |= own.is_some() && socket.session == own;
+
+            if let Some(period) = period {
+                let known = earlier
+                    .get(&socket.client)
+                    .map_or(0, |known| known.received);
+                let requests = socket
+                    .received
+                    .checked_sub(known)
+                    .unwrap_or(socket.received);
+                *load.requests_per_second.get_or_insert(0.0) +=
+                    requests as f64 / period.as_secs_f64();
+            }
+            self.sockets.insert(socket.client.clone(), socket);
+        }
+        hosts
+    }
+
+    fn watches_by_host(&self, counts: &WatchCounts, statistics: &Statistics) -> HostWatches {
+        let mut by_host = BTreeMap::new();
+        for socket in self.sockets.values() {
+            let count = socket.session.and_then(|session| counts.get(&session));
+            *by_host.entry(socket.host().to_owned()).or_default() += count.unwrap_or(&0);
+        }
+
+        let listed = counts.values().sum();
+        HostWatches {
+            by_host,
+            unlisted: statistics.watches.map(|all| all.saturating_sub(listed)),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Finds the addresses that lead to the same server, with `srvr` alone.
+//!
+//! A server counts each four-letter word in `Received`. If two addresses of one server are asked in turns, each answer therefore lies
+//! between its neighbours. If the count of one address goes back, it leads to several servers.
+
+use super::server::PolledServer;
+use super::statistics::Statistics;
+
+const PASSES: usize = 4;
+
+/// Where an address leads.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) enum Destination {
+    #[default]
+    OwnServer,
+    /// The server of this other address.
+    SameAs(String),
+    SeveralServers,
+}
+
+/// The successive answers of one address.
+#[derive(Debug)]
+struct Trace {
+    name: String,
+    id: Option<u64>,
+    /// The AdminServer's commands are not counted.
+    uses_words: bool,
+    answers: Vec<Statistics>,
+}
+
+/// Takes each address with its `myid`, if that is known. Of the addresses of one server, the first stands for it. `None` if an answer
+/// is missing.
+pub(super) async fn compare(
+    mut addresses: Vec<(&mut PolledServer, Option<u64>)>,
+) -> Option<Vec<(String, Destination)>> {
+    let mut traces = Vec::new();
+    for (server, id) in &addresses {
+        traces.push(Trace {
+            name: server.target.server.to_string(),
+            id: *id,
+            uses_words: server.uses_four_letter_words,
+            answers: Vec::new(),
+        });
+    }
+
+    for _ in 0..PASSES {
+        for ((server, _), trace) in addresses.iter_mut().zip(&mut traces) {
+            let answer = server.basic_statistics().await.ok();
+            trace
+                .answers
+                .push(answer.filter(|answer| answer.received.is_some())?);
+        }
+    }
+
+    let traced = traces.iter().enumerate();
+    Some(
+        traced
+            .map(|(index, trace)| (trace.name.clone(), trace.destination(&traces[..index])))
+            .collect(),
+    )
+}
+
+/// Whether one server can have given both answers, without a restart or an election in between.
+pub(super) fn is_continuous(earlier: &Statistics, later: &Statistics) -> bool {
+    earlier.role == later.role && earlier.received <= later.received && earlier.zxid <= later.zxid
+}
+
+impl Trace {
+    fn destination(&self, earlier: &[Self]) -> Destination {
+        if !self.answers.is_sorted_by(is_continuous) {
+            return Destination::SeveralServers;
+        }
+
+        match earlier.iter().find(|other| self.interleaves_with(other)) {
+            Some(other) => Destination::SameAs(other.name.clone()),
+            None => Destination::OwnServer,
+        }
+    }
+
+    fn interleaves_with(&self, earlier: &Self) -> bool {
+        let turns = earlier.answers.iter().zip(&self.answers);
+        let answers: Vec<&Statistics> = turns.flat_map(|(first, second)| [first, second]).collect();
+        if !answers.is_sorted_by(|first, second| is_continuous(first, second)) {
+            return false;
+        }
+
+        // Two idle servers can count in step, but then they give the same number twice.
+        let rises = |first: &Statistics, second: &Statistics| first.received < second.received;
+        if self.uses_words && self.answers.is_sorted_by(rises) {
+            return answers.is_sorted_by(|first, second| rises(first, second));
+        }
+        self.id == earlier.id || self.id.is_none() || earlier.id.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+
+    fn trace(received: [u32; PASSES]) -> Trace {
+        let answer = |count| {
+            Statistics::from_lines(
+                &format!("Mode: follower\nReceived: {count}"),
+                Instant::now(),
+            )
+            .unwrap()
+        };
+        Trace {
+            name: "first".to_owned(),
+            id: None,
+            uses_words: true,
+            answers: received.map(answer).into(),
+        }
+    }
+
+    #[test]
+    fn counts_tell_one_server_from_two() {
+        let destination = |first, second| trace(second).destination(&[trace(first)]);
+        let same = Destination::SameAs("first".to_owned());
+
+        assert_eq!(destination([1, 3, 5, 7], [2, 4, 6, 8]), same);
+        assert_eq!(destination([1, 30, 50, 70], [9, 44, 51, 99]), same);
+        assert_eq!(
+            destination([1, 2, 3, 4], [1, 2, 3, 4]),
+            Destination::OwnServer
+        );
+        assert_eq!(
+            destination([1, 2, 3, 4], [2, 3, 4, 5]),
+            Destination::OwnServer
+        );
+        assert_eq!(
+            destination([1, 2, 3, 4], [70, 9, 71, 10]),
+            Destination::SeveralServers
+        );
+    }
+}

@@ -1,0 +1,64 @@
+//! The checks on which the health of an ensemble rests.
+
+use serde::{Deserialize, Serialize};
+
+/// The outcome of one check, for all servers together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct HealthCheck {
+    pub topic: CheckTopic,
+    pub result: CheckResult,
+    /// Set if the result is `partial` or `unchecked`.
+    pub gap: Option<CheckGap>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum CheckTopic {
+    /// Every member serves, keeps up with the leader, and has the same version.
+    Servers,
+    OneEnsemble,
+    WriteSpeed,
+    /// Requests neither pile up nor are throttled.
+    Load,
+    ConnectionLimit,
+    OpenFiles,
+    SessionExpiry,
+    ZxidCounter,
+    DiskGrowth,
+    /// Directories list their ephemeral znodes.
+    Listings,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum CheckResult {
+    Passed,
+    /// A finding has the details.
+    Failed,
+    /// Nothing is wrong in the part that the console can see.
+    Partial,
+    Unchecked,
+}
+
+/// Why a check lacks evidence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum CheckGap {
+    NeedsMntr,
+    NeedsDirs,
+    NeedsDump,
+    /// The query is allowed, but has given no such value, as before ZooKeeper 3.6.
+    NotReported,
+    /// The console has not watched for long enough.
+    Pending,
+    /// Some servers do not answer, or are unknown.
+    ServersMissing,
+    /// It needs a session, and the console has one only on one server.
+    OwnServerOnly,
+    /// It needs a live mirror.
+    NoSession,
+}
