@@ -1,12 +1,16 @@
 //! Pointing at charts, zooming them and rewinding by a click.
 
+use std::time::Duration;
+
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::{Fixture, TIMEOUT, eventually};
+use harness::zookeeper::{self, Options, silent_session};
+use harness::{Console, Fixture, TIMEOUT, eventually};
 
 use crate::helpers::open_screen;
 
 const CHART: &str = "[data-testid=chart]";
+const HEALTH: &str = "[data-testid=health]";
 const RESET_ZOOM: &str = "[data-testid=reset-zoom]";
 
 fn map_row(lock: &str) -> String {
@@ -68,5 +72,59 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
 
     browser.move_mouse(CHART, [0.99, 0.99], true).await;
     wait_for_parameter(&browser, "at", true).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn ensemble_shows_its_load_its_clients_and_its_past() {
+    let extra = ["maxClientCnxns=10", "maxSessionTimeout=300000"]
+        .map(str::to_owned)
+        .into();
+    let server = zookeeper::start(Options {
+        extra,
+        ..zookeeper::options()
+    })
+    .await;
+    let console = Console::start_live(&server.connect()).await;
+    let browser = Browser::start().await;
+
+    open_screen(&browser, &console, "ensemble").await;
+    browser.wait_for_text(HEALTH, "healthy").await;
+    let healthy_at = browser.script("return Date.now()").await;
+
+    browser.click_selector("[data-testid=count-watches]").await;
+    browser
+        .wait_for_exact_text("[data-label=Watches]", "1")
+        .await;
+
+    let mut sessions = Vec::new();
+    for _ in 0..10 {
+        sessions
+            .extend(silent_session(&server.connect(), "127.0.0.7", Duration::from_secs(300)).await);
+    }
+    browser
+        .wait_for_texts(
+            "[data-testid=client-hosts]",
+            &["127.0.0.7", "10 of 10", "refuses more"],
+        )
+        .await;
+    browser.wait_for_text(HEALTH, "degraded").await;
+
+    open_screen(&browser, &console, &format!("ensemble?at={healthy_at}")).await;
+    browser.wait_for_text(HEALTH, "healthy").await;
+    browser
+        .wait_for_texts(
+            CHART,
+            &[
+                "Mean latency",
+                "Requests/s",
+                "Connections",
+                "Watches",
+                "Znodes",
+                "Size on disk",
+            ],
+        )
+        .await;
+    assert_eq!(browser.count("[data-testid=client-hosts]").await, 0);
     browser.close().await;
 }

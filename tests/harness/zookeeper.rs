@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream};
 use zookeeper_client::{
     Acls, Client, CreateMode, CreateOptions, Error as ZooKeeperError, MultiReadResult, Stat,
 };
@@ -71,6 +73,26 @@ pub async fn client(connect: &str) -> Client {
         .connect(connect)
         .await
         .expect("a client connects to the test's ZooKeeper")
+}
+
+/// A session from another loopback address, which sends no pings. `None` if the server refuses the connection.
+pub async fn silent_session(connect: &str, host: &str, timeout: Duration) -> Option<TcpStream> {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(format!("{host}:0").parse().unwrap()).unwrap();
+    let mut stream = socket.connect(connect.parse().unwrap()).await.ok()?;
+
+    // The length, the version and the last zxid, the timeout, the session, and its password.
+    let timeout = u32::try_from(timeout.as_millis()).unwrap().to_be_bytes();
+    let request: [&[u8]; 6] = [
+        &44_u32.to_be_bytes(),
+        &[0; 12],
+        &timeout,
+        &[0; 8],
+        &16_u32.to_be_bytes(),
+        &[0; 16],
+    ];
+    stream.write_all(&request.concat()).await.ok()?;
+    stream.read_u32().await.ok().map(|_| stream)
 }
 
 /// In the console's format.

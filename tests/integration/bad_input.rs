@@ -189,7 +189,7 @@ const INVALID_URLS: &[(&str, u16, RefusalCode)] = &[
 async fn reads_without_parameters_ignore_the_query() {
     let Fixture { console, .. } = FIXTURE.get().await;
 
-    for url in ["/clusters?source=grafana", "/clusters/test/ensemble?path=x"] {
+    for url in ["/clusters?source=grafana", "/clusters/test/history?path=x"] {
         assert_eq!(console.get(url).await.status, 200, "{url}");
     }
 }

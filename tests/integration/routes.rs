@@ -41,6 +41,8 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/sessions/at",
     "/api/v1/clusters/{cluster}/sources",
     "/api/v1/clusters/{cluster}/ensemble",
+    "/api/v1/clusters/{cluster}/ensemble/clients",
+    "/api/v1/clusters/{cluster}/history/ensemble",
     "/api/v1/clusters/{cluster}/waits",
     "/api/v1/clusters/{cluster}/findings",
     "/api/v1/clusters/{cluster}/history/contention",

@@ -140,6 +140,7 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/sessions",
         "/clusters/test/sources",
         "/clusters/test/ensemble",
+        "/clusters/test/history/ensemble",
         "/clusters/test/waits",
         "/clusters/test/findings",
         "/clusters/test/problems",
@@ -177,6 +178,11 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
     assert!(!has_count(
         &vic.get_json::<serde_json::Value>(ensemble).await
     ));
+
+    let history = "/clusters/test/history/ensemble";
+    assert!(bob.get(history).await.text.contains("znodes"));
+    assert!(!vic.get(history).await.text.contains("znodes"));
+    assert_eq!(vic.get(&format!("{ensemble}/clients")).await.status, 403);
 
     // A session that has only hidden znodes is hidden, too.
     let session = kazoo

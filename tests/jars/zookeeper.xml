@@ -61,6 +61,19 @@
       </dependencies>
     </profile>
     <profile>
+      <id>3.9.3</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.zookeeper</groupId>
+          <artifactId>zookeeper</artifactId>
+          <version>3.9.3</version>
+          <exclusions>
+            <exclusion><groupId>ch.qos.logback</groupId><artifactId>*</artifactId></exclusion>
+          </exclusions>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>3.8.6</id>
       <dependencies>
         <dependency>

@@ -18,12 +18,12 @@ use crate::sessions::{admin_url, wait_for_admin_server};
 
 /// The promised time to report a fault, and to clear it.
 const LIMIT: Duration = Duration::from_secs(10);
-const REPORT: &str = "/clusters/test/ensemble";
-const PROBLEMS: &str = "/clusters/test/problems?open=true";
+pub(crate) const REPORT: &str = "/clusters/test/ensemble";
+pub(crate) const PROBLEMS: &str = "/clusters/test/problems?open=true";
 /// As in the default `zoo.cfg`.
-const ONLY_SRVR: &str = "4lw.commands.whitelist=srvr";
+pub(crate) const ONLY_SRVR: &str = "4lw.commands.whitelist=srvr";
 
-async fn start_console(connect: &str, settings: &str) -> Console {
+pub(crate) async fn start_console(connect: &str, settings: &str) -> Console {
     let config = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n{settings}\n");
     let console = Console::start_configured(&config).await;
     console.wait_until_live(TIMEOUT).await;

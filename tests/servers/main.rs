@@ -1,13 +1,16 @@
 //! `make test-servers`: ensembles, other ZooKeeper versions, and optional parts of the server such as the AdminServer.
 
+mod addresses;
 mod campaign;
 mod disconnected_consumer;
 mod fallback;
 mod health;
 mod kerberos;
+mod load;
 mod members;
 mod outages;
 mod read_only;
 mod sessions;
+mod sickness;
 mod versions;
 mod writes;

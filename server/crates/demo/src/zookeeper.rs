@@ -30,6 +30,8 @@ pub struct Options {
     pub heap_mib: u32,
     /// More flags for Java. They override the default ones.
     pub java: Vec<String>,
+    /// More environment variables for Java.
+    pub environment: Vec<(String, OsString)>,
     /// Session timeouts are between 2 and 20 ticks.
     pub tick_ms: u32,
     /// The id in an ensemble, whose `server.N=` lines go in `extra`.
@@ -48,6 +50,7 @@ impl Default for Options {
             admin_port: None,
             heap_mib: 256,
             java: Vec::new(),
+            environment: Vec::new(),
             tick_ms: 1_000,
             my_id: None,
             extra: Vec::new(),
@@ -186,6 +189,11 @@ impl PrivateZooKeeper {
     /// Contains the data, `zoo.cfg` and `zookeeper.log`.
     pub fn directory(&self) -> &Path {
         self.directory.path()
+    }
+
+    /// `None` while the server is stopped.
+    pub fn pid(&mut self) -> Option<u32> {
+        Some(self.child.as_mut()?.process().id())
     }
 
     /// The end of the log.
@@ -329,6 +337,7 @@ impl PrivateZooKeeper {
                 "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
             ])
             .args(&self.options.java)
+            .envs(self.options.environment.iter().cloned())
             .arg(format!(
                 "-Dzookeeper.log.dir={}",
                 self.directory().display()

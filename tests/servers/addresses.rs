@@ -1,0 +1,157 @@
+//! Each server is counted once, and servers that are not one ensemble are reported.
+
+use futures::future::join_all;
+use harness::ensemble::{Ensemble, Topology};
+use harness::proxy::Proxy;
+use harness::service::unused_port;
+use harness::zookeeper::{self, Options, PrivateZooKeeper};
+use tokio::net::{TcpListener, TcpStream};
+use zooscope_protocol::FindingCode;
+use zooscope_protocol::ensemble::{BlindSpot, Ensemble as Report};
+
+use crate::health::{ONLY_SRVR, start_console};
+use crate::sickness::{
+    NO_ADMIN, add_settings, options, wait_for, wait_for_health, wait_for_problem,
+};
+
+/// Sends each connection to the next server, until the test ends. Returns its address.
+async fn load_balancer(servers: &[PrivateZooKeeper]) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let targets: Vec<String> = servers.iter().map(PrivateZooKeeper::connect).collect();
+
+    tokio::spawn(async move {
+        for target in targets.into_iter().cycle() {
+            let (mut client, _) = listener.accept().await.unwrap();
+            tokio::spawn(async move {
+                tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(target).await?)
+                    .await
+            });
+        }
+    });
+    address
+}
+
+fn has_summary(text: &str) -> impl Fn(&Report) -> bool {
+    move |report| report.summary().ends_with(text)
+}
+
+#[tokio::test]
+async fn standalone_servers_are_reported_until_they_join() {
+    let start = |id| {
+        zookeeper::start(Options {
+            my_id: Some(id),
+            ..options(&[ONLY_SRVR])
+        })
+    };
+    let mut servers = join_all([1, 2].map(start)).await;
+    let [first, second] = [0, 1].map(|index| servers[index].connect());
+
+    let tunnel = Proxy::start(&first).await;
+    let twin = start_console(&format!("{first},{}", tunnel.connect()), NO_ADMIN).await;
+    let report = wait_for_health(&twin).await;
+    assert_eq!(
+        (report.servers.len(), &report.servers[0].aliases),
+        (1, &vec![tunnel.connect()])
+    );
+
+    let balanced = start_console(&load_balancer(&servers).await, NO_ADMIN).await;
+    wait_for_problem(&balanced, FindingCode::SeparateServers).await;
+    drop((twin, balanced));
+
+    let console = start_console(&format!("{first},{second}"), NO_ADMIN).await;
+    let sentence = wait_for_problem(&console, FindingCode::SeparateServers).await;
+    assert!(
+        sentence.contains(&format!("standalone: {first}, {second}")),
+        "{sentence}"
+    );
+
+    let members = [1, 2].map(|id| {
+        format!(
+            "server.{id}=127.0.0.1:{}:{}\n",
+            unused_port(),
+            unused_port()
+        )
+    });
+    for server in &servers {
+        add_settings(server, &members.concat());
+    }
+    servers[1].kill9();
+    std::fs::remove_dir_all(servers[1].directory().join("data/version-2")).unwrap();
+
+    for restart in join_all(servers.iter_mut().map(PrivateZooKeeper::restart)).await {
+        restart.unwrap();
+    }
+    assert_eq!(wait_for_health(&console).await.servers.len(), 2);
+}
+
+#[tokio::test]
+async fn forwarded_servers_count_once_with_srvr_alone() {
+    let topology = Topology {
+        lists_client_ports: true,
+        ..Topology::default()
+    };
+    let mut ensemble = Ensemble::start_with(options(&[ONLY_SRVR]), topology).await;
+    let [follower, _] = ensemble.followers().await;
+    let tunnels = join_all(
+        ensemble
+            .servers
+            .iter()
+            .map(async |server| Proxy::start(&server.connect()).await),
+    )
+    .await;
+    let forwarded = tunnels
+        .iter()
+        .map(Proxy::connect)
+        .collect::<Vec<_>>()
+        .join(",");
+
+    // From outside, the addresses in /zookeeper/config cannot be reached.
+    let outside = format!("{NO_ADMIN}\nlearn_addresses = false");
+    let consoles = [
+        start_console(&forwarded, &outside).await,
+        start_console(&forwarded, NO_ADMIN).await,
+        start_console(&load_balancer(&ensemble.servers).await, NO_ADMIN).await,
+    ];
+    let one_tunnel = start_console(&tunnels[0].connect(), &outside).await;
+    let only_balancer = start_console(&load_balancer(&ensemble.servers).await, &outside).await;
+
+    for console in &consoles {
+        wait_for(
+            console,
+            "all serve",
+            has_summary("healthy: 3 of 3 servers serving"),
+        )
+        .await;
+    }
+    wait_for(
+        &one_tunnel,
+        "two are unknown",
+        has_summary("1 of 3 servers serving, 2 unknown"),
+    )
+    .await;
+    wait_for(&only_balancer, "the load balancer is named", |report| {
+        report.servers.len() == 3 && report.servers[0].blind_spot == Some(BlindSpot::LoadBalanced)
+    })
+    .await;
+
+    ensemble.kill(follower);
+    for console in &consoles {
+        wait_for(
+            console,
+            "one is out",
+            has_summary("degraded: 2 of 3 servers serving"),
+        )
+        .await;
+    }
+
+    ensemble.restart(follower).await;
+    for console in &consoles {
+        wait_for(
+            console,
+            "all serve again",
+            has_summary("healthy: 3 of 3 servers serving"),
+        )
+        .await;
+    }
+}

@@ -1,0 +1,256 @@
+//! The load of the servers: who causes it, its past, and that load alone is no problem.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::StreamExt as _;
+use futures::future::join_all;
+use harness::ensemble::Ensemble;
+use harness::wait::env_seconds;
+use harness::zookeeper::{self, EPHEMERAL, Options, silent_session};
+use harness::{Console, eventually};
+use tokio::task::JoinSet;
+use zookeeper_client::Client;
+use zooscope_protocol::FindingCode;
+use zooscope_protocol::ensemble::{ClientHosts, Ensemble as Report, LoadHistory, Metric};
+use zooscope_protocol::history::IncidentPage;
+
+use crate::health::{ONLY_SRVR, REPORT, start_console};
+use crate::sessions::{admin_url, wait_for_admin_server};
+use crate::sickness::{LIMIT, LONG_SESSION, NO_ADMIN, options, wait_for, wait_for_health};
+
+const CLIENTS: &str = "/clusters/test/ensemble/clients";
+
+#[tokio::test]
+async fn clients_are_summed_up_by_host() {
+    let run = async |settings: &[&str], uses_admin: bool| {
+        let server = zookeeper::start(Options {
+            admin_server: true,
+            ..options(settings)
+        })
+        .await;
+        wait_for_admin_server(&server).await;
+        let connect = server.connect();
+        let _idle =
+            join_all((0..5).map(|_| silent_session(&connect, "127.0.0.7", LONG_SESSION))).await;
+
+        let client = zookeeper::client(&connect).await;
+        let _watches = join_all((0..300).map(async |number| {
+            client
+                .check_and_watch_stat(&format!("/{number}"))
+                .await
+                .unwrap()
+        }))
+        .await;
+        let _child_watch = client.list_and_watch_children("/zookeeper").await.unwrap();
+
+        let admin = if uses_admin {
+            format!("admin = '{}'", admin_url(&server))
+        } else {
+            NO_ADMIN.to_owned()
+        };
+        let console = start_console(&connect, &admin).await;
+        let clients = eventually("the reads are attributed", LIMIT, async || {
+            join_all((0..50).map(|_| client.get_data("/"))).await;
+            let clients: ClientHosts = console.get_json(&format!("{CLIENTS}?sort=requests")).await;
+            match clients.hosts.first() {
+                Some(host) if host.requests_per_second > Some(20) => Ok(clients),
+                _ => Err(clients),
+            }
+        })
+        .await;
+
+        let [busy, idle] = &clients.hosts[..] else {
+            panic!("{clients:?}")
+        };
+        assert_eq!(
+            (
+                busy.host.as_str(),
+                busy.sessions,
+                busy.has_console,
+                busy.watches
+            ),
+            ("127.0.0.1", 2, true, None)
+        );
+        assert_eq!(
+            (idle.host.as_str(), idle.sessions, idle.requests_per_second),
+            ("127.0.0.7", 5, Some(0))
+        );
+        assert_eq!(idle.share_of_limit(), "5 of 60");
+
+        // One more watch is that of the mirror.
+        let url = format!("{CLIENTS}?watches=true&sort=watches");
+        let counted = console
+            .wait_for_json(&url, |clients: &ClientHosts| clients.watches_at.is_some())
+            .await;
+        let watches: Vec<_> = counted.hosts.iter().map(|host| host.watches).collect();
+        assert_eq!(
+            (watches, counted.unlisted_watches),
+            (vec![Some(301), Some(0)], Some(1))
+        );
+        assert_eq!(
+            console.get_json::<ClientHosts>(&url).await.watches_at,
+            counted.watches_at
+        );
+
+        if uses_admin {
+            let blind = start_console(&connect, NO_ADMIN).await;
+            let clients = blind
+                .wait_for_json(CLIENTS, |clients: &ClientHosts| {
+                    clients.whitelist().is_some()
+                })
+                .await;
+            assert_eq!(clients.summary(), None);
+        }
+    };
+
+    tokio::join!(
+        run(&["maxClientCnxns=60"], false),
+        run(&["maxClientCnxns=60", ONLY_SRVR], true)
+    );
+}
+
+#[tokio::test]
+async fn past_of_the_servers_survives_a_restart() {
+    let mut server = zookeeper::start(options(&[])).await;
+    let mut console = start_console(&server.connect(), NO_ADMIN).await;
+    let has_latency = |report: &Report| {
+        report
+            .servers
+            .iter()
+            .any(|server| server.latency_us.is_some())
+    };
+    let before = wait_for(&console, "the latency is known", has_latency).await;
+
+    server.kill9();
+    console.stop().await;
+    console.restart().await;
+
+    let past: Report = console
+        .get_json(&format!("{REPORT}?at={}", before.at.unwrap().0))
+        .await;
+    assert_eq!(
+        (past.health, past.servers[0].znodes),
+        (before.health, before.servers[0].znodes)
+    );
+    assert!(
+        console
+            .get(&format!("{REPORT}?at=1000"))
+            .await
+            .result::<Report>()
+            .is_err()
+    );
+
+    let history: LoadHistory = console.get_json("/clusters/test/history/ensemble").await;
+    let recorded: Vec<Metric> = history.series.iter().map(|series| series.metric).collect();
+    for metric in [
+        Metric::LatencyUs,
+        Metric::RequestsPerSecond,
+        Metric::Connections,
+        Metric::Watches,
+        Metric::Znodes,
+        Metric::DiskBytes,
+    ] {
+        assert!(recorded.contains(&metric), "{metric}");
+    }
+}
+
+/// Creates, reads and deletes ephemeral znodes, with many requests in flight.
+async fn work(connect: String, directory: String, in_flight: usize, requests: Arc<AtomicU64>) {
+    let client = Client::connector()
+        .with_session_timeout(Duration::from_secs(30))
+        .connect(&connect)
+        .await
+        .unwrap();
+    zookeeper::put(&client, &directory, b"").await;
+
+    let paths =
+        futures::stream::iter(0_u64..).map(|number| format!("{directory}/{}", number % 500));
+    let cycle = |path: String| {
+        let (client, requests) = (&client, &requests);
+        async move {
+            let results = [
+                client.create(&path, &[0; 100], &EPHEMERAL).await.is_ok(),
+                client.get_data(&path).await.is_ok(),
+                client.delete(&path, None).await.is_ok(),
+            ];
+            requests.fetch_add(results.map(u64::from).iter().sum(), Ordering::Relaxed);
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    paths.for_each_concurrent(in_flight, cycle).await;
+}
+
+async fn incidents(console: &Console) -> Vec<(FindingCode, String)> {
+    let page: IncidentPage = console.get_json("/clusters/test/incidents").await;
+    page.items
+        .iter()
+        .map(|incident| {
+            (
+                incident.finding.code(),
+                incident.finding.statement.to_string(),
+            )
+        })
+        .collect()
+}
+
+/// `make soak` runs it for ten minutes, with more requests than the servers can take. ZooKeeper 3.9.3 lacks the fault of unlisted znodes.
+#[tokio::test(flavor = "multi_thread")]
+async fn load_and_a_rolling_restart_raise_no_false_alarm() {
+    let length = env_seconds("ZOOSCOPE_LOAD_SECONDS", 6);
+    let in_flight = harness::wait::env_count("ZOOSCOPE_LOAD_IN_FLIGHT", 1) as usize;
+
+    let options = Options {
+        home: zookeeper::version("3.9.3").home,
+        heap_mib: 256,
+        tick_ms: 2_000,
+        ..options(&["maxClientCnxns=60", "forceSync=yes"])
+    };
+    let mut ensemble = Ensemble::start(options).await;
+    let console = start_console(&ensemble.connect(), NO_ADMIN).await;
+    wait_for_health(&console).await;
+
+    let requests = Arc::default();
+    let worker = |number| {
+        work(
+            ensemble.connect(),
+            format!("/load-{number}"),
+            in_flight,
+            Arc::clone(&requests),
+        )
+    };
+    let _workers: JoinSet<()> = (0..12).map(worker).collect();
+
+    let start = Instant::now();
+    while start.elapsed() < length {
+        // This makes the console compare `dump` with its tree.
+        console.get("/clusters/test/sources").await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+    let done = requests.load(Ordering::Relaxed);
+    println!(
+        "{} requests a second for {length:?}",
+        done / length.as_secs()
+    );
+    assert!(done > 0);
+    assert_eq!(incidents(&console).await, []);
+
+    let leader = ensemble.leader().await;
+    for index in ensemble.followers().await.into_iter().chain([leader]) {
+        ensemble.servers[index].stop().await;
+        ensemble.restart(index).await;
+
+        let stale = console.get_json::<Report>(REPORT).await.at;
+        wait_for(&console, "there is another round", |report| {
+            report.at > stale
+        })
+        .await;
+        wait_for_health(&console).await;
+    }
+
+    let mut found = incidents(&console).await;
+    println!("{found:#?}");
+    found.retain(|(code, _)| *code != FindingCode::ServerUnavailable);
+    assert_eq!(found, []);
+}
