@@ -90,7 +90,8 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
 
     open_screen(&browser, &console, "ensemble").await;
     browser.wait_for_text(HEALTH, "healthy").await;
-    let healthy_at = browser.script("return Date.now()").await;
+    let healthy_at = browser.script("return new Date().toISOString()").await;
+    let healthy_at = healthy_at.as_str().unwrap();
 
     browser.click_selector("[data-testid=count-watches]").await;
     browser

@@ -128,18 +128,19 @@ async fn past_of_the_servers_survives_a_restart() {
     console.restart().await;
 
     let past: Report = console
-        .get_json(&format!("{REPORT}?at={}", before.at.unwrap().0))
+        .get_json(&format!("{REPORT}?at={}", before.at.unwrap()))
         .await;
     assert_eq!(
         (past.health, past.servers[0].znodes),
         (before.health, before.servers[0].znodes)
     );
+    let too_early = console
+        .get(&format!("{REPORT}?at=2020-01-01T00:00:00Z"))
+        .await;
     assert!(
-        console
-            .get(&format!("{REPORT}?at=1000"))
-            .await
-            .result::<Report>()
-            .is_err()
+        too_early.text.contains("before_history"),
+        "{}",
+        too_early.text
     );
 
     let history: LoadHistory = console.get_json("/clusters/test/history/ensemble").await;

@@ -231,7 +231,7 @@ async fn slow_writes_are_reported_and_marked() {
             .find(|mark| mark.kind == MarkKind::SlowWrites)
             .unwrap();
         let past: Report = console
-            .get_json(&format!("{REPORT}?at={}", mark.until.0))
+            .get_json(&format!("{REPORT}?at={}", mark.until))
             .await;
         assert_eq!(
             check(&past, CheckTopic::WriteSpeed).unwrap().result,
@@ -399,6 +399,8 @@ async fn unlisted_holder_is_found_and_a_private_one_is_not() {
         contend(&client, "/private", &EPHEMERAL_SEQUENTIAL).await;
         private::tighten(&client, "/private").await;
         let console = start_console(&server.connect(), NO_ADMIN).await;
+
+        assert_never_found(&console, FindingCode::UnlistedZnode).await;
 
         let snapshot_start = client.set_data("/", b"", None).await.unwrap().mzxid;
         client.delete(LOCK, None).await.unwrap();

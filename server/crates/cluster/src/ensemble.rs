@@ -193,9 +193,15 @@ impl EnsembleWatcher {
     }
 
     /// The recorder requests `dump` once a minute. After a reconnect it is requested at once, because a restart causes this fault.
+    /// An operator who opens the page does not wait for the first minute either.
     async fn watch_listings(&self, mirror: &Mirror, demand: &Demand) {
         let mut unlisted = UnlistedZnodes::new();
-        let mut last_session = None;
+        mirror
+            .wait_for(INTERVAL, |revision| {
+                revision.info.status == ClusterStatus::Live
+            })
+            .await;
+        let mut last_session = mirror.session().map(|session| session.id());
 
         loop {
             sleep(INTERVAL).await;
@@ -218,6 +224,11 @@ impl EnsembleWatcher {
                 .is_some_and(|last| last != session.id())
             {
                 unlisted.interrupt();
+                demand.request_sessions();
+            }
+
+            let is_shown = self.0.lock().hosts_requested_at.is_some();
+            if is_shown && unlisted.findings() == Err(CheckGap::Pending) {
                 demand.request_sessions();
             }
 
