@@ -3,8 +3,10 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use harness::api::Reply;
+use harness::api::{Reply, confirmation};
 use harness::console::NO_ZOOKEEPER;
+use harness::private::contend;
+use harness::proxy::Proxy;
 use harness::queue_fixture::{create_items, requeue_action};
 use harness::stream::StreamClient;
 use harness::tls_server::CertificateAuthority;
@@ -15,7 +17,7 @@ use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope::actions::digest_id;
 use zooscope_protocol::api::ClusterBody;
 use zooscope_protocol::connection_test::{ConnectCause, ConnectionCheck, ConnectionTest};
-use zooscope_protocol::{ClusterStatus, Content, Outcome, RefusalCode, View};
+use zooscope_protocol::{Action, ClusterStatus, Content, Outcome, RefusalCode, View};
 
 use crate::zookeeper_auth::{MIRROR_PASSWORD, certificate_server, sasl_server};
 use crate::zookeeper_errors::start_other_server;
@@ -507,4 +509,40 @@ async fn reload_applies_clusters_and_streams_follow() {
         if open.len() == 1 { Ok(()) } else { Err(open) }
     })
     .await;
+}
+
+#[tokio::test]
+async fn open_action_is_not_resolved_in_another_tree() {
+    let server = zookeeper::start(options()).await;
+    let proxy = Proxy::start(&server.connect()).await;
+    let client = zookeeper::client(&server.connect()).await;
+    zookeeper::put(&client, "/other", b"").await;
+    zookeeper::put(&client, "/lock", b"").await;
+    contend(&client, "/lock", &zookeeper::EPHEMERAL_SEQUENTIAL).await;
+
+    let mut console = Console::start_configured(&table("test", &proxy.connect())).await;
+    console.wait_until_live(TIMEOUT).await;
+    let holder = console.wait_for_holder("/lock").await;
+    let plan = console
+        .wait_for_plan(&Action::Release((&holder).into()))
+        .await;
+
+    console.arm_failpoint("committed", 1);
+    let body = confirmation(&plan.confirm.expected, "interrupted");
+    tokio::spawn(console.execution_request(&plan.digest, &body).send());
+    console.wait_for_failpoint().await;
+    console.kill();
+    console.disarm_failpoint();
+    proxy.cut();
+    console.restart().await;
+
+    let is_given_up = |audit: &Value| audit.to_string().contains("outcome_unknowable");
+    console.reload_config(&table("test", &format!("{}/other", server.connect())));
+    console.wait_for_json("/audit", is_given_up).await;
+
+    console.kill();
+    console.restart().await;
+    console.wait_until_live(TIMEOUT).await;
+    assert!(is_given_up(&console.get_json("/audit").await));
+    assert!(client.list_children("/other").await.unwrap().is_empty());
 }

@@ -506,12 +506,29 @@ impl OpenAction {
             // If the server stops, it continues after the next start.
             if let Some(verdict) = app
                 .stop
-                .run_until_cancelled(self.resolve(&cluster.config))
+                .run_until_cancelled(self.resolve_in_same_tree(&app, &cluster.config))
                 .await
             {
                 record_verdict(&app, &cluster, &self.entry, self.plan.as_ref(), &verdict).await;
             }
         });
+    }
+
+    /// Follows changes of the cluster's settings. It gives up if the name stands for no tree or for another, where the marker is missing.
+    async fn resolve_in_same_tree(&self, app: &App, original: &Cluster) -> Verdict {
+        let mut changes = app.clusters.subscribe();
+        let is_same_tree = |cluster: &MirroredCluster| {
+            let connect = &cluster.config.action_access.connect;
+            connect.names_same_tree(&original.action_access.connect)
+        };
+
+        while let Some(cluster) = app.cluster(&original.name).filter(is_same_tree) {
+            tokio::select! {
+                verdict = self.resolve(&cluster.config), if !cluster.config.read_only => return verdict,
+                _ = changes.changed() => {}
+            }
+        }
+        Err(Failure::Undecidable)
     }
 
     /// Retries until ZooKeeper answers.
@@ -651,10 +668,6 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
             );
             continue;
         };
-
-        if cluster.config.read_only {
-            continue;
-        }
 
         let plan = recorded_plan(&intent);
 
