@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use tokio_util::task::TaskTracker;
-use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services, set_recording_aside};
+use zooscope_cluster::{
+    Cluster, Files, OpenFilesError, Options, Services, label_recording, select_recording,
+    set_recording_aside,
+};
 use zooscope_protocol::Refusal;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 
@@ -159,6 +162,13 @@ impl RunningClusters {
 
     async fn start(&mut self, config: &config::Cluster) -> Result<(), StartError> {
         let app = &self.app;
+        let connect = &config.mirror_access.connect;
+        if let Err(error) =
+            select_recording(&app.config.data_dir, &config.name, connect, clock::now())
+        {
+            tracing::error!(cluster = config.name, %error, "cannot select the recording, so it may show another ensemble");
+        }
+
         let services = Services {
             tasks: TaskTracker::new(),
             stop: self.services.stop.child_token(),
@@ -210,6 +220,9 @@ impl RunningClusters {
         self.app.authorizer.remove_cluster(&config.name);
 
         let connect = &config.mirror_access.connect;
+        if let Err(error) = label_recording(&self.app.config.data_dir, &config.name, connect) {
+            tracing::error!(cluster = config.name, %error, "cannot note the address of the recording");
+        }
         if successor.is_some_and(|next| next.mirror_access.connect.names_same_tree(connect)) {
             return;
         }

@@ -1,7 +1,5 @@
 //! Starts the parts for one ensemble and connects them.
 
-use std::io;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -228,20 +226,5 @@ impl Cluster {
         let oldest = self.mirror.clock().ago(servers::POLL_INTERVAL);
         let is_fresh = |revision: &Revision| reported_at(&revision.session_report) >= Some(oldest);
         self.mirror.wait_for(SESSION_INFO_TIMEOUT, is_fresh).await;
-    }
-}
-
-/// Renames the recording of a stopped cluster to `NAME~TIME`, so that another tree under its name starts without a past.
-///
-/// # Errors
-/// If the folder exists and cannot be renamed.
-pub fn set_recording_aside(data_dir: &Path, name: &str, now: Timestamp) -> io::Result<()> {
-    let history = data_dir.join("history");
-    match std::fs::rename(
-        history.join(name),
-        history.join(format!("{name}~{}", now.0)),
-    ) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result,
     }
 }

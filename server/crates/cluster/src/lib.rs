@@ -9,11 +9,12 @@ mod mirror;
 mod options;
 mod problems;
 mod recorder;
+mod recording_folders;
 mod replay_recorder;
 mod servers;
 pub mod zookeeper;
 
-pub use cluster::{Cluster, Services, set_recording_aside};
+pub use cluster::{Cluster, Services};
 pub use connection_test::test_connection;
 pub use demand::Demand;
 pub use ensemble::{EnsembleWatcher, HardQuota, hard_quotas};
@@ -26,4 +27,5 @@ pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
 };
 pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, Recorder};
+pub use recording_folders::{label_recording, select_recording, set_recording_aside};
 pub use servers::{QueryCounts, WATCHES_INTERVAL};
