@@ -287,14 +287,19 @@ impl ClusterManager {
         self.check_editing(&state.known)?;
 
         let mut known = state.known.clone();
+        let mut kept_default = None;
         let (detail, name) = match edit {
             Edit::Add(form) => {
                 // The first saved cluster replaces the default one, which may be in use.
                 if let Some(default) = state.running.working_default() {
-                    known.add(ClusterForm {
-                        settings: public_settings(default),
-                        ..ClusterForm::default()
-                    })?;
+                    kept_default = Some(
+                        known
+                            .add(ClusterForm {
+                                settings: public_settings(default),
+                                ..ClusterForm::default()
+                            })?
+                            .audited(),
+                    );
                 }
 
                 let added = known.add(form)?;
@@ -328,12 +333,20 @@ impl ClusterManager {
         };
 
         let log = &self.app.audit;
-        let event = log
-            .record_event_intent(principal, AuditKind::Cluster, detail)
-            .await?;
+        let default_detail = kept_default.map(|cluster| AuditDetail::ClusterAdded { cluster });
+        let mut events = Vec::new();
+        for detail in default_detail.into_iter().chain([detail]) {
+            events.push(
+                log.record_event_intent(principal, AuditKind::Cluster, detail)
+                    .await?,
+            );
+        }
+
         let result = self.save(&mut state, known, &name).await;
-        log.record_event_outcome(event, result.as_ref().err().map(audit::failure))
-            .await;
+        for event in events {
+            log.record_event_outcome(event, result.as_ref().err().map(audit::failure))
+                .await;
+        }
         result
     }
 

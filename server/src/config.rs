@@ -286,7 +286,8 @@ impl Config {
     pub fn check_cluster_editing(&self) -> Result<(), ClusterRefusal> {
         let has_rules = !(self.policy.rules.is_empty()
             && self.policy.masks.is_empty()
-            && self.audit.masks.is_empty());
+            && self.audit.masks.is_empty()
+            && self.clusters.iter().all(|cluster| !cluster.read_only));
 
         match self.edit_clusters {
             Some(false) => Err(ClusterRefusal::EditingSwitchedOff),

@@ -13,9 +13,11 @@ const ERROR: &str = "[data-testid=cluster-error]";
 const RESULT: &str = "[data-testid=test-result]";
 const VERDICT: &str = "[data-testid=test-verdict]";
 
-/// Needs a machine without a ZooKeeper at the default address.
 #[tokio::test]
 async fn one_form_leads_from_first_start_to_protected_tree() {
+    let is_taken = std::net::TcpStream::connect("127.0.0.1:2181").is_ok();
+    assert!(!is_taken, "this test needs port 2181 to be free");
+
     let zookeeper = ProtectedZooKeeper::start().await;
     let console = Console::start_with_client(Vec::new(), "", HTTP.clone()).await;
     console.wait_for_log("cannot connect to ZooKeeper", 1).await;

@@ -128,6 +128,15 @@ fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() 
 }
 
 fn address_fields(draft: Draft) -> AnyView {
+    // The saved consent to an unencrypted password was given for the saved address.
+    if !draft.is_new() {
+        Effect::watch(
+            move || draft.address.get(),
+            move |_, _, _| draft.allows_unencrypted.set(false),
+            false,
+        );
+    }
+
     let name = draft.is_new().then(|| {
         let hint = Signal::derive(move || draft.default_name());
         text_field("Name", "cluster-name", draft.name, hint)
