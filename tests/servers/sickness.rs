@@ -99,6 +99,15 @@ pub(crate) async fn assert_never_found(console: &Console, code: FindingCode) {
     }
 }
 
+fn has_sentence(text: &str) -> impl Fn(&Report) -> bool {
+    move |report| {
+        report
+            .findings
+            .iter()
+            .any(|finding| finding.statement.to_string().contains(text))
+    }
+}
+
 fn check(report: &Report, topic: CheckTopic) -> Option<&HealthCheck> {
     report.checks.iter().find(|check| check.topic == topic)
 }
@@ -176,12 +185,11 @@ async fn host_at_its_limit_is_named() {
         (sessions.len() >= 9).then_some(()).ok_or(sessions.len())
     })
     .await;
-    wait_for(&console, "the console's host is named", |report| {
-        report
-            .findings
-            .iter()
-            .any(|finding| finding.statement.to_string().contains("console's host"))
-    })
+    wait_for(
+        &console,
+        "the console's host is named",
+        has_sentence("console's host"),
+    )
     .await;
 
     sessions.clear();
@@ -198,7 +206,7 @@ async fn slow_writes_are_reported_and_marked() {
         .status();
     assert!(compiler.unwrap().success());
 
-    let run = async |settings: &[&str], cause: &str, gap: Option<CheckGap>| {
+    let run = async |disk: &str, settings: &[&str], cause: &str, gap: Option<CheckGap>| {
         let environment = vec![("LD_PRELOAD".to_owned(), library.clone().into())];
         let server = zookeeper::start(Options {
             environment,
@@ -213,10 +221,10 @@ async fn slow_writes_are_reported_and_marked() {
         let console = start_console(&server.connect(), NO_ADMIN).await;
         assert_never_found(&console, FindingCode::SlowWrites).await;
 
-        let switch = server.directory().join("slow-disk");
+        let switch = server.directory().join(disk);
         std::fs::write(&switch, "").unwrap();
-        let sentence = wait_for_problem(&console, FindingCode::SlowWrites).await;
-        assert!(sentence.contains(cause), "{sentence}");
+        wait_for_problem(&console, FindingCode::SlowWrites).await;
+        wait_for(&console, cause, has_sentence(cause)).await;
 
         std::fs::remove_file(&switch).unwrap();
         let report = wait_for_health(&console).await;
@@ -240,8 +248,15 @@ async fn slow_writes_are_reported_and_marked() {
     };
 
     tokio::join!(
-        run(&["forceSync=yes"], "syncing the log", None),
+        run("slow-disk", &["forceSync=yes"], "syncing the log", None),
         run(
+            "slower-disk",
+            &["forceSync=yes"],
+            "requests have waited",
+            None
+        ),
+        run(
+            "slow-disk",
             &["forceSync=yes", ONLY_SRVR],
             "requests have waited",
             Some(CheckGap::NeedsMntr)
@@ -266,13 +281,7 @@ async fn expired_sessions_are_lost_and_closed_ones_are_not() {
 
     let _silent = open_sessions(&server, "127.0.0.7", 30, Duration::from_secs(3)).await;
     wait_for_problem(&console, FindingCode::SessionsLost).await;
-    wait_for(&console, "all are counted", |report| {
-        report
-            .findings
-            .iter()
-            .any(|finding| finding.statement.to_string().starts_with("30 sessions"))
-    })
-    .await;
+    wait_for(&console, "all are counted", has_sentence("30 sessions")).await;
 }
 
 #[tokio::test]
@@ -349,8 +358,9 @@ async fn logs_that_only_grow_are_reported_until_a_purge() {
 
     add_settings(&server, "autopurge.purgeInterval=1");
     server.restart().await.unwrap();
-    let report = wait_for_health(&console).await;
-    assert!(report.servers[0].disk_low.unwrap().is_purge);
+    let is_purged = |report: &Report| report.servers[0].disk_low.is_some_and(|low| low.is_purge);
+    wait_for(&console, "the purge is noticed", is_purged).await;
+    wait_for_health(&console).await;
 }
 
 /// They apply after a restart.

@@ -162,6 +162,7 @@ impl EnsembleWatcher {
                 members: sampler.members(),
                 own: own_session(mirror),
                 unresponsive: unresponsive_server(mirror),
+                is_disconnected: is_disconnected(mirror),
                 query_count: sampler.query_count(),
                 quotas,
                 unlisted: unlisted.unwrap_or(Err(CheckGap::Pending)),
@@ -275,6 +276,19 @@ fn working_session(mirror: &Mirror) -> Option<SessionHandle> {
     let status = mirror.current().info.status;
     let is_served = matches!(status, ClusterStatus::Live | ClusterStatus::Scanning);
     mirror.session().filter(|_| is_served)
+}
+
+fn is_disconnected(mirror: &Mirror) -> bool {
+    let error = mirror
+        .current()
+        .info
+        .error
+        .as_ref()
+        .map(|error| error.code());
+    matches!(
+        error,
+        Some(MirrorErrorCode::ConnectFailed | MirrorErrorCode::SessionFailed)
+    )
 }
 
 fn unresponsive_server(mirror: &Mirror) -> Option<String> {

@@ -21,6 +21,8 @@ pub(super) struct Round {
     pub(super) own: Option<OwnSession>,
     /// The address of the mirror's server, while that leaves its `sync` unanswered.
     pub(super) unresponsive: Option<String>,
+    /// Whether the mirror has lost its session, or gets none.
+    pub(super) is_disconnected: bool,
     /// The number of queries in all rounds.
     pub(super) query_count: u64,
     pub(super) quotas: Vec<Finding>,

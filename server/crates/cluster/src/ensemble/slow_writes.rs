@@ -18,6 +18,7 @@ const MIN_SLOW_ROUNDS: u32 = 3;
 const MIN_FAST_ROUNDS: u32 = 2;
 /// A server that nothing is written to cannot show that it is fast again.
 const MAX_EVIDENCE_AGE: Duration = Duration::from_secs(20);
+const FORGET_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(super) struct SlowWrites {
@@ -54,11 +55,13 @@ impl SlowWrites {
             // Without its leader a follower cannot answer either, and other findings say that.
             let has_leader = server.role == ServerRole::Standalone
                 || round.leader().is_some() && server.lag_ms < Some(SLOW_MS);
-            let is_awaited = has_leader
-                && round
-                    .unresponsive
-                    .as_ref()
-                    .is_some_and(|own| sample.has_address(own));
+            let awaits_sync = round
+                .unresponsive
+                .as_ref()
+                .is_some_and(|own| sample.has_address(own));
+            // A new session is a write too, so a disk that hangs keeps the console out.
+            let awaits_session = round.is_disconnected && earlier.zxid == later.zxid;
+            let is_awaited = has_leader && (awaits_sync || awaits_session);
 
             record(
                 &mut self.disks,
@@ -75,7 +78,10 @@ impl SlowWrites {
         }
 
         for periods in [&mut self.disks, &mut self.requests] {
-            periods.retain(|name, _| servers.iter().any(|server| server.name == *name));
+            periods.retain(|name, period| {
+                let age = round.now.instant.duration_since(period.last_slow.instant);
+                age < FORGET_AFTER && servers.iter().any(|server| server.name == *name)
+            });
         }
 
         let start = self

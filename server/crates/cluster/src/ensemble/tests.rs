@@ -72,6 +72,7 @@ impl Servers {
             quotas: Vec::new(),
             are_distinct: true,
             unresponsive: None,
+            is_disconnected: false,
             unlisted: Ok(Vec::new()),
         };
 
