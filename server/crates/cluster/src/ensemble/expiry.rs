@@ -24,6 +24,8 @@ pub(super) struct SessionExpiry {
     /// The oldest first.
     rounds: VecDeque<RoundCounts>,
     loss: Option<Loss>,
+    /// The mean for one window before the console started. It is the usual rate until there are earlier rounds.
+    usual_at_start: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -43,6 +45,8 @@ struct Loss {
 impl SessionExpiry {
     pub(super) fn observe(&mut self, round: &Round) {
         let now = round.now.instant;
+        self.usual_at_start = self.usual_at_start.or_else(|| lifetime_mean(round));
+
         let expired = self.newly_expired(round);
         let global = round
             .statistics()
@@ -104,7 +108,7 @@ impl SessionExpiry {
         let usual = sum(&earlier)
             .saturating_mul(recent.len() as u64)
             .checked_div(earlier.len() as u64);
-        let is_unusual = count / 3 >= usual.unwrap_or_default();
+        let is_unusual = count / 3 >= usual.or(self.usual_at_start).unwrap_or_default();
 
         let since = recent.iter().find(|counts| counts.expired > 0)?.at.time;
         (is_many && is_unusual).then_some(Loss {
@@ -118,4 +122,14 @@ impl SessionExpiry {
         let Loss { since, count, .. } = *self.loss.as_ref()?;
         Some(FindingFact::SessionsLost { since, count })
     }
+}
+
+fn lifetime_mean(round: &Round) -> Option<u64> {
+    let means = round.statistics().filter_map(|(_, found)| {
+        let scaled = found
+            .expired_sessions?
+            .saturating_mul(WINDOW.as_secs() * 1_000);
+        scaled.checked_div(found.uptime_ms?)
+    });
+    means.max()
 }

@@ -304,12 +304,12 @@ fn one_pause_is_no_slow_disk() {
 
 #[test]
 fn steady_expiry_is_no_mass_loss() {
-    let counts = (0..100).map(|round| round * 2).chain([300; 31]);
+    let counts = (0..100).map(|round| 1_000 + round * 2).chain([1_300; 31]);
     let rounds = codes_by_round(counts.map(|count| {
-        format!("{LEADER}\nzk_global_sessions\t100\nzk_stale_sessions_expired\t{count}")
+        format!("{LEADER}\nzk_uptime\t1000000\nzk_global_sessions\t100\nzk_stale_sessions_expired\t{count}")
     }));
 
-    assert_eq!(rounds[50..100].concat(), []);
+    assert_eq!(rounds[..100].concat(), []);
     assert_eq!(rounds[100], [FindingCode::SessionsLost]);
     assert_eq!(rounds[130], []);
 }
