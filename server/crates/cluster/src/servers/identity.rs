@@ -43,9 +43,9 @@ pub(super) async fn compare(
         });
     }
 
-    for _ in 0..PASSES {
+    for pass in 0..PASSES {
         for ((server, _), trace) in addresses.iter_mut().zip(&mut traces) {
-            let answer = server.basic_statistics().await.ok();
+            let answer = server.basic_statistics(pass).await.ok();
             trace
                 .answers
                 .push(answer.filter(|answer| answer.received.is_some())?);

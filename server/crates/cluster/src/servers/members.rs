@@ -270,7 +270,7 @@ fn member_host<'a>(
     same.next().filter(|_| same.next().is_none())
 }
 
-async fn resolve(host: &str) -> BTreeSet<IpAddr> {
+pub(super) async fn resolve(host: &str) -> BTreeSet<IpAddr> {
     match timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))).await {
         Ok(Ok(addresses)) => addresses
             .map(|address| address.ip().to_canonical())

@@ -1,6 +1,7 @@
 //! Polls the statistics of all servers. Without a ZooKeeper session, it uses the last known list of members.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,7 +19,7 @@ use super::statistics::Statistics;
 use crate::options::Options;
 use crate::zookeeper::SessionHandle;
 
-const COMPARISON_RETRY_PAUSE: Duration = Duration::from_secs(9);
+const COMPARISON_RETRY_PAUSE: Duration = Duration::from_secs(3);
 /// After this many answers that fit together, a load balancer is examined again.
 const STEADY_ROUNDS: u32 = 10;
 
@@ -163,7 +164,7 @@ impl Sampler {
                 .filter(|address| address.answer.is_ok())
         };
         answering().all(|address| address.is_compared)
-            || answering().all(|address| address.origin != Origin::Unmatched)
+            || answering().all(|address| matches!(address.origin, Origin::Configured(_)))
     }
 
     /// One sample for each server. `session` is the mirror's, while it works.
@@ -194,7 +195,7 @@ impl Sampler {
             }
         }
 
-        self.drop_surplus(&mut samples);
+        self.fit_to_members(&mut samples);
         samples
     }
 
@@ -252,7 +253,11 @@ impl Sampler {
                 answering.push((server, address.id()));
             }
         }
-        answering.sort_by_key(|(server, _)| server.target.origin == Origin::Unmatched);
+        answering.sort_by_key(|(server, _)| match server.target.origin {
+            Origin::Configured(_) => 0,
+            Origin::Learned(_) | Origin::GuessedPort(_) => 1,
+            Origin::Unmatched => 2,
+        });
 
         let Some(destinations) = identity::compare(answering).await else {
             self.comparison_failed_at = Some(Instant::now());
@@ -267,7 +272,7 @@ impl Sampler {
             };
 
             let stays = match &address.destination {
-                Destination::OwnServer => address.origin != Origin::Unmatched,
+                Destination::OwnServer => false,
                 Destination::SameAs(main) => {
                     *found == Destination::OwnServer && !destinations.contains_key(main)
                 }
@@ -334,7 +339,7 @@ impl Sampler {
     }
 
     /// An address without an id stands for one of the members that the console has never reached, although it cannot tell for which.
-    fn drop_surplus(&self, samples: &mut Vec<Sample>) {
+    fn fit_to_members(&self, samples: &mut Vec<Sample>) {
         let members = self.members().map_or(0, |members| members.count());
         if members == 0 {
             return;
@@ -352,11 +357,9 @@ impl Sampler {
             samples.retain(|sample| !sample.is_balanced);
         }
 
-        if samples.len() <= members || samples.iter().all(|sample| sample.id.is_some()) {
-            return;
+        if samples.len() > members && samples.iter().any(|sample| sample.id.is_none()) {
+            samples.retain(|sample| sample.is_configured || has_answered(sample));
         }
-
-        samples.retain(|sample| sample.is_configured || has_answered(sample));
 
         for number in 1..=members.saturating_sub(samples.len()) {
             samples.push(Sample::unaddressed(
@@ -407,7 +410,22 @@ impl Address {
     }
 
     async fn query(&mut self, server: &mut PolledServer) {
-        let answer = server.statistics().await.map_err(Failure::from);
+        // A guessed port, or a loopback address seen from another machine, may be that of an unrelated server.
+        let host = &server.target.server.host;
+        let is_loopback =
+            host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let is_doubtful = match self.origin {
+            Origin::GuessedPort(_) => true,
+            Origin::Learned(_) => is_loopback,
+            Origin::Configured(_) | Origin::Unmatched => false,
+        };
+
+        let answer = match server.statistics().await {
+            Ok(found) if is_doubtful && found.role == ServerRole::Standalone => {
+                Err(Failure::Blind(BlindSpot::NoAddress))
+            }
+            answer => answer.map_err(Failure::from),
+        };
         let is_steady = matches!((&self.answer, &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
 
         self.has_answered |= matches!(answer, Ok(_) | Err(Failure::NotServing));

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::time::timeout;
+use zooscope_protocol::ensemble::ServerRole;
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::session::{
     AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem,
@@ -16,7 +17,7 @@ use zooscope_protocol::{SessionId, SessionSource, SourceKind, Zxid};
 use super::QueryCounts;
 use super::admin_server::AdminServer;
 use super::four_letter;
-use super::members::{Member, Origin, Target};
+use super::members::{Member, Origin, Target, resolve};
 use super::responses::{
     ClientConnection, FolderSizes, OwnerFilter, ServerSettings, ServerStatus, SessionDump, Socket,
     WatchCounts, WatchFilter, Watchers,
@@ -507,7 +508,7 @@ impl PolledServer {
             return self.admin_statistics().await;
         }
 
-        let basic = self.srvr().await?;
+        let basic = self.srvr(&self.target.server).await?;
         let at = Instant::now();
 
         let command = |admin: AdminServer| async move { admin.monitor().await };
@@ -523,16 +524,37 @@ impl PolledServer {
         })
     }
 
-    /// Like [`Self::statistics`], without `mntr`.
-    pub(super) async fn basic_statistics(&mut self) -> Result<Statistics, QueryError> {
+    /// Like [`Self::statistics`], without `mntr`. If the name of a standalone server has several IP addresses, `turn` selects one,
+    /// because clients use them all.
+    pub(super) async fn basic_statistics(&mut self, turn: usize) -> Result<Statistics, QueryError> {
         if !self.uses_four_letter_words {
             return self.admin_statistics().await;
         }
-        self.srvr().await?.parse(Instant::now())
+
+        let server = &self.target.server;
+        let by_name = self.srvr(server).await?.parse(Instant::now())?;
+        if by_name.role != ServerRole::Standalone {
+            return Ok(by_name);
+        }
+
+        let ips = Vec::from_iter(resolve(&server.host).await);
+        if ips.len() < 2 {
+            return Ok(by_name);
+        }
+
+        let selected = Server {
+            host: ips[turn % ips.len()].to_string(),
+            ..server.clone()
+        };
+        let by_ip = self
+            .srvr(&selected)
+            .await
+            .and_then(|fields| fields.parse(Instant::now()));
+        Ok(by_ip.unwrap_or(by_name))
     }
 
-    async fn srvr(&self) -> Result<Fields, QueryError> {
-        let answer = self.query(four_letter::basic_statistics(&self.target.server));
+    async fn srvr(&self, server: &Server) -> Result<Fields, QueryError> {
+        let answer = self.query(four_letter::basic_statistics(server));
         timeout(STATISTICS_TIMEOUT, answer)
             .await
             .unwrap_or(Err(QueryError::Timeout))
