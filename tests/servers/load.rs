@@ -55,7 +55,9 @@ async fn clients_are_summed_up_by_host() {
             join_all((0..50).map(|_| client.get_data("/"))).await;
             let clients: ClientHosts = console.get_json(&format!("{CLIENTS}?sort=requests")).await;
             match clients.hosts.first() {
-                Some(host) if host.requests_per_second > Some(20) => Ok(clients),
+                Some(host) if host.requests_per_second > Some(20) && host.limit.is_some() => {
+                    Ok(clients)
+                }
                 _ => Err(clients),
             }
         })
@@ -119,7 +121,7 @@ async fn past_of_the_servers_survives_a_restart() {
         report
             .servers
             .iter()
-            .any(|server| server.latency_us.is_some())
+            .any(|server| server.latency_us.and(server.disk_bytes).is_some())
     };
     let before = wait_for(&console, "the latency is known", has_latency).await;
 
@@ -201,12 +203,18 @@ async fn incidents(console: &Console) -> Vec<(FindingCode, String)> {
 async fn load_and_a_rolling_restart_raise_no_false_alarm() {
     let length = env_seconds("ZOOSCOPE_LOAD_SECONDS", 6);
     let in_flight = harness::wait::env_count("ZOOSCOPE_LOAD_IN_FLIGHT", 1) as usize;
+    // The short form shares its disk with other tests, which can make it truly slow.
+    let sync = if in_flight > 1 {
+        "forceSync=yes"
+    } else {
+        "forceSync=no"
+    };
 
     let options = Options {
         home: zookeeper::version("3.9.3").home,
         heap_mib: 256,
         tick_ms: 2_000,
-        ..options(&["maxClientCnxns=60", "forceSync=yes"])
+        ..options(&["maxClientCnxns=60", sync])
     };
     let mut ensemble = Ensemble::start(options).await;
     let console = start_console(&ensemble.connect(), NO_ADMIN).await;

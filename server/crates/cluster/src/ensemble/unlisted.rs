@@ -1,6 +1,5 @@
 //! Finds ephemeral znodes that their directory does not list. The suspects come from `dump`, and the mirror's session confirms them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use zooscope_model::{Revision, SessionReport};
@@ -18,7 +17,8 @@ const MAX_CONFIRMED: usize = 100;
 #[derive(Debug)]
 pub(super) struct UnlistedZnodes {
     report: Arc<SessionReport>,
-    suspects: BTreeMap<ZnodePath, SessionId>,
+    /// The likeliest last.
+    suspects: Vec<(ZnodePath, SessionId)>,
     /// The next to be checked again is first.
     confirmed: Vec<UnlistedZnode>,
     gap: Option<CheckGap>,
@@ -35,7 +35,7 @@ impl UnlistedZnodes {
     pub(super) fn new() -> Self {
         Self {
             report: Arc::default(),
-            suspects: BTreeMap::new(),
+            suspects: Vec::new(),
             confirmed: Vec::new(),
             gap: Some(CheckGap::Pending),
         }
@@ -47,7 +47,10 @@ impl UnlistedZnodes {
     }
 
     pub(super) fn findings(&self) -> Result<Vec<Finding>, CheckGap> {
-        if let Some(gap) = self.gap.filter(|_| self.confirmed.is_empty()) {
+        let gap = self
+            .gap
+            .or(self.suspects.first().map(|_| CheckGap::Pending));
+        if let Some(gap) = gap.filter(|_| self.confirmed.is_empty()) {
             return Err(gap);
         }
 
@@ -90,10 +93,10 @@ impl UnlistedZnodes {
         let is_confirmed =
             |path: &ZnodePath| self.confirmed.iter().any(|known| known.path == *path);
         self.suspects
-            .retain(|path, _| revision.tree.get(path).is_none() && !is_confirmed(path));
+            .retain(|(path, _)| revision.tree.get(path).is_none() && !is_confirmed(path));
 
         for _ in 0..MAX_CHECKS.min(MAX_CONFIRMED - self.confirmed.len()) {
-            let Some((path, owner)) = self.suspects.pop_first() else {
+            let Some((path, owner)) = self.suspects.pop() else {
                 break;
             };
             match is_unlisted(session, &path).await {
@@ -122,7 +125,11 @@ impl UnlistedZnodes {
             Some(_) => None,
         };
 
-        self.suspects = report.unmirrored.clone().unwrap_or_default();
+        // Short-lived znodes are in one report only, and must not crowd out the others.
+        let earlier = self.report.unmirrored.as_ref();
+        self.suspects = report.unmirrored.clone().into_iter().flatten().collect();
+        self.suspects
+            .sort_by_key(|(path, _)| earlier.is_some_and(|earlier| earlier.contains_key(path)));
         self.report = report.clone();
     }
 }

@@ -14,7 +14,7 @@ use super::statistics::Statistics;
 
 /// Settings change with a restart, which resets all details, or through JMX.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(600);
-const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_secs(9);
 /// While a page shows the hosts, or the server refuses connections.
 const HOSTS_INTERVAL: Duration = Duration::from_secs(5);
 /// While the server has enough connections for one host to be at its limit.
@@ -93,6 +93,15 @@ impl<T> Polled<T> {
         answer.is_ok().then_some(*at)
     }
 
+    /// A refused word is not sent again so soon, but the AdminServer may have come up.
+    fn is_due_or_failed(&self, interval: Duration, now: ClockReading) -> bool {
+        let may_pass = matches!(
+            self.error(),
+            Some(QueryError::Timeout | QueryError::NotServing | QueryError::NotAllowed)
+        );
+        self.is_due(interval, now) || may_pass && self.is_due(RETRY_INTERVAL, now)
+    }
+
     fn is_due(&self, interval: Duration, now: ClockReading) -> bool {
         self.0
             .as_ref()
@@ -134,16 +143,19 @@ impl DetailsPoller {
     ) {
         let now = request.now;
 
-        let interval = self
+        if self
             .details
             .settings
-            .error()
-            .map_or(SETTINGS_INTERVAL, |_| RETRY_INTERVAL);
-        if self.details.settings.is_due(interval, now) {
+            .is_due_or_failed(SETTINGS_INTERVAL, now)
+        {
             self.details.settings.0 = Some((now, server.settings().await));
         }
 
-        if self.details.disk_bytes.is_due(request.disk_interval, now) {
+        if self
+            .details
+            .disk_bytes
+            .is_due_or_failed(request.disk_interval, now)
+        {
             self.details.disk_bytes.0 = Some((now, self.disk_bytes(server, statistics).await));
         }
 
