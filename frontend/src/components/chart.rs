@@ -112,7 +112,9 @@ impl Panel {
             .steps
             .value_at(at)
             .map(|value| self.unit.format(value));
-        format!("{} {}", series.name, or_unknown(value))
+        // With a title, the names are addresses, which end in digits.
+        let separator = if self.title.is_some() { " · " } else { " " };
+        format!("{}{separator}{}", series.name, or_unknown(value))
     }
 }
 

@@ -74,12 +74,12 @@ impl CheckTopic {
 }
 
 impl HealthCheck {
-    /// Such as `passed`, or `partly: needs mntr`.
+    /// Such as `passed`, or `partly checked: needs mntr`.
     pub fn outcome(&self) -> String {
         let result = match self.result {
             CheckResult::Passed => "passed",
             CheckResult::Failed => "failed",
-            CheckResult::Partial => "partly",
+            CheckResult::Partial => "partly checked",
             CheckResult::Unchecked => "not checked",
         };
 
@@ -91,7 +91,7 @@ impl HealthCheck {
             Some(CheckGap::NotReported) => "not reported",
             Some(CheckGap::Pending) => "needs more time",
             Some(CheckGap::ServersMissing) => "servers are missing",
-            Some(CheckGap::OwnServerOnly) => "on one server",
+            Some(CheckGap::OwnServerOnly) => "one server",
             Some(CheckGap::NoSession) => "not connected",
         };
         format!("{result}: {gap}")
