@@ -24,7 +24,7 @@ pub(super) struct SessionExpiry {
     /// The oldest first.
     rounds: VecDeque<RoundCounts>,
     loss: Option<Loss>,
-    /// The mean for one window before the console started. It is the usual rate until there are earlier rounds.
+    /// The mean for one window before the console started. It is the usual rate until the earlier rounds fill a window.
     usual_at_start: Option<u64>,
 }
 
@@ -107,7 +107,8 @@ impl SessionExpiry {
 
         let usual = sum(&earlier)
             .saturating_mul(recent.len() as u64)
-            .checked_div(earlier.len() as u64);
+            .checked_div(earlier.len() as u64)
+            .filter(|_| earlier.len() >= recent.len());
         let is_unusual = count / 3 >= usual.or(self.usual_at_start).unwrap_or_default();
 
         let since = recent.iter().find(|counts| counts.expired > 0)?.at.time;
