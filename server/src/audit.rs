@@ -281,11 +281,12 @@ impl AuditLog {
     pub async fn open_actions(&self) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = "SELECT * FROM log AS intent WHERE phase = 'intent' AND plan IS NOT NULL AND NOT EXISTS (
                        SELECT 1 FROM log WHERE audit_id = intent.audit_id AND seq > intent.seq
-                       AND phase = 'outcome' AND outcome <> 'unknown') ORDER BY seq";
+                       AND phase = 'outcome' AND (outcome <> 'unknown' OR fact = ?)) ORDER BY seq";
+        let given_up = entry::fact_json(&AuditDetail::OutcomeUnknowable);
 
         // An action that was tried several times has several intents.
         let newest: BTreeMap<_, _> = self
-            .query(sql, ())
+            .query(sql, [given_up])
             .await?
             .into_iter()
             .map(|entry| (entry.audit_id.clone(), entry))
