@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
+use harness::console::CLUSTER;
 use harness::zookeeper::{self, Options, silent_session};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 
@@ -111,7 +112,8 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
         .await;
     browser.wait_for_text(HEALTH, "degraded").await;
 
-    open_screen(&browser, &console, &format!("ensemble?at={healthy_at}")).await;
+    let past = format!("/c/{CLUSTER}/ensemble?at={healthy_at}");
+    browser.open(&console.url(&past)).await;
     browser.wait_for_text(HEALTH, "healthy").await;
     browser
         .wait_for_texts(
