@@ -43,6 +43,7 @@ mod schema;
 pub mod search;
 pub mod session;
 pub mod size;
+pub mod startup;
 pub mod stat;
 pub mod team_note;
 pub mod view;

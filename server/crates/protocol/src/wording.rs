@@ -22,6 +22,7 @@ mod problem_summary;
 mod refusal;
 mod servers;
 mod session;
+mod startup;
 mod stop_reason;
 mod system;
 #[cfg(all(test, feature = "facts"))]

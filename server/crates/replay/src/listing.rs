@@ -1,6 +1,6 @@
 //! Finds the snapshots and logs below the paths that a user names.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use zooscope_protocol::Zxid;
 use crate::data_file::{DataFile, LogFile, SnapshotFile};
 use crate::snapshot;
 
-const VERSION_FOLDER: &str = "version-2";
+pub(crate) const VERSION_FOLDER: &str = "version-2";
 /// Deep enough for `MEMBER/data/version-2`.
 const MAX_DEPTH: usize = 3;
 const MAX_CONFIG_BYTES: u64 = 1024 * 1024;
@@ -22,6 +22,16 @@ pub struct DirectoryListing {
     folders: Arc<[PathBuf]>,
     snapshots: Arc<[SnapshotFile]>,
     logs: Arc<[LogFile]>,
+    layout: Arc<Layout>,
+}
+
+/// The folders that the search has visited, also those without files.
+#[derive(Debug, Default)]
+pub(crate) struct Layout {
+    /// Without the folders of files that were named one by one.
+    pub(crate) listed: BTreeSet<PathBuf>,
+    /// From `zoo.cfg`: the folder for logs, by the folder for snapshots.
+    pub(crate) configured: BTreeMap<PathBuf, PathBuf>,
 }
 
 /// Why a path gives no files.
@@ -42,9 +52,17 @@ impl DirectoryListing {
     pub fn find(paths: &[PathBuf]) -> Result<Self, FindError> {
         let mut folders: BTreeMap<PathBuf, Listing> = BTreeMap::new();
         let mut seen = HashSet::new();
+        let mut layout = Layout::default();
 
         for path in paths {
-            let Listing { snapshots, logs } = Listing::of(path)?;
+            let Listing {
+                snapshots,
+                logs,
+                layout: visited,
+            } = Listing::of(path)?;
+            layout.listed.extend(visited.listed);
+            layout.configured.extend(visited.configured);
+
             let mut is_new = |file: &DataFile| {
                 seen.insert(fs::canonicalize(&file.path).unwrap_or_else(|_| file.path.clone()))
             };
@@ -87,6 +105,7 @@ impl DirectoryListing {
             folders: folders.into_keys().collect(),
             snapshots: snapshots.into(),
             logs: logs.into(),
+            layout: layout.into(),
         })
     }
 
@@ -105,6 +124,10 @@ impl DirectoryListing {
         &self.logs
     }
 
+    pub(crate) fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
     /// The size of all logs, including their padding.
     pub fn log_bytes(&self) -> u64 {
         self.logs.iter().map(|log| log.bytes).sum()
@@ -115,6 +138,7 @@ impl DirectoryListing {
 struct Listing {
     snapshots: Vec<SnapshotFile>,
     logs: Vec<LogFile>,
+    layout: Layout,
 }
 
 impl Listing {
@@ -167,6 +191,10 @@ impl Listing {
             Err(error) => return Err(unreadable(folder)(error)),
         };
 
+        if holds_files {
+            self.layout.listed.insert(folder.to_owned());
+        }
+
         for entry in entries {
             let path = entry.map_err(unreadable(folder))?.path();
             if depth < MAX_DEPTH && path.is_dir() {
@@ -217,6 +245,10 @@ impl Listing {
         };
 
         let data = folder("dataDir").filter(|_| self.snapshots.is_empty());
+        self.layout
+            .configured
+            .extend(data.clone().zip(folder("dataLogDir")));
+
         for folder in [data, folder("dataLogDir")]
             .into_iter()
             .flatten()
@@ -247,7 +279,7 @@ fn log_folder(snapshots: &Path, folders: &BTreeMap<PathBuf, Listing>) -> Option<
         .map(|(index, _)| index)
 }
 
-fn folder_of(file: &Path) -> PathBuf {
+pub(crate) fn folder_of(file: &Path) -> PathBuf {
     file.parent()
         .filter(|folder| !folder.as_os_str().is_empty())
         .unwrap_or(Path::new("."))

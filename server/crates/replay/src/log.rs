@@ -13,10 +13,10 @@ use crate::transaction::{Place, Transaction};
 const MAGIC: &[u8] = b"ZKLG\0\0\0\x02";
 pub(crate) const FIRST_RECORD_OFFSET: u64 = 16;
 /// The checksum and the length.
-const PREFIX_BYTES: usize = 12;
+pub(crate) const PREFIX_BYTES: usize = 12;
 /// Session, cxid, zxid, time and type.
-const MIN_PAYLOAD_BYTES: usize = 32;
-const END_OF_RECORD: u8 = b'B';
+pub(crate) const MIN_PAYLOAD_BYTES: usize = 32;
+pub(crate) const END_OF_RECORD: u8 = b'B';
 const READ_AHEAD_BYTES: usize = 128 * 1024;
 /// Bytes with wrong checksums after which the search for records gives up a file. Without a limit, it would be quadratic.
 const MAX_REJECTED_BYTES: usize = 64 * 1024 * 1024;
@@ -25,7 +25,7 @@ const MAX_REJECTED_BYTES: usize = 64 * 1024 * 1024;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Record {
     pub(crate) offset: u64,
-    payload_bytes: usize,
+    pub(crate) payload_bytes: usize,
 }
 
 impl Record {
@@ -149,7 +149,7 @@ impl LogReader {
     }
 
     /// 0 beyond the end of the file. It does not move the window.
-    fn byte(&self, offset: u64) -> io::Result<u8> {
+    pub(crate) fn byte(&self, offset: u64) -> io::Result<u8> {
         if let Some(&[byte]) = self.cached(offset, 1) {
             return Ok(byte);
         }
@@ -165,7 +165,7 @@ impl LogReader {
     }
 
     /// Fewer than `length` at the end of the file.
-    fn bytes(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
+    pub(crate) fn bytes(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
         if self.cached(offset, length).is_none() {
             self.window.resize(length.max(READ_AHEAD_BYTES), 0);
             self.window_offset = offset;

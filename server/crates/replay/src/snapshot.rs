@@ -16,9 +16,9 @@ use crate::transaction::{DIGEST_VERSION, acl_entry};
 
 /// The magic and version 2. A database id follows.
 const MAGIC: &[u8] = b"ZKSN\0\0\0\x02";
-const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+pub(crate) const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 /// snappy-java's own framing. Two version numbers follow.
-const SNAPPY_MAGIC: &[u8] = b"\x82SNAPPY\0";
+pub(crate) const SNAPPY_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const SNAPPY_HEADER_BYTES: usize = 16;
 /// Snappy's longest copy makes 64 bytes from 3.
 const MAX_SNAPPY_RATIO: usize = 22;
@@ -109,7 +109,7 @@ pub(crate) fn has_magic(start: &[u8]) -> bool {
         .any(|magic| start.starts_with(magic))
 }
 
-fn unpack(file: &SnapshotFile) -> io::Result<Box<dyn Read>> {
+pub(crate) fn unpack(file: &SnapshotFile) -> io::Result<Box<dyn Read>> {
     let mut packed = BufReader::new(File::open(&file.path)?);
     let start = packed.fill_buf()?;
 

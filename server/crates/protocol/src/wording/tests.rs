@@ -25,6 +25,7 @@ mod plan_refusal;
 mod protection;
 mod refusal;
 mod session;
+mod startup;
 mod warning;
 
 const ROOT: &str = "/shop";

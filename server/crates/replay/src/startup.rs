@@ -1,0 +1,138 @@
+//! Predicts whether ZooKeeper 3.9.6 starts from a directory, by following `FileTxnSnapLog.restore` and `QuorumPeer.loadDataBase`.
+//! The verdict is for the files as they are, while each obstacle assumes the cures before it.
+
+mod epochs;
+mod logs;
+mod missing_acls;
+mod obstacle;
+mod records;
+mod servers;
+mod snapshot_file;
+mod snapshots;
+
+use zooscope_protocol::Zxid;
+use zooscope_protocol::startup::{StartCause, StartCheck, StartCure, StartHeadline};
+
+use crate::listing::DirectoryListing;
+use epochs::{EpochFiles, epoch_of};
+use logs::Replay;
+use obstacle::{Checked, Obstacle};
+use servers::{Server, ServerFiles};
+use snapshots::Snapshots;
+
+const MAX_OBSTACLES: usize = 20;
+/// Of a standalone server and of an ensemble.
+const FIRST_ZXIDS: [Zxid; 2] = [Zxid(1), Zxid(0x1_0000_0001)];
+
+/// One result for each server, with at most 20 obstacles. It streams the newest usable snapshot and the logs after it.
+pub fn check_start(listing: &DirectoryListing) -> Vec<StartCheck> {
+    let check = |server: &Server| {
+        check_server(server).unwrap_or_else(|reason| without_obstacles(server, reason))
+    };
+    servers::find(listing).iter().map(check).collect()
+}
+
+fn check_server(server: &Server) -> Checked<StartCheck> {
+    let files = server.list()?;
+    let epochs = EpochFiles::read(&server.snapshot_folder)?;
+    let snapshots = Snapshots::read(&files)?;
+    let mut repair = plan_repair(server, &files, &snapshots)?;
+
+    let is_healthy = snapshots.obstacles.is_empty()
+        && snapshots.missing_acls.0.is_empty()
+        && repair.obstacles.is_empty();
+    let replay = match snapshots.loaded {
+        Some(_) if is_healthy => Some(Replay {
+            last: repair.last,
+            has_gap: false,
+            reads_missing_acl: false,
+        }),
+        Some(start) => logs::replay(&files.logs, start, &snapshots)?,
+        None => None,
+    };
+
+    // A server that loads its logs needs no rollback, which would only lose more.
+    if let Some(replay) = replay
+        && !replay.reads_missing_acl
+        && snapshots.loaded == snapshots.intact
+    {
+        repair.accept_loss(replay.last);
+    }
+
+    let started =
+        replay.filter(|replay| files.misplaced.is_empty() && epochs.check(replay.last).is_empty());
+    let may_lose = snapshots.reads_damage || repair.has_loss();
+    let headline = match started {
+        None => StartHeadline::DoesNotStart,
+        Some(replay) if replay.reads_missing_acl => StartHeadline::MissingAcl,
+        Some(Replay { last, has_gap, .. }) if may_lose || has_gap || last < repair.last => {
+            StartHeadline::StartsWithLoss { last }
+        }
+        Some(Replay { last, .. }) if files.logs.is_empty() => {
+            return Ok(without_obstacles(
+                server,
+                StartHeadline::StartsWithoutLogs { last },
+            ));
+        }
+        Some(Replay { last, .. }) => {
+            return Ok(without_obstacles(server, StartHeadline::Starts { last }));
+        }
+    };
+
+    let is_member = epochs.exist() || files.logs.iter().any(|log| epoch_of(log.zxid) > 0);
+    let epoch_obstacles = if repair.starts_empty() {
+        Vec::new()
+    } else {
+        epochs.check(repair.last)
+    };
+    let obstacles = [
+        snapshots.obstacles,
+        repair.obstacles,
+        epoch_obstacles,
+        files.misplaced,
+    ];
+    let reports = obstacles
+        .into_iter()
+        .flatten()
+        .map(|obstacle| obstacle.report(is_member));
+
+    Ok(StartCheck {
+        obstacles: reports.take(MAX_OBSTACLES).collect(),
+        ..without_obstacles(server, headline)
+    })
+}
+
+fn plan_repair(
+    server: &Server,
+    files: &ServerFiles,
+    snapshots: &Snapshots,
+) -> Checked<logs::Repair> {
+    let repair_from =
+        |start| logs::plan_repair(&server.log_folder, &files.logs, start, &snapshots.reached);
+    if let Some(start) = snapshots.intact {
+        return repair_from(start);
+    }
+
+    let has_first_log = files
+        .logs
+        .first()
+        .is_some_and(|log| FIRST_ZXIDS.contains(&log.zxid));
+    let (mut repair, cure) = if has_first_log {
+        (repair_from(Zxid(0))?, StartCure::TrustEmptySnapshot)
+    } else {
+        (logs::Repair::default(), StartCure::RestoreOrStartEmpty)
+    };
+
+    let obstacle = Obstacle::new(&server.snapshot_folder, StartCause::NoSnapshot, cure);
+    repair.obstacles.insert(0, obstacle);
+    Ok(repair)
+}
+
+fn without_obstacles(server: &Server, headline: StartHeadline) -> StartCheck {
+    StartCheck {
+        folder: server.snapshot_folder.display().to_string(),
+        verdict: headline.verdict(),
+        headline: headline.into(),
+        obstacles: Vec::new(),
+    }
+}

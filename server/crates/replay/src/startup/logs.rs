@@ -1,0 +1,346 @@
+//! Follows the logs after a snapshot: [`replay`] as ZooKeeper does, and [`plan_repair`] as far as cures can keep them without a gap.
+
+use std::mem::discriminant;
+use std::path::Path;
+
+use zooscope_protocol::Zxid;
+use zooscope_protocol::startup::{StartCause, StartCure, StartHeadline};
+
+use super::epochs::{counter_of, epoch_of};
+use super::obstacle::{Checked, Obstacle, verbatim};
+use super::records::{Item, Records};
+use super::snapshots::Snapshots;
+use crate::data_file::LogFile;
+use crate::log::FIRST_RECORD_OFFSET;
+use crate::transaction::Transaction;
+
+#[derive(Clone, Copy)]
+pub(super) struct Replay {
+    pub(super) last: Zxid,
+    pub(super) has_gap: bool,
+    pub(super) reads_missing_acl: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Repair {
+    /// The last transaction after the cures.
+    pub(super) last: Zxid,
+    pub(super) obstacles: Vec<Obstacle>,
+    /// The defects since the last transaction. The next one shows whether they lose anything.
+    pending: Vec<PendingDefect>,
+}
+
+struct PendingDefect {
+    obstacle: Obstacle,
+    /// The length of the log without the defect and everything after it.
+    length: u64,
+}
+
+/// `None` if ZooKeeper stops with an error.
+pub(super) fn replay(
+    logs: &[LogFile],
+    start: Zxid,
+    snapshots: &Snapshots,
+) -> Checked<Option<Replay>> {
+    let mut last = start;
+    let mut has_gap = false;
+    let mut missing_acls = snapshots.missing_acls.clone();
+    let mut reads_missing_acl = false;
+
+    for log in select(logs, start)? {
+        let mut records = Records::open(&log.path)?;
+
+        while let Some(item) = records.next()? {
+            let transaction = match item {
+                Item::Transaction {
+                    transaction,
+                    setting: None,
+                } => transaction,
+                Item::Defect {
+                    cause: StartCause::IncompleteRecord { .. },
+                    ..
+                } => break,
+                _ => return Ok(None),
+            };
+            let zxid = transaction.zxid;
+            reads_missing_acl |= zxid > start && missing_acls.apply(&transaction);
+
+            // `ZKDatabase.addCommittedProposal` misses gaps directly after the snapshot and between epochs.
+            if is_gap(last, zxid, &snapshots.reached) {
+                if last > start && epoch_of(zxid) == epoch_of(last) {
+                    return Ok(None);
+                }
+                has_gap = true;
+            }
+            last = last.max(zxid);
+        }
+    }
+    Ok(Some(Replay {
+        last,
+        has_gap,
+        reads_missing_acl,
+    }))
+}
+
+/// `reached` are transactions that must have existed.
+pub(super) fn plan_repair(
+    folder: &Path,
+    logs: &[LogFile],
+    start: Zxid,
+    reached: &[Zxid],
+) -> Checked<Repair> {
+    let mut selected = select(logs, start)?;
+
+    // If a cure removes the first log, ZooKeeper reads the one before it.
+    loop {
+        let repair = repair_selected(folder, selected, start, reached)?;
+        match selected.first() {
+            Some(first) if logs[0].zxid < first.zxid && repair.removes(first) => {
+                selected = select(logs, Zxid(first.zxid.0 - 1))?;
+            }
+            _ => return Ok(repair),
+        }
+    }
+}
+
+fn repair_selected(
+    folder: &Path,
+    logs: &[LogFile],
+    start: Zxid,
+    reached: &[Zxid],
+) -> Checked<Repair> {
+    let mut repair = Repair {
+        last: start,
+        ..Repair::default()
+    };
+
+    for (index, log) in logs.iter().enumerate() {
+        let mut records = Records::open(&log.path)?;
+        let mut removed_bytes = 0;
+
+        while let Some(item) = records.next()? {
+            match item {
+                Item::Defect {
+                    cause,
+                    offset: 0,
+                    resume: Some(_),
+                } => {
+                    repair.obstacles.push(Obstacle::new(
+                        &log.path,
+                        cause,
+                        StartCure::RewriteHeader,
+                    ));
+                }
+                Item::Defect {
+                    cause,
+                    offset,
+                    resume,
+                } => {
+                    let bytes = resume.map(|resume| resume - offset);
+                    repair.add_defect(log, cause, offset - removed_bytes, bytes);
+                    removed_bytes += bytes.unwrap_or(0);
+                }
+                Item::Transaction {
+                    transaction: Transaction { zxid, place, .. },
+                    ..
+                } if is_gap(repair.last, zxid, reached) => {
+                    let cause = StartCause::Gap {
+                        last: repair.last,
+                        next: zxid,
+                    };
+                    repair.add_defect(log, cause, place.offset - removed_bytes, None);
+                    repair.roll_back(count_after(&logs[index..], repair.last)?);
+                    return Ok(repair);
+                }
+                Item::Transaction {
+                    transaction: Transaction { zxid, .. },
+                    setting,
+                } => {
+                    repair.settle_defects(zxid.0 - 1 <= repair.last.0);
+                    repair.last = repair.last.max(zxid);
+
+                    if let Some((cause, cure)) = setting {
+                        repair.add_setting(Obstacle::new(&log.path, cause, cure));
+                    }
+                }
+            }
+        }
+    }
+    repair.settle_defects(false);
+
+    let last = repair.last;
+    if let Some(&expected) = reached.iter().filter(|&&zxid| zxid > last).max() {
+        let cause = StartCause::LogsEndEarly { last, expected };
+        repair.obstacles.push(Obstacle {
+            last_good: Some(last),
+            ..Obstacle::new(folder, cause, StartCure::RestoreOrAcceptLoss)
+        });
+    }
+    Ok(repair)
+}
+
+impl Repair {
+    pub(super) fn starts_empty(&self) -> bool {
+        self.obstacles
+            .iter()
+            .any(|obstacle| obstacle.cure == StartCure::RestoreOrStartEmpty)
+    }
+
+    pub(super) fn has_loss(&self) -> bool {
+        self.starts_empty()
+            || self
+                .obstacles
+                .iter()
+                .any(|obstacle| obstacle.last_good.is_some())
+    }
+
+    /// Leaves the logs as they are, unless a cure regains transactions. ZooKeeper then reaches `last`.
+    pub(super) fn accept_loss(&mut self, last: Zxid) {
+        let only_cuts = |obstacle: &Obstacle| {
+            matches!(
+                obstacle.cure,
+                StartCure::CutLog { .. }
+                    | StartCure::RollBack { .. }
+                    | StartCure::RestoreOrAcceptLoss
+            )
+        };
+
+        if self.obstacles.iter().all(only_cuts) {
+            for obstacle in &mut self.obstacles {
+                obstacle.cure = StartCure::RestoreOrAcceptLoss;
+            }
+            self.last = last;
+        }
+    }
+
+    fn removes(&self, log: &LogFile) -> bool {
+        let mut obstacles = self
+            .obstacles
+            .iter()
+            .filter(|obstacle| obstacle.file == log.path);
+        obstacles.any(|obstacle| {
+            matches!(
+                obstacle.cure,
+                StartCure::CutLog { length: 0, .. } | StartCure::RollBack { length: 0, .. }
+            )
+        })
+    }
+
+    /// Without `bytes`, the defect reaches to the end of the log.
+    fn add_defect(&mut self, log: &LogFile, cause: StartCause, from: u64, bytes: Option<u64>) {
+        // A log without records must go, because its name could hide the log before it from a later start.
+        let length = if from > FIRST_RECORD_OFFSET { from } else { 0 };
+        let is_lossless = false;
+        let cure = match bytes {
+            Some(bytes) => StartCure::RemoveBytes {
+                from,
+                until: from + bytes,
+                is_lossless,
+            },
+            None => StartCure::CutLog {
+                length,
+                is_lossless,
+            },
+        };
+
+        let obstacle = Obstacle {
+            last_good: Some(self.last),
+            ..Obstacle::new(&log.path, cause, cure)
+        };
+        self.pending.push(PendingDefect { obstacle, length });
+    }
+
+    fn settle_defects(&mut self, are_lossless: bool) {
+        for PendingDefect { mut obstacle, .. } in self.pending.drain(..) {
+            match (&obstacle.cause, &mut obstacle.cure) {
+                // A crash leaves this, and ZooKeeper skips it.
+                (StartCause::IncompleteRecord { .. }, StartCure::CutLog { .. }) if are_lossless => {
+                    continue;
+                }
+                (
+                    _,
+                    StartCure::CutLog { is_lossless, .. }
+                    | StartCure::RemoveBytes { is_lossless, .. },
+                ) if are_lossless => {
+                    *is_lossless = true;
+                    obstacle.last_good = None;
+                }
+                _ => {}
+            }
+            self.obstacles.push(obstacle);
+        }
+    }
+
+    /// Cuts the logs at the first pending defect, which is the cause of the gap.
+    fn roll_back(&mut self, intact: u64) {
+        if let Some(PendingDefect { obstacle, length }) = self.pending.drain(..).next() {
+            let cure = StartCure::RollBack {
+                length,
+                last_good: self.last,
+                intact,
+            };
+            self.obstacles.push(Obstacle { cure, ..obstacle });
+        }
+    }
+
+    /// Keeps one obstacle for each setting: that of the largest record, or else the first.
+    fn add_setting(&mut self, new: Obstacle) {
+        let size = |obstacle: &Obstacle| match obstacle.cause {
+            StartCause::LargeRecord { bytes, .. } => bytes,
+            _ => 0,
+        };
+
+        let mut obstacles = self.obstacles.iter_mut();
+        match obstacles.find(|old| discriminant(&old.cure) == discriminant(&new.cure)) {
+            Some(old) if size(&new) > size(old) => *old = new,
+            Some(_) => {}
+            None => self.obstacles.push(new),
+        }
+    }
+}
+
+/// The logs that ZooKeeper reads: the last one that begins at or before the snapshot, and all later ones.
+fn select(logs: &[LogFile], start: Zxid) -> Checked<&[LogFile]> {
+    let first = logs
+        .iter()
+        .rfind(|log| log.zxid <= start)
+        .map_or(start, |log| log.zxid);
+    let logs = &logs[logs.partition_point(|log| log.zxid < first)..];
+
+    // The order of the directory's entries decides, and a copy has another order.
+    if let Some([log, other]) = logs.windows(2).find(|pair| pair[0].zxid == pair[1].zxid) {
+        return Err(StartHeadline::DuplicateLog {
+            file: verbatim(&log.path),
+            other: verbatim(&other.path),
+        });
+    }
+
+    // ZooKeeper deletes the newest log if it is empty.
+    Ok(match logs {
+        [older @ .., newest] if newest.bytes == 0 && newest.path.is_file() => older,
+        _ => logs,
+    })
+}
+
+fn is_gap(last: Zxid, next: Zxid, reached: &[Zxid]) -> bool {
+    if next.0 - 1 <= last.0 {
+        return false;
+    }
+
+    let begins_epoch = epoch_of(next) > epoch_of(last) && counter_of(next) <= 1;
+    !begins_epoch || reached.iter().any(|&zxid| last < zxid && zxid < next)
+}
+
+fn count_after(logs: &[LogFile], last: Zxid) -> Checked<u64> {
+    let mut count = 0;
+
+    for log in logs {
+        let mut records = Records::open(&log.path)?;
+        while let Some(item) = records.next()? {
+            count += u64::from(
+                matches!(item, Item::Transaction { transaction, .. } if transaction.zxid > last),
+            );
+        }
+    }
+    Ok(count)
+}

@@ -1,0 +1,40 @@
+//! A snapshot lacks the ACLs that were first used while it was written. ZooKeeper can stop if the replay needs one of them too early.
+
+use std::collections::HashSet;
+
+use crate::transaction::{Operation, Transaction};
+
+/// The paths of the znodes without an ACL, as a snapshot stores them: that of the root is empty.
+#[derive(Clone, Default)]
+pub(super) struct MissingAcls(pub(super) HashSet<Vec<u8>>);
+
+impl MissingAcls {
+    /// Returns whether the transaction reads a missing ACL. That succeeds only if the replay has assigned its id again.
+    pub(super) fn apply(&mut self, transaction: &Transaction<'_>) -> bool {
+        transaction.error().is_none() && transaction.parts().any(|part| self.apply_part(part))
+    }
+
+    fn apply_part(&mut self, part: Operation<'_>) -> bool {
+        let affects_delete = |path| self.0.contains(key(path)) || self.0.contains(parent(path));
+
+        match part {
+            Operation::Create { path, .. } if self.0.contains(parent(path)) => true,
+            Operation::Create { path, .. } | Operation::SetAcl { path, .. } => {
+                self.0.remove(key(path));
+                false
+            }
+            Operation::SetData { path, .. } => self.0.contains(key(path)),
+            Operation::Delete { path, .. } => affects_delete(path),
+            Operation::CloseSession { ephemerals } => ephemerals.iter().any(affects_delete),
+            _ => false,
+        }
+    }
+}
+
+fn key(path: &str) -> &[u8] {
+    path.trim_end_matches('/').as_bytes()
+}
+
+fn parent(path: &str) -> &[u8] {
+    path.rsplit_once('/').unwrap_or_default().0.as_bytes()
+}

@@ -1,0 +1,70 @@
+//! The results that the parts of the start check share.
+
+use std::path::{Path, PathBuf};
+
+use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::startup::{StartCause, StartCure, StartHeadline, StartObstacle};
+use zooscope_protocol::{ZnodePath, Zxid};
+
+const MAX_BUFFER_STEP_BYTES: u64 = 1024 * 1024;
+
+/// The error is the reason why there is no verdict.
+pub(super) type Checked<T> = Result<T, StartHeadline>;
+
+pub(super) struct Obstacle {
+    pub(super) file: PathBuf,
+    pub(super) cause: StartCause,
+    pub(super) cure: StartCure,
+    pub(super) last_good: Option<Zxid>,
+}
+
+impl Obstacle {
+    pub(super) fn new(file: &Path, cause: StartCause, cure: StartCure) -> Self {
+        Self {
+            file: file.to_owned(),
+            cause,
+            cure,
+            last_good: None,
+        }
+    }
+
+    pub(super) fn report(self, is_member: bool) -> StartObstacle {
+        let is_configuration = matches!(
+            self.cure,
+            StartCure::MoveLogs
+                | StartCure::MoveSnapshots
+                | StartCure::DisableDigest
+                | StartCure::DisableCloseList
+                | StartCure::RaiseMaxBuffer { .. }
+        );
+
+        StartObstacle {
+            file: self.file.display().to_string(),
+            cause: self.cause.into(),
+            member_cure: (is_member && !is_configuration).then(|| StartCure::LoadFromLeader.into()),
+            cure: self.cure.into(),
+            last_good: self.last_good,
+        }
+    }
+}
+
+pub(super) fn raise_max_buffer(bytes: u64) -> StartCure {
+    StartCure::RaiseMaxBuffer {
+        bytes: bytes.next_multiple_of(MAX_BUFFER_STEP_BYTES),
+    }
+}
+
+pub(super) fn unreadable(file: &Path) -> StartHeadline {
+    StartHeadline::Unreadable {
+        file: verbatim(file),
+    }
+}
+
+pub(super) fn verbatim(file: &Path) -> Verbatim {
+    Verbatim::new(file.display().to_string())
+}
+
+pub(super) fn fact_path(path: &[u8]) -> Option<FactPath> {
+    let path = ZnodePath::parse(str::from_utf8(path).ok()?).ok()?;
+    Some(path.into())
+}
