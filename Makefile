@@ -111,6 +111,7 @@ soak:
 		$(SOAK) --test campaigns -- undo:: round_trips:: --test-threads=1
 	ZOOSCOPE_KILLS=20 $(SOAK) --test integration -- killed_server --nocapture
 	ZOOSCOPE_API_EXAMPLES=100 $(SOAK) --test ecosystem -- openapi --nocapture
+	ZOOSCOPE_DAMAGED_COPIES=1000 $(SOAK) --test servers -- startup:: --nocapture
 	ZOOSCOPE_LOAD_SECONDS=600 ZOOSCOPE_LOAD_IN_FLIGHT=100 $(SOAK) --test servers -- rolling_restart --nocapture
 	ZOOSCOPE_ENSEMBLE_SECONDS=3600 $(SOAK) --test servers -- campaign:: --nocapture --test-threads=2
 	cargo build --locked --bin zooscope

@@ -12,5 +12,6 @@ mod outages;
 mod read_only;
 mod sessions;
 mod sickness;
+mod startup;
 mod versions;
 mod writes;

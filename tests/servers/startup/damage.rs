@@ -1,0 +1,252 @@
+//! Damage that ZooKeeper tolerates or answers with an error message.
+
+use std::fs;
+
+use harness::random::Random;
+
+use super::directory::{Directory, edit, move_files};
+
+const LARGE_BYTES: usize = 3_000_000;
+const EPOCH_FILES: [&str; 4] = [
+    "currentEpoch",
+    "acceptedEpoch",
+    "currentEpoch.tmp",
+    "acceptedEpoch.tmp",
+];
+
+/// Files are counted from the newest.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Damage {
+    Log(usize, Edit),
+    Snapshot(usize, Edit),
+    RemoveAll(&'static str),
+    MisplaceLog,
+    MisplaceSnapshot,
+    Epoch(&'static str, &'static str),
+    /// A new log with a `setData` record of this size.
+    Record(usize),
+    /// A new log that closes a session with this digest and no list of znodes.
+    CloseWithoutList(u64),
+    /// A new snapshot with the root and a znode of this size.
+    Znode(&'static str, usize),
+}
+
+/// Offsets wrap around at the end of the contents.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Edit {
+    Remove,
+    AddSuffix,
+    Cut(usize),
+    Shorten(usize),
+    FlipBit(usize, usize),
+    Zero(usize, usize),
+}
+
+/// For the last byte of the database id, which only the checksum covers.
+const WRONG_SEAL: Edit = Edit::FlipBit(15, 0);
+
+/// Each kind of damage, and some combinations.
+pub(super) fn catalogue() -> Vec<Vec<Damage>> {
+    use Damage::*;
+    use Edit::*;
+
+    let log_edits = [
+        Remove,
+        AddSuffix,
+        Cut(0),
+        Cut(9),
+        Cut(16),
+        Shorten(5),
+        FlipBit(0, 0),
+        FlipBit(7, 0),
+        FlipBit(24, 6),
+        FlipBit(40, 0),
+        FlipBit(5000, 0),
+        Zero(16, 12),
+        Zero(0, usize::MAX),
+    ];
+    let mut cases = vec![
+        vec![],
+        vec![RemoveAll("snapshot.")],
+        vec![RemoveAll("log.")],
+        vec![MisplaceLog],
+        vec![MisplaceSnapshot],
+        vec![Record(2_097_150)],
+        vec![Record(2_097_151)],
+        vec![CloseWithoutList(0x5000_0000)],
+        vec![CloseWithoutList(0x9_5000_0000)],
+        vec![Znode("/large", LARGE_BYTES)],
+        vec![Znode("/missing/child", 1)],
+        vec![Snapshot(0, Remove), Snapshot(0, Remove), Log(1, Remove)],
+        vec![Snapshot(0, WRONG_SEAL), Log(1, Remove)],
+        vec![Epoch("currentEpoch", "1")],
+        vec![Epoch("currentEpoch", "")],
+        vec![Epoch("currentEpoch", "2\n")],
+        vec![Epoch("acceptedEpoch", "1")],
+        vec![Epoch("acceptedEpoch", "2 ")],
+        vec![Epoch("currentEpoch", "1"), Epoch("currentEpoch.tmp", "2")],
+        vec![Epoch("currentEpoch", "1"), Epoch("currentEpoch.tmp", "")],
+        vec![Epoch("currentEpoch", "3"), RemoveAll("acceptedEpoch")],
+        vec![RemoveAll("currentEpoch")],
+    ];
+
+    for edit in log_edits {
+        cases.extend([vec![Log(0, edit)], vec![Log(1, edit)]]);
+    }
+    for edit in [Remove, Cut(0), Shorten(4), Shorten(21), WRONG_SEAL] {
+        cases.push(vec![Snapshot(0, edit)]);
+    }
+    cases
+}
+
+impl Damage {
+    pub(super) fn random(random: &mut Random) -> Self {
+        let file = random.pick(0..4).saturating_sub(1);
+        let range = if random.one_in(3) { 0..80 } else { 0..100_000 };
+        let offset = random.pick(range);
+
+        match random.pick(0..16) {
+            0 => Self::Log(file, Edit::Remove),
+            1 | 2 => Self::Log(file, Edit::Cut(offset)),
+            3..=5 => Self::Log(file, Edit::FlipBit(offset, random.pick(0..8))),
+            6 | 7 => Self::Log(file, Edit::Zero(offset, random.pick(1..4096))),
+            8 => Self::Snapshot(file, Edit::Remove),
+            9 => Self::Snapshot(file, Edit::Shorten(offset)),
+            10 | 11 => Self::Snapshot(file, WRONG_SEAL),
+            12 => Self::RemoveAll(["snapshot.", "log.", "current", "accepted"][random.pick(0..4)]),
+            13 => [Self::MisplaceLog, Self::MisplaceSnapshot][random.pick(0..2)],
+            _ => Self::Epoch(
+                EPOCH_FILES[random.pick(0..4)],
+                ["", "0", "1", "2", "3"][random.pick(0..5)],
+            ),
+        }
+    }
+
+    /// `None` if the directory has no such file. `next` is the zxid after its last one.
+    pub(super) fn apply(self, directory: &Directory, next: i64) -> Option<()> {
+        let Directory {
+            snapshot_folder,
+            log_folder,
+            ..
+        } = directory;
+        let (logs, snapshots) = (directory.files("log."), directory.files("snapshot."));
+        let write_log = |code, body: &[u8]| {
+            fs::write(
+                log_folder.join(format!("log.{next:x}")),
+                log(next, code, body),
+            )
+            .unwrap();
+        };
+
+        match self {
+            Self::Log(index, edit) => edit.apply(logs.get(index)?)?,
+            Self::Snapshot(index, edit) => {
+                let file = snapshots.get(index)?;
+                let is_packed = matches!(file.extension()?.to_str()?, "gz" | "snappy");
+                if is_packed && matches!(edit, Edit::FlipBit(..)) {
+                    return None;
+                }
+                edit.apply(file)?;
+            }
+            Self::RemoveAll(prefix) if directory.files(prefix).is_empty() => return None,
+            Self::RemoveAll(prefix) => directory.remove_all(prefix),
+            Self::MisplaceLog | Self::MisplaceSnapshot if snapshot_folder == log_folder => {
+                return None;
+            }
+            Self::MisplaceLog => move_files(logs.get(..1)?, snapshot_folder),
+            Self::MisplaceSnapshot => move_files(snapshots.get(..1)?, log_folder),
+            Self::Epoch(..) if !snapshot_folder.with_file_name("myid").exists() => return None,
+            Self::Epoch(name, text) => fs::write(snapshot_folder.join(name), text).unwrap(),
+            Self::Record(bytes) => {
+                // The transaction's header, the path, two lengths and the version take 50 bytes.
+                let data = sized(&vec![1; bytes - 50]);
+                write_log(5, &[sized(b"/large"), data, vec![0; 4]].concat());
+            }
+            Self::CloseWithoutList(digest) => {
+                write_log(-11, &[&[0, 0, 0, 2][..], &digest.to_be_bytes()].concat());
+            }
+            Self::Znode(path, bytes) => fs::write(
+                snapshot_folder.join(format!("snapshot.{next:x}")),
+                snapshot(path, bytes),
+            )
+            .unwrap(),
+        }
+        Some(())
+    }
+}
+
+impl Edit {
+    fn apply(self, file: &std::path::Path) -> Option<()> {
+        let used = fs::read(file)
+            .unwrap()
+            .iter()
+            .rposition(|&byte| byte != 0)?
+            + 1;
+
+        match self {
+            Self::Remove => fs::remove_file(file).unwrap(),
+            Self::AddSuffix => fs::rename(file, format!("{}.bak", file.display())).unwrap(),
+            Self::Cut(length) => edit(file, |bytes| bytes.truncate(length % used)),
+            Self::Shorten(count) => edit(file, |bytes| bytes.truncate(used - count % used)),
+            Self::FlipBit(offset, bit) => edit(file, |bytes| bytes[offset % used] ^= 1 << bit),
+            Self::Zero(offset, count) => edit(file, |bytes| {
+                let rest = &mut bytes[offset % used..];
+                let count = count.min(rest.len());
+                rest[..count].fill(0);
+            }),
+        }
+        Some(())
+    }
+}
+
+fn log(zxid: i64, code: i32, body: &[u8]) -> Vec<u8> {
+    let (session, cxid, time) = (&[1; 8][..], &[0; 4], &[0; 8]);
+    let payload = [
+        session,
+        cxid,
+        &zxid.to_be_bytes(),
+        time,
+        &code.to_be_bytes(),
+        body,
+    ]
+    .concat();
+    [
+        &b"ZKLG\0\0\0\x02"[..],
+        &[0; 8],
+        &checksum(&payload),
+        &sized(&payload),
+        b"B",
+    ]
+    .concat()
+}
+
+fn snapshot(path: &str, bytes: usize) -> Vec<u8> {
+    let (open_acl, stat) = (&[0xff; 8], &[0; 60]);
+    let znode = |path: &str, bytes| {
+        [
+            &sized(path.as_bytes())[..],
+            &sized(&vec![1; bytes]),
+            open_acl,
+            stat,
+        ]
+        .concat()
+    };
+
+    let tree = [
+        &b"ZKSN\0\0\0\x02"[..],
+        &[0; 16],
+        &znode("", 0),
+        &znode(path, bytes),
+        &sized(b"/"),
+    ]
+    .concat();
+    [&tree[..], &checksum(&tree), &sized(b"/")].concat()
+}
+
+fn sized(bytes: &[u8]) -> Vec<u8> {
+    [&(bytes.len() as u32).to_be_bytes(), bytes].concat()
+}
+
+fn checksum(bytes: &[u8]) -> [u8; 8] {
+    u64::from(adler2::adler32_slice(bytes)).to_be_bytes()
+}
