@@ -108,7 +108,7 @@ impl Catalog {
             if let Some(index) = MemberIndex::of(&path, znode, declared) {
                 catalog.member_indexes.insert(path.clone(), index);
             }
-            dependent_directories(&path, &mut changed);
+            dependent_directories(tree, &path, &mut changed);
         }
 
         (catalog, changed)
@@ -151,7 +151,7 @@ impl Catalog {
         let mut changed = BTreeSet::new();
         let mut children = names_by_parent(differences);
         for Difference { path, .. } in differences {
-            dependent_directories(path, &mut changed);
+            dependent_directories(after, path, &mut changed);
             self.ephemerals.update(path, before, after);
 
             if self.evidence.contains_key(path) && self.evidence_at(path, after.get(path)).is_none()
@@ -166,7 +166,13 @@ impl Catalog {
         }
 
         for (directory, names) in &children {
-            dependent_directories(directory, &mut changed);
+            // The usual small change has its directory among the differences.
+            if differences
+                .first()
+                .is_none_or(|first| first.path != *directory)
+            {
+                dependent_directories(after, directory, &mut changed);
+            }
             self.update_members(
                 before.get(directory),
                 after.get(directory),
@@ -211,7 +217,7 @@ impl Catalog {
                     .get(path)
                     .and_then(|znode| MemberIndex::of(path, znode, new));
                 set_entry(&mut self.member_indexes, path, index);
-                dependent_directories(path, &mut changed);
+                dependent_directories(tree, path, &mut changed);
             }
         }
 

@@ -60,6 +60,8 @@ fn saturating_u32(number: usize) -> u32 {
 fn set_entry<K: Ord + Clone, V: Clone>(map: &mut imbl::OrdMap<K, V>, key: &K, value: Option<V>) {
     match value {
         Some(value) => map.insert(key.clone(), value),
-        None => map.remove(key),
+        // `remove` copies shared nodes even if the key is missing.
+        None if map.contains_key(key) => map.remove(key),
+        None => None,
     };
 }

@@ -304,7 +304,7 @@ pub(crate) const INNER_LOCK_SUFFIX: &str = "-__lock__";
 pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
     semaphore
         .parent()?
-        .child(&format!("{}{INNER_LOCK_SUFFIX}", semaphore.name()))
+        .child(&[semaphore.name(), INNER_LOCK_SUFFIX].concat())
         .ok()
 }
 

@@ -138,6 +138,18 @@ impl Observations {
         for path in changed {
             let was_followed =
                 change.old_catalog.locks.contains_key(path) || self.idle_locks.contains_key(path);
+
+            // Most changed znodes are neither locks nor queues, and have no entry in any of the maps.
+            let is_recognised =
+                catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
+            if !was_followed
+                && !is_recognised
+                && !change.old_catalog.queues.contains_key(path)
+                && !self.idle_queues.contains_key(path)
+            {
+                continue;
+            }
+
             self.observe_idle(path, change);
             let old_holder = self.tenures.get(path).map(|tenure| tenure.czxid);
             self.observe_stall(path, change);
@@ -146,8 +158,8 @@ impl Observations {
             self.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
 
             if !catalog.queues.contains_key(path) && !self.idle_queues.contains_key(path) {
-                self.flows.remove(path);
-                self.returning_items.remove(path);
+                set_entry(&mut self.flows, path, None);
+                set_entry(&mut self.returning_items, path, None);
             }
         }
 
@@ -216,7 +228,7 @@ impl Observations {
                 || queue.kind == QueueKind::DeadLetter
                 || queue.has_claims_beside_items();
             if is_ignored || tree.get(&queue.items).is_none() {
-                self.returning_items.remove(path);
+                set_entry(&mut self.returning_items, path, None);
                 continue;
             }
 
@@ -255,7 +267,7 @@ impl Observations {
         set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
 
         if znode.is_none_or(|znode| znode.child_count() != 0) {
-            self.idle_queues.remove(path);
+            set_entry(&mut self.idle_queues, path, None);
         } else if let Some(queue) = before
             .queues
             .get(path)
@@ -268,7 +280,7 @@ impl Observations {
 
     fn observe_orphans(&mut self, path: &ZnodePath, queue: Option<&DetectedQueue>, at: Timestamp) {
         let Some(queue) = queue.filter(|queue| !queue.taken_items.orphans.is_empty()) else {
-            self.orphans.remove(path);
+            set_entry(&mut self.orphans, path, None);
             return;
         };
 

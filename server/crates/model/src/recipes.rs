@@ -11,10 +11,10 @@ use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, 
 
 use crate::holders::{HolderRule, ReaderRule};
 use crate::members::{
-    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, REQUESTS, inner_lock_path,
-    is_symfony_token, request_kind,
+    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, REQUESTS, is_symfony_token,
+    request_kind,
 };
-use crate::tree::Znode;
+use crate::tree::{Tree, Znode};
 
 mod aiozk;
 mod clients;
@@ -424,10 +424,10 @@ fn is_part(directory: &Directory<'_>) -> bool {
 pub(crate) fn outer_directory(part: &ZnodePath) -> Option<ZnodePath> {
     match part.name() {
         "leases" | "locks" | "entries" | "taken" => part.parent(),
-        name => part
-            .parent()?
-            .child(name.strip_suffix(INNER_LOCK_SUFFIX)?)
-            .ok(),
+        name => {
+            let outer = name.strip_suffix(INNER_LOCK_SUFFIX)?;
+            part.parent()?.child(outer).ok()
+        }
     }
 }
 
@@ -468,18 +468,38 @@ fn is_single_lock(znode: &Znode) -> bool {
     znode.is_ephemeral() && (is_symfony_token(znode.data()) || clients::is_k3zkutil_lock(znode))
 }
 
-/// Adds the directories whose recognition depends on this one, including itself.
-pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<ZnodePath>) {
+/// Adds this directory, and those in the tree whose recognition depends on it.
+pub(crate) fn dependent_directories(
+    tree: &Tree,
+    directory: &ZnodePath,
+    found: &mut BTreeSet<ZnodePath>,
+) {
+    static WITH_SIBLINGS: LazyLock<Vec<&Recipe>> = LazyLock::new(|| {
+        RECIPES
+            .iter()
+            .copied()
+            .filter(|recipe| !recipe.siblings.is_empty())
+            .collect()
+    });
+
+    let name = directory.name();
+    let parent = directory.parent();
+    let parent_znode = parent.as_ref().and_then(|parent| tree.get(parent));
+    let znode = if directory.is_root() {
+        Some(tree.root())
+    } else {
+        parent_znode.and_then(|parent| parent.child(name))
+    };
+
     found.insert(directory.clone());
     // These are recognised by their neighbours, and Flink's `locks` also by the data of their parent.
     found.extend(
         PARTS
             .iter()
-            .filter_map(|(part, _)| directory.child(part).ok()),
+            .filter_map(|(part, _)| existing_child(directory, znode, part)),
     );
 
-    let name = directory.name();
-    let Some(parent) = directory.parent() else {
+    let Some(parent) = parent else {
         return;
     };
 
@@ -487,7 +507,7 @@ pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<
         .iter()
         .find(|(part, _)| *part == name)
         .map(|(_, other)| *other);
-    let beside = RECIPES
+    let beside = WITH_SIBLINGS
         .iter()
         .filter(|recipe| recipe.siblings.contains(&name));
 
@@ -497,10 +517,19 @@ pub(crate) fn dependent_directories(directory: &ZnodePath, found: &mut BTreeSet<
         .copied()
         .chain(other_part);
     let siblings = siblings.chain(suffixes.filter_map(|suffix| name.strip_suffix(suffix)));
-    found.extend(siblings.filter_map(|name| parent.child(name).ok()));
-    found.extend(inner_lock_path(directory));
+    found.extend(siblings.filter_map(|name| existing_child(&parent, parent_znode, name)));
+    found.extend(existing_child(
+        &parent,
+        parent_znode,
+        &[name, INNER_LOCK_SUFFIX].concat(),
+    ));
     found.extend(queue_of_item_lock(directory, &parent));
     found.extend(other_part.map(|_| parent));
+}
+
+fn existing_child(path: &ZnodePath, znode: Option<&Znode>, name: &str) -> Option<ZnodePath> {
+    znode?.child(name)?;
+    path.child(name).ok()
 }
 
 /// The queue whose item is locked at this path, judging by the names.

@@ -4,6 +4,7 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
 
 use super::{Change, Observations};
+use crate::set_entry;
 use crate::thresholds::SHORT_TERM_MS;
 use crate::tree::{Difference, DifferenceKind, Znode};
 
@@ -71,7 +72,7 @@ impl Observations {
         };
 
         let Some(holder) = holder else {
-            self.tenures.remove(path);
+            set_entry(&mut self.tenures, path, None);
             return;
         };
 
