@@ -3,6 +3,7 @@
 //! A row of `znode` describes a znode from `since` until `until`. If its data changes, a new row begins. Indexes would double the writes,
 //! so there are none.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::path::Path;
 
@@ -46,6 +47,8 @@ pub(super) struct RecordingFile {
     connection: Connection,
     /// The rows of the znodes that exist now.
     rows: HashMap<ZnodePath, ZnodeRow>,
+    /// The ids of values that were used more than once.
+    frequent_values: RefCell<HashMap<Box<[u8]>, i64>>,
     /// When the period was last written.
     written_until: Timestamp,
 }
@@ -101,6 +104,7 @@ impl RecordingFile {
         let file = Self {
             connection,
             rows: HashMap::new(),
+            frequent_values: RefCell::default(),
             written_until: since,
         };
         let sql = "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)";
@@ -370,10 +374,21 @@ impl RecordingFile {
 
     /// The id of a value, which is stored once.
     fn intern(&self, value: &[u8]) -> rusqlite::Result<i64> {
+        const MAX_FREQUENT_VALUES: usize = 2_000;
+
+        let mut frequent = self.frequent_values.borrow_mut();
+        if let Some(id) = frequent.get(value) {
+            return Ok(*id);
+        }
+
         let mut find = self
             .connection
             .prepare_cached("SELECT id FROM value WHERE value = ?")?;
         if let Some(id) = find.query_row([value], |row| row.get(0)).optional()? {
+            if frequent.len() >= MAX_FREQUENT_VALUES {
+                frequent.clear();
+            }
+            frequent.insert(value.into(), id);
             return Ok(id);
         }
         self.execute("INSERT INTO value (value) VALUES (?)", params![value])?;
