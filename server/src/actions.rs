@@ -13,7 +13,6 @@ mod change;
 mod commit_marker;
 mod digest_key;
 mod executor;
-mod failpoint;
 mod items;
 mod job;
 mod job_run;

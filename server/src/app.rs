@@ -77,7 +77,7 @@ impl AppState {
     pub fn shows_files(&self) -> bool {
         self.clusters()
             .iter()
-            .any(|cluster| cluster.unredacted.files().is_some())
+            .any(|cluster| cluster.capabilities() == Capabilities::DATA_DIRECTORY)
     }
 
     /// The time that browsers take for the present: the wall clock, or the end of the files.

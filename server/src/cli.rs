@@ -27,11 +27,13 @@ use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::Reason;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
+use zooscope_replay::{FindError, LoadError};
 
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags, hide_direct_flags};
 use self::completeness::CompletenessFlag;
 use self::ensemble::EnsembleFlags;
+pub(crate) use self::files::warn_of_shortages;
 use self::files::{FilesFlags, Lookback};
 use self::lock_argument::LockArgument;
 use self::source::Source;
@@ -252,9 +254,18 @@ impl From<zooscope::Error> for Failure {
     }
 }
 
-impl From<zooscope::open::OpenError> for Failure {
-    fn from(error: zooscope::open::OpenError) -> Self {
+impl From<FindError> for Failure {
+    fn from(error: FindError) -> Self {
         Self::usage(error_chain(&error))
+    }
+}
+
+impl From<LoadError> for Failure {
+    fn from(error: LoadError) -> Self {
+        match error {
+            LoadError::Empty | LoadError::Damaged(_) => Self::usage(error_chain(&error)),
+            LoadError::Index(_) | LoadError::Stopped => Self::runtime(error_chain(&error)),
+        }
     }
 }
 
@@ -293,6 +304,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
         ViewCommand::Get(znode) => (&znode.flags, Lookback::None),
         ViewCommand::Who(lock) => (&lock.flags, Lookback::Recent),
+        // A hold in the period can have begun at any time.
         ViewCommand::History { lock, .. } => (&lock.flags, Lookback::All),
     };
     if !flags.files.from.is_empty() {
@@ -336,8 +348,27 @@ async fn show_files(
 ) -> Result<(), Failure> {
     flags.connection.check_no_server()?;
 
-    let loaded = flags.files.load().await?;
-    let files = loaded.select(flags.files.at.as_ref(), lookback)?;
+    let is_about_problems = matches!(view, ViewCommand::Problems { .. });
+    let (files, start_checks) =
+        tokio::join!(flags.files.load(flags.files.at.as_ref(), lookback), async {
+            if is_about_problems {
+                flags.files.check_start().await
+            } else {
+                Ok(Vec::new())
+            }
+        },);
+    let start_checks = start_checks?;
+
+    // Files in which nothing is intact have a verdict, too.
+    if files.is_err() && is_about_problems {
+        print(match flags.json {
+            true => format!("{}\n", serde_json::json!({ "start": start_checks })),
+            false => problems::describe_start(&start_checks),
+        })?;
+    }
+
+    let mut files = files?;
+    files.start_checks = start_checks.into();
     let client = Client::open_files(&flags.connection, files).await?;
 
     show(&client, view, flags, true).await

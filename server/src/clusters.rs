@@ -8,9 +8,10 @@ use std::sync::Arc;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 use zooscope_cluster::zookeeper::{Credentials, Server};
-use zooscope_cluster::{Files, Services, test_connection};
+use zooscope_cluster::{Services, test_connection};
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
+use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
@@ -30,7 +31,7 @@ use crate::config::{self, Config};
 use crate::quota::SharedQuota;
 use crate::{audit, clock};
 
-pub use running::StartError;
+pub use running::{Source, StartError};
 pub use saved::LoadError;
 
 const MAX_SAVED: u32 = 32;
@@ -136,19 +137,19 @@ impl KnownClusters {
 }
 
 impl ClusterManager {
-    /// Reads the saved clusters. With `files`, the configured cluster shows them instead of its servers.
+    /// Reads the saved clusters.
     pub fn open(
         app: App,
         actions: Arc<Actions>,
         services: Services,
-        files: Option<Files>,
+        source: Source,
     ) -> Result<Self, LoadError> {
         let known = KnownClusters {
             configured: app.config.clusters.clone(),
             saved: saved::load(&app.config.data_dir)?,
             editing: app.config.check_cluster_editing(),
         };
-        let running = RunningClusters::new(app.clone(), actions, services, files);
+        let running = RunningClusters::new(app.clone(), actions, services, source);
 
         Ok(Self {
             app,
@@ -161,6 +162,24 @@ impl ClusterManager {
         let State { known, running } = &mut *self.state.lock().await;
         known.warn_of_unused();
         running.switch_to(&known.wanted(), None).await
+    }
+
+    /// The only cluster of a console that shows files. It is not redacted.
+    pub(crate) async fn files_cluster(&self) -> Option<(zooscope_cluster::Cluster, Services)> {
+        self.state.lock().await.running.first()
+    }
+
+    /// Open pages follow. `declarations` are those with which the new cluster was built.
+    pub(crate) async fn replace_files_cluster(
+        &self,
+        cluster: zooscope_cluster::Cluster,
+        declarations: &Arc<Declarations>,
+    ) {
+        self.state
+            .lock()
+            .await
+            .running
+            .replace(cluster, declarations);
     }
 
     /// Applies the clusters and the policy of a new configuration, if `commit` can apply the rest. After an error, none has changed.

@@ -260,6 +260,9 @@ fn files_routes() -> Routes {
         .read::<request::FilesSentencesRequest>("Describe a data directory in sentences")
         .read::<request::LoggedChangesRequest>("List the logged changes of a path or a session")
         .read::<request::TotalsRequest>("Sum up the logged changes")
+        .read::<request::ActivityRequest>("Get deleted subtrees, growth and the busiest sessions")
+        .read::<request::DeletionsRequest>("Search for deleted znodes")
+        .read::<request::StartChecksRequest>("Check whether ZooKeeper would start from the files")
 }
 
 fn action_routes() -> Routes {

@@ -9,11 +9,13 @@ pub mod clock;
 pub mod clusters;
 pub mod compare;
 pub mod config;
+mod failpoint;
 pub mod http;
 pub mod http_client;
 pub mod invitations;
 pub mod metrics;
 pub mod open;
+mod opening;
 pub mod quota;
 pub mod recipes;
 pub mod reload;
@@ -40,6 +42,7 @@ use zooscope_host::retention::RetentionClock;
 use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::Capabilities;
+use zooscope_replay::DirectoryListing;
 
 use crate::access::authenticator::Cookies;
 use crate::access::freeze::FreezeSwitch;
@@ -49,7 +52,7 @@ use crate::actions::Actions;
 use crate::alerts::Alerts;
 use crate::app::{App, AppState};
 use crate::audit::AuditLog;
-use crate::clusters::ClusterManager;
+use crate::clusters::{ClusterManager, Source};
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
@@ -71,6 +74,8 @@ pub struct Console {
 /// Why the server did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    #[error(transparent)]
+    Files(#[from] opening::OpeningError),
     #[error(
         "{key}: cannot listen on `{address}`: {cause}; choose another address, or stop the program that uses it"
     )]
@@ -123,7 +128,7 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
 /// Runs the server until SIGINT or SIGTERM. Calls `ready` when it listens. With `files`, it shows them instead of a running cluster.
 pub async fn run(
     config: Config,
-    files: Option<Files>,
+    files: Option<DirectoryListing>,
     ready: impl FnOnce(&App, SocketAddr),
 ) -> Result<(), Error> {
     let _lock = storage::lock_data_dir(&config.data_dir)?;
@@ -140,7 +145,12 @@ pub async fn run(
         .map(config::Certificate::read)
         .transpose()?;
 
-    let console = start_with(config, address, files).await?;
+    let source = if files.is_some() {
+        Source::FilesLater
+    } else {
+        Source::Servers
+    };
+    let console = start_with(config, address, source).await?;
     let app = console.app.clone();
     let stop = &app.stop;
     let tasks = &app.tasks;
@@ -162,6 +172,8 @@ pub async fn run(
     }
 
     ready(&app, address);
+    let reading = files.map(|listing| read_files(&console, listing));
+
     let tls = certificate.map(TlsAcceptor::from);
     let serving = serve(listener, tls, http::router(console), limits(), stop.clone());
     tokio::select! {
@@ -177,7 +189,26 @@ pub async fn run(
         tracing::warn!("some tasks did not stop in time");
     }
 
-    Ok(())
+    match reading {
+        Some(reading) => Ok(reading.await.map_err(clusters::StartError::from)??),
+        None => Ok(()),
+    }
+}
+
+/// Stops the console if there is nothing to show.
+fn read_files(
+    console: &Console,
+    listing: DirectoryListing,
+) -> tokio::task::JoinHandle<Result<(), opening::OpeningError>> {
+    let app = console.app.clone();
+    let clusters = console.clusters.clone();
+
+    tokio::task::spawn_blocking(move || {
+        let stop_on_failure = app.stop.clone().drop_guard();
+        opening::read_files(&app, &clusters, &listing)?;
+        stop_on_failure.disarm();
+        Ok(())
+    })
 }
 
 async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
@@ -221,7 +252,7 @@ async fn terminated() {
 
 /// Opens the data folder and starts the mirrors, without a listener. Alerts link to `address`.
 pub async fn start(config: Config, address: SocketAddr) -> Result<Console, Error> {
-    start_with(config, address, None).await
+    start_with(config, address, Source::Servers).await
 }
 
 /// Like [`start`], for a configuration from [`Config::into_files`]. It returns when the files are replayed.
@@ -230,22 +261,18 @@ pub async fn start_files(
     address: SocketAddr,
     files: Files,
 ) -> Result<Console, Error> {
-    start_with(config, address, Some(files)).await
+    start_with(config, address, Source::Files(files)).await
 }
 
-async fn start_with(
-    config: Config,
-    address: SocketAddr,
-    files: Option<Files>,
-) -> Result<Console, Error> {
+async fn start_with(config: Config, address: SocketAddr, source: Source) -> Result<Console, Error> {
     let stop = CancellationToken::new();
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
     let clock = Clock::new(clock::now);
     let retention = Arc::new(RetentionClock::open(&config.data_dir, clock.clone()));
-    let capabilities = match files {
-        Some(_) => Capabilities::DATA_DIRECTORY,
-        None => Capabilities::ZOOKEEPER,
+    let capabilities = match source {
+        Source::Files(_) | Source::FilesLater => Capabilities::DATA_DIRECTORY,
+        Source::Servers => Capabilities::ZOOKEEPER,
     };
     let authorizer = Arc::new(authorizer(&config)?.with_capabilities(capabilities));
     let cookies = Cookies::open(
@@ -309,7 +336,7 @@ async fn start_with(
         app.clone(),
         actions.clone(),
         services,
-        files,
+        source,
     )?);
     clusters.start().await?;
     actions::resolve_open_actions(&app).await?;

@@ -32,12 +32,12 @@ use zooscope::audit::{ExpectedEntry, VerifiedLog, verify};
 use zooscope::config::{self, Config, Setting};
 use zooscope::recipes::Recipes;
 use zooscope::{invitations, telemetry};
-use zooscope_cluster::Files;
 use zooscope_demo::ClientLog;
 use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::zookeeper;
 use zooscope_protocol::AuthMode;
+use zooscope_replay::DirectoryListing;
 
 use crate::cli::{Failure, print};
 
@@ -385,7 +385,7 @@ fn run_client(command: cli::Command) -> Result<(), Failure> {
 
 async fn serve(
     config: Config,
-    files: Option<Files>,
+    files: Option<DirectoryListing>,
     ready: impl FnOnce(&App, SocketAddr),
 ) -> Result<(), zooscope::Error> {
     // Without a handler, the process would end when a file reaches the size limit. With it, the write fails.
@@ -402,31 +402,24 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
         ..config::Flags::default()
     })?;
 
-    let directory = zooscope::open::load(&flags.folders)?;
-    let notes = directory.summary().notes();
-    let sentences: Vec<String> = notes.iter().map(ToString::to_string).collect();
-    print(sentences.join("\n") + "\n")?;
+    let listing = DirectoryListing::find(&flags.folders)?;
+    let options = zooscope::open::select_all();
+    cli::warn_of_shortages(&listing, &options);
 
     // The recording has the data of locks and queues.
     let folder = tempfile::Builder::new()
         .prefix("zooscope-open-")
         .permissions(Permissions::from_mode(0o700))
-        .tempdir()
+        .tempdir_in(&options.folder)
         .context("cannot create a temporary folder; set TMPDIR")?;
     Recipes::copy_saved(&config.data_dir, folder.path());
     config.data_dir = folder.path().to_owned();
 
-    let files = Files {
-        now: None,
-        from: directory.first_with_tree(),
-        until: directory.last(),
-        directory,
-    };
-    block_on(serve_files(config, files))
+    block_on(serve_files(config, listing))
 }
 
 /// The server handles signals only when it listens. An earlier one must not end the process before its folder is removed.
-async fn serve_files(config: Config, files: Files) -> Result<(), Failure> {
+async fn serve_files(config: Config, files: DirectoryListing) -> Result<(), Failure> {
     let listening = CancellationToken::new();
     let ready = |app: &App, address| {
         listening.cancel();

@@ -1,31 +1,59 @@
 //! Loads a data directory for `zooscope open` and for the commands with `--from`.
 
+mod needs;
+
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use zooscope_replay::{DataDirectory, DirectoryListing, FindError, LoadError};
+use zooscope_cluster::Files;
+use zooscope_host::resources::is_in_memory;
+use zooscope_replay::{DataDirectory, DirectoryListing, LoadError, LoadOptions, Moment, Outline};
+
+pub use needs::{Shortage, shortages};
 
 /// The name of the only cluster of a console that shows files.
 pub const CLUSTER: &str = "files";
 
-/// Why the folders cannot be shown.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    #[error(transparent)]
-    Find(#[from] FindError),
-    #[error(transparent)]
-    Load(#[from] LoadError),
+/// The folder for the index and the timelines. Without `TMPDIR`, it avoids a `/tmp` that is in memory.
+pub fn temporary_folder() -> PathBuf {
+    let usual = std::env::temp_dir();
+    let on_disk = PathBuf::from("/var/tmp");
+
+    let prefers_disk = std::env::var_os("TMPDIR").is_none()
+        && is_in_memory(&usual)
+        && tempfile::tempfile_in(&on_disk).is_ok();
+    if prefers_disk { on_disk } else { usual }
 }
 
-/// Replays the snapshots and logs in these folders. Blocks, and draws a progress bar if the standard error is a terminal.
+pub fn select_all() -> LoadOptions {
+    LoadOptions {
+        folder: temporary_folder(),
+        ..LoadOptions::default()
+    }
+}
+
+/// The files that one moment needs. Blocks while it reads a log or two.
+pub fn select_moment(outline: &Outline<'_>, moment: Moment) -> LoadOptions {
+    outline.select(moment, Files::RECENT_TRANSACTIONS, select_all())
+}
+
+/// Replays the selected files for a command. Blocks, and draws a progress bar if the standard error is a terminal.
 ///
 /// # Errors
-/// If a folder is no data directory, or none of its files can be used.
-pub fn load(folders: &[PathBuf]) -> Result<Arc<DataDirectory>, OpenError> {
-    let listing = DirectoryListing::find(folders)?;
-    let directory = DataDirectory::load(&listing, progress_bar("Replaying the logs"))?;
-    Ok(Arc::new(directory))
+/// If none of the files can be used, or the temporary folder is full.
+pub fn load(
+    listing: &DirectoryListing,
+    moment: Moment,
+    options: LoadOptions,
+) -> Result<Arc<DataDirectory>, LoadError> {
+    let mut bar = progress_bar("Replaying the logs");
+    let mut progress = |done, total| {
+        bar(done, total);
+        ControlFlow::Continue(())
+    };
+    DataDirectory::load_moment(listing, moment, options, &mut progress).map(Arc::new)
 }
 
 /// The returned function takes the finished and the total work. The bar disappears when it is dropped.

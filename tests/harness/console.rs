@@ -67,16 +67,52 @@ impl Console {
         Self::launch(arguments, "", HTTP.clone(), |_| crate::command(binary)).await
     }
 
-    /// Starts `zooscope open`, whose cluster is named [`FILES_CLUSTER`]. It listens when the files are replayed.
+    /// Starts `zooscope open`, whose cluster is named [`FILES_CLUSTER`]. Waits until all files are read.
     pub async fn open_files(folders: &[&Path]) -> Self {
         Self::open_files_with_config(folders, "").await
     }
 
     /// `config` is the whole configuration.
     pub async fn open_files_with_config(folders: &[&Path], config: &str) -> Self {
+        let console = Self::begin_opening(&binary(), folders, config, None).await;
+        console.wait_until_opened().await;
+        console
+    }
+
+    /// Returns as soon as it listens, and lets it stop at `failpoint`.
+    pub async fn begin_opening(
+        binary: &Path,
+        folders: &[&Path],
+        config: &str,
+        failpoint: Option<&str>,
+    ) -> Self {
         let mut arguments = vec!["open".to_owned()];
         arguments.extend(folders.iter().map(|folder| folder.display().to_string()));
-        Self::start_with_client(arguments, config, HTTP.clone()).await
+
+        let command = |directory: &Path| {
+            if let Some(failpoint) = failpoint {
+                crate::write_private_file(directory, "arm", failpoint);
+            }
+            crate::command(binary)
+        };
+        Self::launch(arguments, config, HTTP.clone(), command).await
+    }
+
+    pub async fn wait_until_opened(&self) {
+        let is_complete = async || {
+            let log = self.log();
+            if log.contains("all files are read") {
+                Ok(())
+            } else {
+                Err(log)
+            }
+        };
+        eventually(
+            "the console has read all files",
+            Duration::from_secs(600),
+            is_complete,
+        )
+        .await;
     }
 
     /// Starts `zooscope demo`, whose cluster is named `demo`.

@@ -3,6 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use futures::{StreamExt as _, stream};
+
+use crate::zookeeper::{self, Options, PrivateZooKeeper};
+
 /// An unpacked archive of `server/crates/replay/tests/fixtures`. It is removed on drop.
 #[derive(Debug)]
 pub struct DataDirectory {
@@ -25,6 +29,37 @@ pub fn data_directory(name: &str) -> DataDirectory {
         folder,
         name: name.to_owned(),
     }
+}
+
+/// A killed server with too many transactions for the console to read at once. The first ones create and delete `/tenants` with
+/// `/tenants/acme/plan`, whose data is `gold`. All others set `/counter`.
+pub async fn long_data_directory() -> PrivateZooKeeper {
+    let extra = vec!["snapCount=4000".to_owned(), "preAllocSize=64".to_owned()];
+    let mut server = zookeeper::start(Options {
+        extra,
+        ..zookeeper::options()
+    })
+    .await;
+    let client = zookeeper::client(&server.connect()).await;
+
+    zookeeper::put(&client, "/tenants/acme/plan", b"gold").await;
+    zookeeper::put(&client, "/counter", b"").await;
+    for path in ["/tenants/acme/plan", "/tenants/acme", "/tenants"] {
+        client.delete(path, None).await.expect("a znode is deleted");
+    }
+
+    let write = async |number: u32| {
+        let written = client
+            .set_data("/counter", number.to_string().as_bytes(), None)
+            .await;
+        written.expect("the data is replaced");
+    };
+    stream::iter(1..=30_000)
+        .for_each_concurrent(200, write)
+        .await;
+
+    server.kill9();
+    server
 }
 
 impl DataDirectory {

@@ -208,3 +208,27 @@ async fn documented_recipe_brings_back_deleted_queue() {
         assert_eq!(kazoo.take("queue").await, number.to_string());
     }
 }
+
+#[tokio::test]
+async fn problems_say_whether_zookeeper_starts() {
+    let files = data_directory("settings-3.9");
+    let folder = files.path().join("gzip");
+    let healthy = run_on(&folder, "problems --fail-on critical", 0).await;
+    assert_has_line(&healthy, &["ZooKeeper 3.9.6", "starts from"]);
+
+    let listing = zooscope_replay::DirectoryListing::find(std::slice::from_ref(&folder)).unwrap();
+    for snapshot in listing.snapshots() {
+        std::fs::remove_file(&snapshot.path).unwrap();
+    }
+
+    let sick = run_on(&folder, "problems --fail-on critical", 3).await;
+    assert_has_line(&sick, &["critical", "cannot start"]);
+    assert!(
+        sick.contains("snapshot.trust.empty") && !sick.contains("No problems"),
+        "{sick}"
+    );
+
+    let output = run_on(&folder, "problems --json", 0).await;
+    let json: Value = serde_json::from_str(output.lines().next().unwrap()).unwrap();
+    assert_eq!(json["start"][0]["verdict"], "does_not_start");
+}

@@ -1,15 +1,16 @@
 //! `zooscope open` shows recorded data directories, with the rules of a running console and without actions.
 
 use std::io::Read as _;
+use std::path::Path;
 
 use flate2::read::GzDecoder;
-use harness::console::{FILES_CLUSTER, NO_ZOOKEEPER, run_command};
+use harness::console::{FILES_CLUSTER, NO_ZOOKEEPER, binary, run_command};
 use harness::user::{USERS, users_config};
-use harness::{ApiClient, Console, Reply, data_directory};
+use harness::{ApiClient, Console, Reply, data_directory, long_data_directory};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{CERTAINTY_HEADER, STATUS_HEADER, ZXID_HEADER};
 use zooscope_protocol::files::{
-    Certainty, ChangeKind, ChangePage, FilesSummary, LoggedChange, Total,
+    Certainty, ChangeKind, ChangePage, FilesActivity, FilesSummary, LoggedChange, Total,
 };
 use zooscope_protocol::{Node, RefusalCode, Timestamp, Zxid};
 
@@ -172,7 +173,9 @@ async fn files_follow_the_rules_of_the_configuration() {
     let config = format!(
         "data_dir = '{}'\n{}\n[[cluster]]\nname = 'prod'\nzookeeper = '{NO_ZOOKEEPER}'\n\
          [[mask]]\ncluster = 'prod'\npath = '/shop/config/**'\n\
-         [[policy]]\ncluster = 'prod'\npath = '/shop/heartbeat'\ndeny = {{ viewer = ['view'] }}\n",
+         [[policy]]\ncluster = 'prod'\npath = '/shop/heartbeat'\ndeny = {{ viewer = ['view'] }}\n\
+         [[policy]]\npath = '/shop/jobs/**'\ndeny = {{ viewer = ['view'] }}\n\
+         [[policy]]\npath = '/shop/config/service-3/**'\ndeny = {{ viewer = ['view'] }}\n",
         data_dir.display(),
         users_config(&USERS),
     );
@@ -190,6 +193,8 @@ async fn files_follow_the_rules_of_the_configuration() {
         ("files/changes?limit=1000".to_owned(), masked),
         ("files/changes?limit=1000".to_owned(), "heartbeat"),
         ("files/totals".to_owned(), "heartbeat"),
+        ("files/activity".to_owned(), "/shop/jobs"),
+        ("files/deletions?q=SERVICE".to_owned(), "service-3"),
         (format!("children?path=/shop&at={at}"), "heartbeat"),
         (format!("search?q=heart&at={at}"), "heartbeat"),
         (
@@ -242,4 +247,100 @@ async fn open_refuses_a_folder_without_zookeeper_files() {
     let (code, output) = run_command(&["open", path]).await;
     assert_eq!((code, output.lines().count()), (Some(2), 1), "{output}");
     assert!(output.contains(path), "{output}");
+}
+
+#[tokio::test]
+async fn long_logs_are_read_from_their_end() {
+    let server = long_data_directory().await;
+    let data = server.directory().join("data");
+    let console = Console::begin_opening(&binary(), &[&data], "", Some("files-shown")).await;
+    console.wait_for_failpoint().await;
+
+    let counter: Node = get(&console, "node?path=/counter").await.json();
+    assert_eq!(counter.stat.version, 30_000);
+    let early = format!("path=/tenants&zxid={}", counter.stat.czxid);
+    assert_eq!(
+        get(&console, &format!("export?{early}"))
+            .await
+            .error_response()
+            .code,
+        RefusalCode::NotLive
+    );
+    assert_eq!(
+        get(&console, "problems").await.json::<Value>()["incomplete"],
+        true
+    );
+    assert!(
+        !get(&console, "files/summary")
+            .await
+            .text
+            .contains("no gaps")
+    );
+
+    console.disarm_failpoint();
+    console.wait_until_opened().await;
+    assert!(export(&console, &early).await.contains("gold"));
+    assert_eq!(
+        get(&console, "problems").await.json::<Value>()["incomplete"],
+        false
+    );
+    assert!(
+        get(&console, "files/summary")
+            .await
+            .text
+            .contains("no gaps")
+    );
+
+    let activity: FilesActivity = get(&console, "files/activity").await.json();
+    let deletions = Vec::from_iter(
+        activity
+            .deletions
+            .iter()
+            .map(|deletion| (deletion.path.as_str(), deletion.znodes)),
+    );
+    assert_eq!(deletions, [("/tenants", 3)]);
+    let growth = Vec::from_iter(
+        activity
+            .growth
+            .iter()
+            .map(|growth| (growth.path.as_str(), growth.znodes, growth.bytes)),
+    );
+    assert_eq!(growth, [("/counter", 1, 5)]);
+
+    assert_small_disk_is_announced(&data);
+
+    // A command about the end never sees this.
+    std::fs::write(data.join("version-2/log.1"), "ZK").unwrap();
+    for (command, is_read) in [
+        (&["get", "/counter"][..], false),
+        (&["log", "--sum", "path"], true),
+    ] {
+        let (code, output) =
+            run_command(&[command, &["--from", data.to_str().unwrap()]].concat()).await;
+        assert_eq!(
+            (code, output.contains("log.1 is cut off")),
+            (Some(0), is_read),
+            "{output}"
+        );
+    }
+}
+
+fn assert_small_disk_is_announced(data: &Path) {
+    let script = r#"mount -t tmpfs -o size=64k tmpfs "$TMPDIR" && exec "$0" ls --from "$1""#;
+    let folder = tempfile::tempdir().unwrap();
+
+    let mut command = harness::command("unshare");
+    command
+        .args(["--map-root-user", "--mount", "sh", "-c", script])
+        .arg(binary())
+        .arg(data);
+    let output = command.env("TMPDIR", folder.path()).output().unwrap();
+
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{errors}");
+    assert!(
+        errors.starts_with("Warning: These files need about"),
+        "{errors}"
+    );
+    assert!(errors.contains("cannot keep the index"), "{errors}");
 }

@@ -220,7 +220,7 @@ fn snapshot_with_used_up_counter() -> Vec<u8> {
     ];
     let content = [header, znodes.concat(), text("/")].concat();
 
-    let checksum = u64::from(adler2::adler32_slice(&content));
+    let checksum = u64::from(simd_adler32::adler32(&content.as_slice()));
     [content, checksum.to_be_bytes().to_vec(), text("/")].concat()
 }
 

@@ -149,7 +149,7 @@ fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<
         }
     }
 
-    let parents = parents_of(paths.iter().filter(|path| !containers.contains(path)));
+    let parents = parents_of(paths.iter().filter(|path| !containers.contains(*path)));
     paths.extend(parents);
     paths
 }

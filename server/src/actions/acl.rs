@@ -13,9 +13,9 @@ use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodeP
 
 use super::ActionContext;
 use super::change::acl_hash;
-use super::failpoint::reach;
 use super::transaction::{Commit, Failure, Verdict, pipelined};
 use crate::audit::{SavedChange, ZnodeSnapshot};
+use crate::failpoint::reach;
 
 #[derive(Debug)]
 pub(super) struct AclChange {

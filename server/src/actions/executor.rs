@@ -20,7 +20,6 @@ use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::change::{Payloads, Saving};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::digest_key::without_undo;
-use super::failpoint::reach;
 use super::snapshots::snapshots;
 use super::transaction::{Commit, Failure, Transaction, Verdict, VerifiedZnodes, read_znodes};
 use crate::access::Permit;
@@ -29,6 +28,7 @@ use crate::app::{App, MirroredCluster};
 use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_plan, user_name};
 use crate::clock;
 use crate::config::Cluster;
+use crate::failpoint::reach;
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a request waits for an unknown outcome.

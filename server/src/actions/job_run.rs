@@ -16,7 +16,6 @@ use zooscope_protocol::{Plan, Refusal, RefusalCode, Role, ZnodePath};
 
 use super::commit_marker::operation_id;
 use super::executor::Execution;
-use super::failpoint::reach;
 use super::job::{BulkJob, JobWork};
 use super::state::{Event, Report};
 use super::store::Attempt;
@@ -24,6 +23,7 @@ use super::transaction::{Commit, Failure};
 use super::{ActionContext, ExecuteError, approval_detail, check_live};
 use crate::access::{Permit, permission};
 use crate::clock;
+use crate::failpoint::reach;
 
 /// A single unknown outcome stops the job too.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;

@@ -209,14 +209,15 @@ impl VisibleCluster {
     /// The problems of the newest revision and of the ensemble.
     pub fn problems(&self) -> Problems {
         let revision = self.revision();
-        let is_live = revision.get(&StatusQuery).status == ClusterStatus::Live;
+        let info = revision.get(&StatusQuery);
+        let is_complete = info.opening.is_none() && info.status == ClusterStatus::Live;
 
         let mut ensemble = self.cluster.unredacted.monitor().ensemble_causes();
         ensemble.redact(&self.visibility);
         let mut causes = revision.get(&CausesQuery);
         causes.extend(ensemble);
 
-        Problems::present(causes, is_live, self.incidents(), self.now())
+        Problems::present(causes, is_complete, self.incidents(), self.now())
     }
 
     /// The problems at a time in the past, or the current ones. Of the ensemble, the past has only the incidents.
@@ -331,25 +332,26 @@ impl VisibleCluster {
             return Ok(self);
         }
 
-        let files = self.reader().ok_or(ReadRefusal::TreeNotRecorded)?.clone();
+        let files = self.files_or(ReadRefusal::TreeNotRecorded)?.clone();
         let position = locate(&files, at, zxid)?;
         let time = at.unwrap_or_else(|| files.directory().step(position).time);
 
         let pinning = tokio::task::spawn_blocking(move || {
             let revision = self.revision_of(&files, position);
-            Self {
+            files.check()?;
+            Ok(Self {
                 pinned: Some(PinnedMoment {
                     position,
                     time,
                     revision,
                 }),
                 ..self
-            }
+            })
         });
         pinning.await.map_err(|error| {
             tracing::error!(%error, "cannot build the tree of a moment");
             Refusal::from(RequestRefusal::InternalError)
-        })
+        })?
     }
 
     pub fn shows_files(&self) -> bool {
@@ -380,10 +382,26 @@ impl VisibleCluster {
         Some((files, pinned.unwrap_or_else(|| files.until())))
     }
 
+    /// `refusal` is that for a running cluster.
+    pub(super) fn files_or(&self, refusal: ReadRefusal) -> Result<&Arc<FilesReader>, ReadRefusal> {
+        self.reader().ok_or(if self.cluster.capabilities().changes {
+            ReadRefusal::FilesNotReadYet
+        } else {
+            refusal
+        })
+    }
+
     /// Reads a znode without redaction, from the files at the shown moment or from ZooKeeper.
     async fn read_unredacted(&self, path: &ZnodePath) -> Result<Node, zookeeper::Error> {
         match self.files() {
-            Some((files, position)) => files.node(path, position).ok_or(zookeeper::Error::NoNode),
+            Some((files, position)) => {
+                let node = files.node(path, position);
+                files
+                    .directory()
+                    .check()
+                    .map_err(|error| zookeeper::Error::Client(error.to_string()))?;
+                node.ok_or(zookeeper::Error::NoNode)
+            }
             None => self.cluster.unredacted.mirror().read_node(path).await,
         }
     }
@@ -439,10 +457,14 @@ fn locate(
     }
 
     let directory = files.directory();
+    if files.awaits_older_files() && zxid < directory.step(files.first()).zxid {
+        return Err(ReadRefusal::FilesNotReadYet.into());
+    }
+
     let last = directory.step(files.until()).zxid;
     directory
         .at_zxid(zxid)
-        .filter(|position| zxid <= last && *position >= files.from())
+        .filter(|position| zxid <= last && *position >= files.first())
         .map(|position| position.min(files.until()))
         .ok_or_else(|| ReadRefusal::ZxidOutsideFiles { zxid }.into())
 }

@@ -1,21 +1,19 @@
 //! `--from` and `--at`: selects the part of a data directory that a command replays.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::Args;
+use zooscope::open;
 use zooscope_cluster::Files;
-use zooscope_protocol::Timestamp;
-use zooscope_protocol::fact::Wording as _;
-use zooscope_protocol::files::{Certainty, FilesSummary};
-use zooscope_replay::{DataDirectory, Position};
+use zooscope_protocol::files::{Certainty, LogMoment};
+use zooscope_protocol::startup::StartCheck;
+use zooscope_replay::{
+    self as replay, DataDirectory, DirectoryListing, LoadOptions, Outline, Position,
+};
 
 use super::moment::Moment;
 use super::{Failure, one_line};
-
-/// Enough to see hand-overs and rates, and replayed in about a second.
-const RECENT_TRANSACTIONS: usize = 20_000;
 
 #[derive(Debug, Args)]
 pub(super) struct FilesFlags {
@@ -35,26 +33,35 @@ pub(super) enum Lookback {
     All,
 }
 
-pub(super) struct LoadedFiles(Arc<DataDirectory>);
-
 impl FilesFlags {
-    /// Warns about damaged files, and about gaps, in which holds may be missing.
-    pub(super) async fn load(&self) -> Result<LoadedFiles, Failure> {
-        let folders = self.from.clone();
-        let directory = tokio::task::spawn_blocking(move || zooscope::open::load(&folders))
-            .await
-            .context("cannot read the files")??;
+    /// Reads the files that a moment needs. Warns about their damage, and about gaps, in which holds may be missing.
+    pub(super) async fn load(
+        &self,
+        at: Option<&Moment>,
+        lookback: Lookback,
+    ) -> Result<Files, Failure> {
+        let listing = DirectoryListing::find(&self.from)?;
+        let at = at.cloned();
 
-        for damage in &directory.summary().damage {
-            note!("Warning: {}", one_line(&damage.sentence()));
+        let loading = tokio::task::spawn_blocking(move || load(&listing, at.as_ref(), lookback));
+        loading.await.context("cannot read the files")?
+    }
+
+    /// For exports and comparisons, which lead to writes. Fails in a gap.
+    pub(super) async fn load_known_tree(&self, at: Option<&Moment>) -> Result<Files, Failure> {
+        let files = self.load(at, Lookback::None).await?;
+        if files.directory.certainty(files.until) == Certainty::Gap {
+            return Err(Failure::runtime(
+                "the files lack transactions at this moment; choose another one, or add the folder of another member with --from",
+            ));
         }
+        Ok(files)
+    }
 
-        let uncertain = directory.summary().uncertain.iter();
-        for gap in uncertain.filter(|range| range.certainty == Certainty::Gap) {
-            note!("Warning: {}", gap.sentence());
-        }
-
-        Ok(LoadedFiles(directory))
+    pub(super) async fn check_start(&self) -> Result<Vec<StartCheck>, Failure> {
+        let listing = DirectoryListing::find(&self.from)?;
+        let checking = tokio::task::spawn_blocking(move || replay::check_start(&listing));
+        Ok(checking.await.context("cannot check the files")?)
     }
 
     /// For commands that know the past only from files.
@@ -68,57 +75,96 @@ impl FilesFlags {
     }
 }
 
-impl LoadedFiles {
-    pub(super) fn select(&self, at: Option<&Moment>, lookback: Lookback) -> Result<Files, Failure> {
-        let (until, now) = self.locate(at)?;
-        let wanted = match lookback {
-            Lookback::None => until,
-            Lookback::Recent => Position(until.0.saturating_sub(RECENT_TRANSACTIONS)),
-            Lookback::All => self.0.first(),
-        };
+pub(crate) fn warn_of_shortages(listing: &DirectoryListing, options: &LoadOptions) {
+    for shortage in open::shortages(listing, options) {
+        note!("Warning: {}", one_line(&shortage.to_string()));
+    }
+}
 
-        Ok(Files {
-            directory: self.0.clone(),
-            from: wanted.max(self.0.first_with_tree()).min(until),
-            until,
-            now,
-        })
+/// Durations count back from the end of the files.
+pub(super) fn resolve(
+    listing: &DirectoryListing,
+    outline: &Outline<'_>,
+    at: &Moment,
+) -> Result<replay::Moment, Failure> {
+    Ok(match at {
+        Moment::Zxid(zxid) => replay::Moment::Zxid(*zxid),
+        Moment::Time(time) => replay::Moment::Time(time.resolve(end_of(listing, outline)?.time)?),
+    })
+}
+
+fn load(
+    listing: &DirectoryListing,
+    at: Option<&Moment>,
+    lookback: Lookback,
+) -> Result<Files, Failure> {
+    let outline = Outline::of(listing);
+    let moment = at.map_or(Ok(replay::Moment::End), |at| resolve(listing, &outline, at))?;
+
+    let mut options = open::select_moment(&outline, moment);
+    if matches!(lookback, Lookback::All) {
+        options.since = open::select_all().since;
     }
 
-    /// For exports and comparisons, which lead to writes. Fails in a gap.
-    pub(super) fn select_known_tree(&self, at: Option<&Moment>) -> Result<Files, Failure> {
-        let files = self.select(at, Lookback::None)?;
-        if self.0.certainty(files.until) == Certainty::Gap {
-            return Err(Failure::runtime(
-                "the files lack transactions at this moment; choose another one, or add the folder of another member with --from",
-            ));
-        }
-        Ok(files)
+    warn_of_shortages(listing, &options);
+    let directory = open::load(listing, moment, options)?;
+    for warning in directory.summary().warnings() {
+        note!("Warning: {}", one_line(&warning.to_string()));
     }
 
-    /// Also returns the time, if the moment is one. Refuses a moment after the end, because the files don't tell whether anything changed until then.
-    fn locate(&self, at: Option<&Moment>) -> Result<(Position, Option<Timestamp>), Failure> {
-        let FilesSummary { first, last, .. } = self.0.summary();
-        let (position, now) = match at {
-            None => (Some(self.0.last()), None),
-            Some(Moment::Zxid(zxid)) => {
-                (self.0.at_zxid(*zxid).filter(|_| *zxid <= last.zxid), None)
-            }
-            Some(Moment::Time(time)) => {
-                let time = time.resolve(last.time)?;
-                (
-                    self.0.at_time(time).filter(|_| time <= last.time),
-                    Some(time),
-                )
-            }
-        };
+    let Some(until) = locate(&directory, moment) else {
+        let summary = directory.summary();
+        let first = outline
+            .start()
+            .filter(|start| start.zxid < summary.first.zxid)
+            .unwrap_or(summary.first);
+        let last = end_of(listing, &outline)?;
+        return Err(Failure::usage(format!(
+            "the files don't have this moment; choose one from {} (zxid {:#x}) to {} (zxid {:#x})",
+            first.time, first.zxid.0, last.time, last.zxid.0
+        )));
+    };
 
-        let position = position.ok_or_else(|| {
-            Failure::usage(format!(
-                "the files don't have this moment; choose one from {} (zxid {:#x}) to {} (zxid {:#x})",
-                first.time, first.zxid.0, last.time, last.zxid.0
-            ))
-        })?;
-        Ok((position, now))
+    let from = match lookback {
+        Lookback::None => until,
+        Lookback::Recent => Position(until.0.saturating_sub(Files::RECENT_TRANSACTIONS as usize)),
+        Lookback::All => directory.first(),
+    };
+    let now = match moment {
+        replay::Moment::Time(time) => Some(time),
+        replay::Moment::End | replay::Moment::Zxid(_) => None,
+    };
+    Ok(Files {
+        from,
+        until,
+        now,
+        ..Files::new(directory)
+    })
+}
+
+/// A snapshot is read only if it is newer than all logs.
+fn end_of(listing: &DirectoryListing, outline: &Outline<'_>) -> Result<LogMoment, Failure> {
+    let snapshot = listing.snapshots().last().map(|file| file.zxid);
+    if let Some(end) = outline.end().filter(|end| Some(end.zxid) >= snapshot) {
+        return Ok(end);
     }
+
+    let options = LoadOptions {
+        detail: replay::Detail::Changes,
+        ..open::select_moment(outline, replay::Moment::End)
+    };
+    Ok(open::load(listing, replay::Moment::End, options)?
+        .summary()
+        .last)
+}
+
+/// Refuses a moment after the end, because the files don't tell whether anything changed until then.
+fn locate(directory: &DataDirectory, moment: replay::Moment) -> Option<Position> {
+    let last = directory.summary().last;
+    let is_covered = match moment {
+        replay::Moment::End => true,
+        replay::Moment::Zxid(zxid) => zxid <= last.zxid,
+        replay::Moment::Time(time) => time <= last.time,
+    };
+    directory.at(moment).filter(|_| is_covered)
 }

@@ -1,6 +1,7 @@
 //! The output and the exit code of `problems`.
 
 use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
+use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::{Severity, ZnodePath};
 
 use super::{Failure, left_out, one_line};
@@ -11,14 +12,19 @@ const LABEL_WIDTH: usize = 12;
 const MAX_NAMED_CLIENTS: usize = 5;
 const EXPLAIN_HINT: &str = "\nAdd --explain for the meaning and the cure of each problem.\n";
 
-pub(super) fn describe(list: &ProblemList, explain: bool) -> String {
+pub(super) fn describe(list: &ProblemList, start: &[StartCheck], explain: bool) -> String {
+    let verdicts = describe_start(start);
+    if list.total == 0 && start.iter().any(StartCheck::is_problem) {
+        return verdicts;
+    }
+
     if list.total == 0 {
         let text = if list.incomplete {
             "Problems are unknown: the data is not live."
         } else {
             "No problems found."
         };
-        return format!("{text}\n");
+        return format!("{verdicts}{text}\n");
     }
 
     let describe = |problem| describe_problem(problem, explain);
@@ -26,16 +32,21 @@ pub(super) fn describe(list: &ProblemList, explain: bool) -> String {
     let omitted = left_out(list.total.saturating_sub(list.items.len() as u32));
     let hint = if explain { "" } else { EXPLAIN_HINT };
 
-    format!("{}{omitted}{hint}", problems.join("\n"))
+    format!("{verdicts}{}{omitted}{hint}", problems.join("\n"))
 }
 
 /// The failure for `--fail-on`, if an open problem reaches the threshold or may be missing.
-pub(super) fn check(list: &ProblemList, threshold: Severity) -> Option<Failure> {
+pub(super) fn check(
+    list: &ProblemList,
+    start: &[StartCheck],
+    threshold: Severity,
+) -> Option<Failure> {
     let worst = list
         .items
         .iter()
         .filter(|problem| problem.state == ProblemState::Open)
         .map(|problem| problem.finding.severity)
+        .chain(start.iter().filter_map(StartCheck::severity))
         .max();
 
     if let Some(worst) = worst.filter(|worst| *worst >= threshold) {
@@ -61,7 +72,7 @@ fn severity(severity: Severity) -> &'static str {
 }
 
 fn describe_problem(problem: &ProblemRow, explain: bool) -> String {
-    let mut label = match problem.state {
+    let label = match problem.state {
         ProblemState::Open => severity(problem.finding.severity),
         ProblemState::Unconfirmed => "unconfirmed",
         ProblemState::Resolved => "resolved",
@@ -89,8 +100,23 @@ fn describe_problem(problem: &ProblemRow, explain: bool) -> String {
             .map(|text| format!("Cure: {}", text.cure)),
     ];
 
+    labelled(label, paragraphs.into_iter().flatten())
+}
+
+/// Whether ZooKeeper starts from the files of each server.
+pub(super) fn describe_start(checks: &[StartCheck]) -> String {
+    let describe = |check: &StartCheck| {
+        labelled(
+            check.severity().map_or("start", severity),
+            check.paragraphs(),
+        ) + "\n"
+    };
+    checks.iter().map(describe).collect()
+}
+
+fn labelled(mut label: &str, paragraphs: impl IntoIterator<Item = String>) -> String {
     let mut text = String::new();
-    for line in paragraphs.iter().flatten().flat_map(|text| wrap(text)) {
+    for line in paragraphs.into_iter().flat_map(|text| wrap(&text)) {
         text += &format!("{label:LABEL_WIDTH$}{line}\n");
         label = "";
     }

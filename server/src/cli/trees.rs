@@ -178,8 +178,7 @@ async fn connect(
     }
 
     connection.check_no_server()?;
-    let loaded = files.load().await?;
-    Client::open_files(connection, loaded.select_known_tree(files.at.as_ref())?).await
+    Client::open_files(connection, files.load_known_tree(files.at.as_ref()).await?).await
 }
 
 async fn connect_live(
@@ -252,9 +251,8 @@ async fn open_sides(flags: &DiffFlags) -> Result<Sides, Failure> {
 
 /// Exports the source from the files, and uploads it to the console of the target.
 async fn open_sides_from_files(flags: &DiffFlags) -> Result<Sides, Failure> {
-    let loaded = flags.files.load().await?;
     let open = async |at: Option<&Moment>| {
-        Client::open_files(&flags.connection, loaded.select_known_tree(at)?).await
+        Client::open_files(&flags.connection, flags.files.load_known_tree(at).await?).await
     };
 
     let path = flags.source.as_ref().unwrap_or(&flags.target);

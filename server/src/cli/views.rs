@@ -14,7 +14,7 @@ use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{
     ChildrenRequest, LockRequest, LockTimelineRequest, LocksRequest, NodeDataRequest, NodeRequest,
-    ProblemsRequest, ProgramsRequest, QueuesRequest, RecordedPeriodRequest,
+    ProblemsRequest, ProgramsRequest, QueuesRequest, RecordedPeriodRequest, StartChecksRequest,
 };
 use zooscope_protocol::view::{Process, Program, ProgramList};
 use zooscope_protocol::znode::ChildSort;
@@ -118,12 +118,20 @@ pub(super) async fn render(
                 open: (!all).then_some(true),
                 ..ProblemsRequest::default()
             };
-            let list = client.read_json(&request).await?;
-            if let Some(threshold) = fail_on {
-                failure = problems::check(&list.parse()?, *threshold);
+            let mut list = client.read_json(&request).await?;
+            let mut start = Vec::new();
+            if client.files.is_some() {
+                let checks = client.read_json(&StartChecksRequest {}).await?;
+                start = checks.parse()?;
+                list.value["start"] = checks.value;
             }
 
-            format(list, as_json, |list| problems::describe(&list, *explain))?
+            if let Some(threshold) = fail_on {
+                failure = problems::check(&list.parse()?, &start, *threshold);
+            }
+            format(list, as_json, |list| {
+                problems::describe(&list, &start, *explain)
+            })?
         }
         ViewCommand::History { lock, since } => {
             let request = LockTimelineRequest {

@@ -7,6 +7,7 @@ use zooscope_cluster::{
     Cluster, Files, OpenFilesError, Options, Services, label_recording, select_recording,
     set_recording_aside,
 };
+use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 
@@ -27,13 +28,22 @@ pub enum StartError {
     Replay(#[from] tokio::task::JoinError),
 }
 
+/// Where the clusters get their data.
+#[derive(Debug, Clone)]
+pub enum Source {
+    Servers,
+    /// The start waits until they are replayed.
+    Files(Files),
+    /// The cluster is empty until it is replaced.
+    FilesLater,
+}
+
 #[derive(Debug)]
 pub(super) struct RunningClusters {
     app: App,
     actions: Arc<Actions>,
     services: Services,
-    /// The first cluster that starts shows these instead of its servers.
-    files: Option<Files>,
+    source: Source,
     all: Vec<RunningCluster>,
 }
 
@@ -52,17 +62,12 @@ impl RunningCluster {
 }
 
 impl RunningClusters {
-    pub(super) fn new(
-        app: App,
-        actions: Arc<Actions>,
-        services: Services,
-        files: Option<Files>,
-    ) -> Self {
+    pub(super) fn new(app: App, actions: Arc<Actions>, services: Services, source: Source) -> Self {
         Self {
             app,
             actions,
             services,
-            files,
+            source,
             all: Vec::new(),
         }
     }
@@ -90,6 +95,12 @@ impl RunningClusters {
         wanted: &[config::Cluster],
         policy: Option<Policy>,
     ) -> Result<(), StartError> {
+        // Files are read only once.
+        if !matches!(self.source, Source::Servers) && !self.all.is_empty() {
+            self.publish(policy);
+            return Ok(());
+        }
+
         let outdated: Vec<_> = self
             .all
             .extract_if(.., |running| !wanted.contains(running.config()))
@@ -110,6 +121,11 @@ impl RunningClusters {
         self.all
             .sort_by_key(|running| wanted.iter().position(|config| config == running.config()));
 
+        self.publish(policy);
+        result
+    }
+
+    fn publish(&self, policy: Option<Policy>) {
         // Rules name clusters, so no request may find an old cluster under the new rules, or the reverse.
         let new: Arc<[_]> = self
             .all
@@ -127,7 +143,6 @@ impl RunningClusters {
             let old = std::mem::replace(published, new);
             old.iter().map(instance).ne(published.iter().map(instance))
         });
-        result
     }
 
     /// Keeps a name that is not in use from passing on its past.
@@ -179,9 +194,10 @@ impl RunningClusters {
         let stop_on_drop = services.stop.clone().drop_guard();
         let declarations = app.recipes.declarations();
         let options = app.config.cluster_options(config, declarations.clone());
-        let cluster = match self.files.take() {
-            Some(files) => open_files(options, services.clone(), files).await?,
-            None => Cluster::start(options, &services)?,
+        let cluster = match &self.source {
+            Source::Servers => Cluster::start(options, &services)?,
+            Source::Files(files) => open_files(options, services.clone(), files.clone()).await?,
+            Source::FilesLater => Cluster::expect_files(&options, &services)?,
         };
         stop_on_drop.disarm();
 
@@ -189,6 +205,32 @@ impl RunningClusters {
         tasks.close();
         app.tasks.spawn(async move { tasks.wait().await });
 
+        self.add(config, cluster, services, &declarations);
+        Ok(())
+    }
+
+    pub(super) fn first(&self) -> Option<(Cluster, Services)> {
+        self.all
+            .first()
+            .map(|running| (running.cluster.clone(), running.services.clone()))
+    }
+
+    /// For a console with one cluster, which has no tasks. `declarations` are those of the new one.
+    pub(super) fn replace(&mut self, cluster: Cluster, declarations: &Arc<Declarations>) {
+        if let Some(old) = self.all.pop() {
+            self.add(&old.mirrored.config, cluster, old.services, declarations);
+            self.publish(None);
+        }
+    }
+
+    fn add(
+        &mut self,
+        config: &config::Cluster,
+        cluster: Cluster,
+        services: Services,
+        declarations: &Arc<Declarations>,
+    ) {
+        let app = &self.app;
         let rules = ClusterRules {
             production: config.environment.production,
             read_only: config.read_only,
@@ -196,7 +238,7 @@ impl RunningClusters {
         app.authorizer
             .add_cluster(&config.name, rules, cluster.mirror().clone());
         app.recipes
-            .add_mirror(&config.name, cluster.mirror().clone(), &declarations);
+            .add_mirror(&config.name, cluster.mirror().clone(), declarations);
         if let Some(server) = config.unencrypted_server() {
             tracing::warn!(cluster = config.name, %server, "the password travels unencrypted");
         }
@@ -207,7 +249,6 @@ impl RunningClusters {
             cluster,
             services,
         });
-        Ok(())
     }
 
     /// A successor for the same tree continues the recording and the incidents, as after a restart.

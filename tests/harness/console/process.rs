@@ -13,6 +13,8 @@ use crate::wait::wait_for_output;
 
 /// The demo starts a ZooKeeper and its clients first.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
+/// The benchmarks' reference, an older console, reads all files before it listens.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Copies the program into the folder, because `nobody` may have no access to the build folder.
 const SANDBOX_SCRIPT: &str = r#"
@@ -63,7 +65,8 @@ pub(super) async fn spawn(
         .open(directory.join("console.log"));
     command.args(arguments).args(["--listen", listen]);
     command.current_dir(directory);
-    if arguments.first().is_some_and(|name| name == "open") {
+    let opens_files = arguments.first().is_some_and(|name| name == "open");
+    if opens_files {
         // A killed console cannot remove its temporary folder.
         command.env("TMPDIR", directory);
     } else {
@@ -82,7 +85,12 @@ pub(super) async fn spawn(
         .stderr(log.expect("a log file"));
 
     let mut child = Child::spawn_in(&mut command, directory).expect("the console starts");
-    let url = wait_for_output(&mut child, START_TIMEOUT, |line| {
+    let timeout = if opens_files {
+        OPEN_TIMEOUT
+    } else {
+        START_TIMEOUT
+    };
+    let url = wait_for_output(&mut child, timeout, |line| {
         line.strip_prefix("listening on ")
             .map(|url| url.trim().to_owned())
     });

@@ -248,5 +248,5 @@ fn sized(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn checksum(bytes: &[u8]) -> [u8; 8] {
-    u64::from(adler2::adler32_slice(bytes)).to_be_bytes()
+    u64::from(simd_adler32::adler32(&bytes)).to_be_bytes()
 }

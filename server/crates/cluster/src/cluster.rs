@@ -1,5 +1,6 @@
 //! Starts the parts for one ensemble and connects them.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use tokio_util::task::TaskTracker;
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{Revision, SessionReport};
+use zooscope_protocol::files::OpeningStage;
 use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
 
 use crate::demand::Demand;
@@ -126,22 +128,62 @@ impl Cluster {
         mut options: Options,
         services: &Services,
         files: Files,
-        progress: impl FnMut(u64, u64),
+        mut progress: impl FnMut(u64, u64),
     ) -> Result<Self, OpenFilesError> {
         options.history = HistoryLimits {
             keep_days: u32::MAX,
             max_mib: u32::MAX,
         };
 
+        let next_stage = files.next_stage;
         let files = Arc::new(FilesReader::new(files));
-        let clock = ReplayClock::new(files.start());
-        let (writer, mirror) = mirror::create(&options, clock.clock());
-        let recorder = Recorder::open(&options, &mirror, &services.retention, Some(files.clone()));
+        let clock = ReplayClock::new(files.recorded_since());
+        let (mut writer, mirror) = mirror::create(&options, clock.clock());
+        writer.expect_files(next_stage);
 
+        let cluster = Self::without_tasks(&options, services, mirror, Some(files.clone()))?;
+        let recording = ReplayRecorder::new(
+            &options,
+            &cluster.mirror,
+            &cluster.recorder,
+            &cluster.monitor,
+            clock,
+            files.end(),
+        );
+        let last = recording.record(&files, |done, total| {
+            progress(done, total);
+            if services.stop.is_cancelled() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        })?;
+
+        writer.finish(files, last);
+        Ok(cluster)
+    }
+
+    /// Stands in for a data directory until its first tree is read. It has the status `Scanning`.
+    ///
+    /// # Errors
+    /// If SQLite cannot even keep incidents in memory.
+    pub fn expect_files(options: &Options, services: &Services) -> Result<Self, OpenFilesError> {
+        let (mut writer, mirror) = mirror::create(options, services.clock.clone());
+        writer.expect_files(Some(OpeningStage::NewestFiles));
+        Self::without_tasks(options, services, mirror, None)
+    }
+
+    fn without_tasks(
+        options: &Options,
+        services: &Services,
+        mirror: Mirror,
+        files: Option<Arc<FilesReader>>,
+    ) -> Result<Self, OpenFilesError> {
+        let recorder = Recorder::open(options, &mirror, &services.retention, files);
         let demand = Demand::default();
         let ensemble = EnsembleWatcher::default();
         let monitor = Monitor::open(
-            &options,
+            options,
             mirror.clone(),
             demand.clone(),
             None,
@@ -149,11 +191,6 @@ impl Cluster {
             ensemble.clone(),
         );
         let monitor = Arc::new(monitor.map_err(OpenFilesError::recording)?);
-
-        let recording =
-            ReplayRecorder::new(&options, &mirror, &recorder, &monitor, clock, files.end());
-        let last = files.replay(&mirror.current(), recording, &services.stop, progress)?;
-        writer.finish(files, last);
 
         Ok(Self {
             mirror,

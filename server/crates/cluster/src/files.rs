@@ -2,42 +2,41 @@
 //!
 //! One replay fills the recording and keeps checkpoints. Any other moment is replayed again from the checkpoint before it.
 
+mod checkpoints;
 mod replay;
 #[cfg(test)]
 mod tests;
+mod timeline;
 
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use tokio_util::sync::CancellationToken;
+use parking_lot::Mutex;
 use zooscope_host::clock::Clock;
 use zooscope_model::{Record, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::files::{FilesActivity, OpeningStage};
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
+use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::{Bytes, ClusterStatus, Node, Refusal, Timestamp, ZnodePath};
-use zooscope_replay::{DataDirectory, Position};
+use zooscope_replay::{DataDirectory, IndexError, Position};
 
-use self::replay::{Checkpoints, Replay, Timeline, to_record};
+use self::checkpoints::Checkpoints;
+use self::replay::{Replay, ReplayState};
+use self::timeline::{Timeline, time_of, to_record};
 
-pub(crate) use replay::{Ends, Observer};
-
-/// The part of a data directory that a cluster shows.
-#[derive(Debug, Clone)]
-pub struct Files {
-    pub directory: Arc<DataDirectory>,
-    /// Timelines and incidents begin here, or with the first tree if that is later.
-    pub from: Position,
-    /// The present of the cluster.
-    pub until: Position,
-    /// The time of the present, if it is between `until` and the next transaction. Ages count up to it.
-    pub now: Option<Timestamp>,
-}
+pub(crate) use replay::{Ends, ReplayEvent};
+pub use timeline::Files;
 
 /// Why [`Cluster::open_files`](crate::Cluster::open_files) has failed. Damaged snapshots and logs are no failure.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenFilesError {
     #[error("cannot write the timelines to the temporary folder")]
     Recording(#[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error(transparent)]
+    Index(#[from] IndexError),
     #[error("the replay was interrupted")]
     Stopped,
 }
@@ -48,6 +47,9 @@ pub struct FilesReader {
     timeline: Timeline,
     /// Set at the end of the first replay.
     checkpoints: OnceLock<Checkpoints>,
+    /// A page asks several times for the same moment.
+    last_shown: Mutex<Option<(Position, Arc<Revision>)>>,
+    activity: OnceLock<FilesActivity>,
 }
 
 /// The clock of a cluster that shows files. It moves only when it is set.
@@ -80,16 +82,23 @@ impl FilesReader {
         Self {
             timeline: Timeline::new(files),
             checkpoints: OnceLock::new(),
+            last_shown: Mutex::default(),
+            activity: OnceLock::new(),
         }
     }
 
-    /// It also has the transactions before [`Self::from`] and after [`Self::until`].
+    /// It also has the transactions before [`Self::first`] and after [`Self::until`].
     pub fn directory(&self) -> &Arc<DataDirectory> {
         &self.timeline.directory
     }
 
     /// The first moment of the cluster.
-    pub fn from(&self) -> Position {
+    pub fn first(&self) -> Position {
+        self.timeline.first
+    }
+
+    /// The start of its timelines. Earlier moments take longer to reach.
+    pub fn computed_from(&self) -> Position {
         self.timeline.from
     }
 
@@ -98,8 +107,43 @@ impl FilesReader {
         self.timeline.until
     }
 
-    pub(crate) fn start(&self) -> Timestamp {
-        self.timeline.start
+    pub fn start_checks(&self) -> &[StartCheck] {
+        &self.timeline.start_checks
+    }
+
+    /// Of all znodes. The first call blocks while it reads all changes.
+    pub fn activity(&self) -> &FilesActivity {
+        self.activity
+            .get_or_init(|| self.directory().activity(self.until(), |_| true))
+    }
+
+    /// Whether earlier moments than [`Self::first`] are still being read.
+    pub fn awaits_older_files(&self) -> bool {
+        self.timeline.next_stage == Some(OpeningStage::OlderFiles)
+    }
+
+    /// Call it after reading, before the result is used.
+    ///
+    /// # Errors
+    /// If the index in the temporary folder has become unreadable.
+    pub fn check(&self) -> Result<(), ReadRefusal> {
+        self.directory().check().map_err(|error| {
+            tracing::error!(%error, "cannot read the files");
+            ReadRefusal::RecordingUnreadable
+        })
+    }
+
+    /// The time whose timelines a later stage will have.
+    pub(crate) fn pending_period(&self) -> Option<RecordingGap> {
+        self.timeline.next_stage.map(|_| RecordingGap {
+            since: self.timeline.start,
+            until: Some(self.timeline.computed_from),
+            cause: GapCause::NotComputedYet.into(),
+        })
+    }
+
+    pub(crate) fn recorded_since(&self) -> Timestamp {
+        self.timeline.computed_from
     }
 
     pub(crate) fn end(&self) -> Timestamp {
@@ -109,7 +153,7 @@ impl FilesReader {
     /// The last transaction at or before a time. `None` is the present.
     ///
     /// # Errors
-    /// If the time is after the present or before [`Self::from`].
+    /// If the time is after the present or before [`Self::first`].
     pub fn position_at(&self, at: Option<Timestamp>) -> Result<Position, Refusal> {
         let Some(at) = at else {
             return Ok(self.until());
@@ -118,16 +162,26 @@ impl FilesReader {
             return Err(ReadRefusal::TimeInFuture.into());
         }
 
-        let since = self.start();
+        let since = self.timeline.start;
+        if at < since && self.awaits_older_files() {
+            return Err(ReadRefusal::FilesNotReadYet.into());
+        }
+
         let position = self.directory().at_time(at).filter(|_| at >= since);
         let position = position.ok_or(ReadRefusal::BeforeRecording { since })?;
-        Ok(position.clamp(self.from(), self.until()))
+        Ok(position.clamp(self.first(), self.until()))
     }
 
     /// The whole tree after a transaction. Its status is `Stale` in a gap and in a fuzzy part. It replays a few thousand revisions,
     /// so call it outside the async runtime.
     pub fn revision(&self, position: Position) -> Arc<Revision> {
-        self.revision_at(position, self.timeline.time(position), None)
+        let mut last_shown = self.last_shown.lock();
+        last_shown.take_if(|(shown, _)| *shown != position);
+
+        let at = time_of(&self.directory().step(position));
+        let (_, revision) =
+            last_shown.get_or_insert_with(|| (position, self.revision_at(position, at, None)));
+        revision.clone()
     }
 
     /// `at` is between the transaction and the next one. `gap` is the gap of the recording at that time.
@@ -142,16 +196,22 @@ impl FilesReader {
             return Arc::default();
         };
 
-        let mut replay = checkpoints.before(timeline, position);
-        while replay.position() < position.min(timeline.directory.last()) {
-            let Ok(()) = replay.step(timeline, &mut ());
-        }
-        let Ok(()) = replay.stop_at(timeline, at, &mut ());
+        let mut ignore = drop;
+        let mut replay = Replay::resume(
+            timeline,
+            checkpoints.before(timeline, position),
+            &mut ignore,
+        );
+        while replay
+            .run_to_checkpoint(position.min(timeline.directory.last()))
+            .is_some()
+        {}
+        replay.stop_at(at);
 
         if let Some(gap) = gap {
             replay.mark_gap(gap);
         }
-        Arc::new(replay.into_revision(timeline))
+        Arc::new(replay.into_revision())
     }
 
     /// A znode with its whole data and its ACL, without its recipe. `None` if it does not exist after that transaction.
@@ -163,7 +223,7 @@ impl FilesReader {
             stat: znode.stat,
             readable: true,
             is_null: znode.is_null,
-            data: Bytes(znode.data.to_vec()),
+            data: Bytes(znode.data),
             truncated: false,
             acl: znode.acl.map(<[_]>::to_vec),
             recipe: None,
@@ -176,10 +236,11 @@ impl FilesReader {
     pub fn earlier_values(&self, path: &ZnodePath, position: Position) -> Vec<Record> {
         const MAX_VALUES: usize = 1_000;
 
+        let mut data = self.directory().data_reader();
         let versions = self.directory().earlier_versions(path, position);
         versions
             .take(MAX_VALUES)
-            .map(|znode| to_record(&znode))
+            .map(|version| to_record(&version, &mut data))
             .collect()
     }
 
@@ -187,36 +248,33 @@ impl FilesReader {
     pub(crate) fn replay(
         &self,
         empty: &Arc<Revision>,
-        mut recorder: impl Observer<Error = OpenFilesError>,
-        stop: &CancellationToken,
-        mut progress: impl FnMut(u64, u64),
+        observer: &mut dyn FnMut(ReplayEvent),
+        mut progress: impl FnMut(u64, u64) -> ControlFlow<()>,
     ) -> Result<Revision, OpenFilesError> {
-        const STEPS_PER_REPORT: u64 = 1_024;
-
         let timeline = &self.timeline;
-        let total = (timeline.until.0 - timeline.from.0) as u64;
-        let mut replay = Replay::start(timeline, empty, timeline.from, &mut recorder)?;
-        let mut checkpoints = Checkpoints::new(empty.clone(), &replay);
+        let count_until = |position: Position| (position.0 - timeline.from.0) as u64;
 
-        for done in 0..total {
-            if done.is_multiple_of(STEPS_PER_REPORT) {
-                if stop.is_cancelled() {
-                    return Err(OpenFilesError::Stopped);
-                }
-                progress(done, total);
+        let tree = timeline.whole_tree(timeline.from, &timeline.similar);
+        let first = ReplayState::first(timeline, empty, timeline.from, tree);
+        observer(ReplayEvent::Revision(first.revision.clone(), Ends::new()));
+
+        let mut checkpoints = Checkpoints::new(empty.clone());
+        checkpoints.offer(&first);
+
+        let mut replay = Replay::resume(timeline, first, observer);
+        while let Some(state) = replay.run_to_checkpoint(timeline.until) {
+            checkpoints.offer(state);
+            if progress(count_until(state.position), count_until(timeline.until)).is_break() {
+                return Err(OpenFilesError::Stopped);
             }
-
-            replay.step(timeline, &mut recorder)?;
-            checkpoints.offer(&replay);
         }
 
-        replay.stop_at(timeline, timeline.end, &mut recorder)?;
-        recorder.finish()?;
+        replay.stop_at(timeline.end);
         self.checkpoints.set(checkpoints).ok();
-        progress(total, total);
+        self.directory().check()?;
 
         // Nothing will follow that a reader could wait for. Any doubt about this tree is in `ClusterInfo::files`.
         replay.set_status(ClusterStatus::Live);
-        Ok(replay.into_revision(timeline))
+        Ok(replay.into_revision())
     }
 }

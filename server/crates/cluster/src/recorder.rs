@@ -124,12 +124,20 @@ impl Recorder {
 
     /// The time range of the recording, which may have gaps.
     pub fn period(&self) -> RecordedPeriod {
+        let gaps = self.all_gaps();
+        let pending = self.pending_period().map(|gap| gap.since);
+
         let periods = self.periods.lock();
         RecordedPeriod {
-            since: periods.files.iter().map(|file| file.since).min(),
+            since: periods
+                .files
+                .iter()
+                .map(|file| file.since)
+                .chain(pending)
+                .min(),
             bytes: folder_bytes(&self.folder),
             dropped: periods.dropped,
-            gaps: periods.gaps(),
+            gaps,
         }
     }
 
@@ -144,6 +152,10 @@ impl Recorder {
     ) -> Result<Arc<Revision>, Refusal> {
         if let Some(files) = &self.files {
             return self.replay_revision(files.clone(), at).await;
+        }
+
+        if newest.info.opening.is_some() {
+            return Err(ReadRefusal::FilesNotReadYet.into());
         }
 
         // Each attempt that fails leaves one file less.
@@ -164,10 +176,13 @@ impl Recorder {
             return Ok(cached);
         }
 
-        let gap = self.gap_at(at);
+        // The tree of a time is known before its timelines.
+        let gap = self.gap_at(at).filter(|_| at >= files.recorded_since());
+        let reader = files.clone();
         let revision = self
-            .read(move |_| Ok(files.revision_at(position, at, gap)))
+            .read(move |_| Ok(reader.revision_at(position, at, gap)))
             .await?;
+        files.check()?;
 
         self.add_to_cache(revision.clone());
         Ok(revision)
@@ -384,18 +399,25 @@ impl Recorder {
 
     /// Why nothing was recorded at this time. `None` if it was recorded, or is before the recording.
     pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
-        self.periods
-            .lock()
-            .gaps()
-            .into_iter()
-            .rfind(|gap| gap.contains(at))
+        self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
     }
 
     /// The times without a recording in a range, the oldest first.
     pub fn gaps(&self, from: Timestamp, to: Timestamp) -> Vec<RecordingGap> {
-        let mut gaps = self.periods.lock().gaps();
+        let mut gaps = self.all_gaps();
         gaps.retain(|gap| gap.since < to && gap.until.is_none_or(|until| from < until));
         gaps
+    }
+
+    fn all_gaps(&self) -> Vec<RecordingGap> {
+        self.pending_period()
+            .into_iter()
+            .chain(self.periods.lock().gaps())
+            .collect()
+    }
+
+    fn pending_period(&self) -> Option<RecordingGap> {
+        self.files.as_ref()?.pending_period()
     }
 
     async fn read<T: Send + 'static>(

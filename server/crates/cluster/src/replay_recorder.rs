@@ -1,20 +1,25 @@
 //! Drives the recorder and the monitor with the revisions and times of a data directory, instead of their own loops.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
 use zooscope_model::Revision;
-use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, Zxid};
+use zooscope_replay::{Change, Effect};
 
 use crate::demand::Demand;
-use crate::files::{Ends, Observer, OpenFilesError, ReplayClock};
+use crate::files::{Ends, FilesReader, OpenFilesError, ReplayClock, ReplayEvent};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::problems::Monitor;
 use crate::recorder::summary::KEEP_MS;
 use crate::recorder::{Recorder, RecordingThread};
 
+const EVENTS_PER_BATCH: usize = 32;
+const MAX_QUEUED_BATCHES: usize = 8;
 const REVISIONS_PER_COMMIT: u32 = 10_000;
 const QUEUE_SAMPLE_MS: u64 = 10_000;
 
@@ -46,13 +51,13 @@ impl ReplayRecorder {
         let masks = options.masks.clone();
         let start = mirror.clock().read();
 
+        // The journal begins with the first change that the replay passes on.
+        let mut writer =
+            RecordingThread::new(recorder.clone(), mirror.clone(), Demand::default(), masks);
+        writer.writes_journal = false;
+
         Self {
-            writer: RecordingThread::new(
-                recorder.clone(),
-                mirror.clone(),
-                Demand::default(),
-                masks,
-            ),
+            writer,
             recorder: recorder.clone(),
             monitor: monitor.clone(),
             mirror: mirror.clone(),
@@ -84,18 +89,71 @@ impl ReplayRecorder {
     fn instant(&self, at: Timestamp) -> Instant {
         self.start.instant + Duration::from_millis(self.start.time.millis_until(at))
     }
-}
 
-impl Observer for ReplayRecorder {
-    type Error = OpenFilesError;
+    /// Replays the files on this thread, and records them on another. Returns the revision of the present.
+    pub(crate) fn record(
+        mut self,
+        files: &FilesReader,
+        mut progress: impl FnMut(u64, u64) -> ControlFlow<()>,
+    ) -> Result<Revision, OpenFilesError> {
+        let empty = self.newest.clone();
 
-    fn change(&mut self, kind: EventKind, path: &ZnodePath, zxid: Zxid, at: Timestamp) {
-        let previous_zxid = Zxid(zxid.0.wrapping_sub(1));
+        std::thread::scope(|scope| {
+            let (sender, batches) = sync_channel::<Vec<ReplayEvent>>(MAX_QUEUED_BATCHES);
+            let recording = scope.spawn(move || {
+                batches
+                    .into_iter()
+                    .flatten()
+                    .try_for_each(|event| self.receive(event))?;
+                self.finish()
+            });
 
+            let mut batch = Vec::new();
+            let mut send = |event| {
+                batch.push(event);
+                if batch.len() >= EVENTS_PER_BATCH {
+                    sender.send(std::mem::take(&mut batch)).ok();
+                }
+            };
+            let last = files.replay(&empty, &mut send, |done, total| {
+                match recording.is_finished() {
+                    true => ControlFlow::Break(()),
+                    false => progress(done, total),
+                }
+            });
+
+            sender.send(batch).ok();
+            drop(sender);
+            recording
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            last
+        })
+    }
+
+    fn receive(&mut self, event: ReplayEvent) -> Result<(), OpenFilesError> {
+        match event {
+            ReplayEvent::Change(change, at) => self.change(*change, at),
+            ReplayEvent::Revision(revision, ends) => self.revision(&revision, &ends)?,
+            ReplayEvent::Tick => self.tick()?,
+        }
+        Ok(())
+    }
+
+    fn change(&mut self, change: Change, at: Timestamp) {
+        let kind = match change.kind {
+            Effect::Created => EventKind::Created,
+            Effect::DataSet => EventKind::DataChanged,
+            Effect::Deleted(_) => EventKind::Deleted,
+            Effect::AclSet => return,
+        };
+        let previous_zxid = Zxid(change.zxid.0.wrapping_sub(1));
+
+        self.writer.writes_journal = true;
         self.clock.set(at);
         self.mirror
             .journal()
-            .record_change(kind, path.clone(), Some(zxid), previous_zxid);
+            .record_change(kind, change.path, Some(change.zxid), previous_zxid);
     }
 
     fn revision(&mut self, revision: &Arc<Revision>, ends: &Ends) -> Result<(), OpenFilesError> {
@@ -116,11 +174,11 @@ impl Observer for ReplayRecorder {
             .map_err(OpenFilesError::recording)
     }
 
-    fn tick(&mut self, revision: &Revision) -> Result<(), OpenFilesError> {
-        let time = revision.at;
+    fn tick(&mut self) -> Result<(), OpenFilesError> {
+        let time = self.newest.at;
         let instant = self.instant(time);
         self.monitor
-            .sample(revision, ClockReading { instant, time });
+            .sample(&self.newest, ClockReading { instant, time });
 
         if self.queues_sampled_at.millis_until(time) < QUEUE_SAMPLE_MS {
             return Ok(());

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 pub mod clock;
+pub mod resources;
 pub mod retention;
 pub mod secret;
 pub mod storage;

@@ -73,6 +73,20 @@ impl Revision {
         self
     }
 
+    /// The same revision with a tree that it does not examine. This lets a stored revision free its tree: it is valid again when
+    /// it has got back an equal one.
+    pub fn with_tree_swapped(&self, tree: Tree) -> Self {
+        Self {
+            state: ClusterState {
+                tree,
+                ..self.state.clone()
+            },
+            known_deadlocks: self.known_deadlocks.clone(),
+            wait_analysis: self.wait_analysis.clone(),
+            ..Self::default()
+        }
+    }
+
     /// The next revision, with this tree. Processes only the differences between the trees.
     pub fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> Self {
         let is_complete =

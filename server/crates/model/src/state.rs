@@ -216,7 +216,13 @@ impl ClusterState {
 
     /// Whether a znode is a known lock, idle or not, or a member of one. It need not exist.
     pub fn is_part_of_lock(&self, path: &ZnodePath) -> bool {
-        self.lock(path).is_some() || self.lock_around(path).is_some()
+        surrounding_directories(path).any(|directory| self.lock(&directory).is_some())
+            || self.lock(path).is_some()
+    }
+
+    /// Whether a znode is in a known queue, empty or not. It need not exist.
+    pub fn is_part_of_queue(&self, path: &ZnodePath) -> bool {
+        surrounding_directories(path).any(|directory| self.queue(&directory).is_some())
     }
 
     pub fn owns_znodes(&self, session: SessionId) -> bool {
@@ -310,4 +316,11 @@ impl ClusterState {
             .take(MAX_REPORTED)
             .collect()
     }
+}
+
+/// The parent, and the directory whose inner one it is.
+fn surrounding_directories(path: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
+    let parent = path.parent();
+    let outer = parent.as_ref().and_then(outer_directory);
+    parent.into_iter().chain(outer)
 }

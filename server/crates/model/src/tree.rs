@@ -1,15 +1,18 @@
 //! The mirrored tree of znodes. It is persistent: a clone costs a pointer, and unchanged subtrees are shared.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::{Arc, LazyLock};
 
+use equivalent::{Comparable, Equivalent};
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use zooscope_protocol::{Stat, ZnodePath};
 
 mod builder;
 mod restricted;
+mod sharing;
 
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
 pub use restricted::TreeRules;
@@ -53,6 +56,26 @@ struct Descendants {
 /// Compares by pointer, which makes diffing two trees cheap.
 #[derive(Debug, Clone)]
 pub(crate) struct Child(Arc<Znode>);
+
+/// Sorts like `str`. For a short name, a loop is faster than a call of `memcmp`.
+struct ShortName<'a>(&'a str);
+
+impl Equivalent<Name> for ShortName<'_> {
+    fn equivalent(&self, other: &Name) -> bool {
+        *self.0 == **other
+    }
+}
+
+impl Comparable<Name> for ShortName<'_> {
+    fn compare(&self, other: &Name) -> Ordering {
+        const MAX_INLINE_BYTES: usize = 12;
+
+        if self.0.len() > MAX_INLINE_BYTES {
+            return self.0.cmp(other);
+        }
+        self.0.bytes().cmp(other.bytes())
+    }
+}
 
 /// The result of [`Tree::put`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -160,7 +183,11 @@ impl Znode {
     }
 
     pub fn child(&self, name: &str) -> Option<&Self> {
-        self.child_map().get(name).map(Child::znode)
+        self.below
+            .as_ref()?
+            .children
+            .get(&ShortName(name))
+            .map(Child::znode)
     }
 
     pub fn child_count(&self) -> usize {
@@ -433,7 +460,7 @@ impl Tree {
             let below = znode.below.as_mut()?;
             below.znodes = below.znodes.wrapping_add(znodes);
             below.bytes = below.bytes.wrapping_add(bytes);
-            znode = Arc::make_mut(&mut below.children.get_mut(name)?.0);
+            znode = Arc::make_mut(&mut below.children.get_mut(&ShortName(name))?.0);
         }
         Some(znode)
     }

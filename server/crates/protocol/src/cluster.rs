@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::fact::{Statement, Verbatim, fact};
-use crate::files::FilesInfo;
+use crate::files::{FilesInfo, Opening};
 use crate::gap::GapCause;
 use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
@@ -44,6 +44,8 @@ pub struct ClusterInfo {
     pub read_only: bool,
     /// Set if the console shows a data directory instead of a running cluster.
     pub files: Option<FilesInfo>,
+    /// Set until all of a data directory is read.
+    pub opening: Option<Box<Opening>>,
     pub capabilities: Capabilities,
 }
 

@@ -19,6 +19,47 @@ pub struct FilesInfo {
     /// The last transaction in the shown tree.
     pub zxid: Zxid,
     pub certainty: Certainty,
+    /// Timelines and problems are computed from here on.
+    pub computed_from: Timestamp,
+    /// Whether ZooKeeper would refuse to start from one of the folders, or lose transactions.
+    pub has_start_problem: bool,
+}
+
+/// How far the console has read a data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Opening {
+    pub stage: OpeningStage,
+    /// Of this stage.
+    pub percent: u8,
+    /// An estimate for this stage.
+    pub seconds_left: Option<u32>,
+    /// Why the stage has stopped for good.
+    pub error: Option<String>,
+}
+
+/// The work that is being done, in its order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum OpeningStage {
+    /// The newest snapshot and its logs are read. There is no tree yet.
+    NewestFiles,
+    /// Earlier moments, changes and digests are still missing.
+    OlderFiles,
+    /// Earlier timelines and problems are still missing.
+    Timelines,
+}
+
+impl From<OpeningStage> for Opening {
+    fn from(stage: OpeningStage) -> Self {
+        Self {
+            stage,
+            percent: 0,
+            seconds_left: None,
+            error: None,
+        }
+    }
 }
 
 /// Whether a replayed tree is the one that clients saw.
@@ -34,7 +75,7 @@ pub enum Certainty {
     TimeOccursTwice,
     /// The transaction was logged, but nothing shows that it was committed.
     NotConfirmed,
-    /// The snapshot was written while the tree changed, and already has some later changes.
+    /// The tree may have changed while the snapshot was written, so it may have some later changes.
     Fuzzy,
     /// The tree differs from the digest that ZooKeeper logged.
     WrongDigest,
@@ -61,6 +102,11 @@ pub struct FilesSummary {
     pub last: LogMoment,
     pub snapshots: u64,
     pub logs: u64,
+    pub snapshot_bytes: u64,
+    /// Includes the zeros that ZooKeeper appends in advance.
+    pub log_bytes: u64,
+    /// Whether only some files were read. The period and the following fields describe these.
+    pub is_partial: bool,
     pub transactions: u64,
     /// The number of logged digests that were compared with the tree. 0 before ZooKeeper 3.6.
     pub digests_checked: u64,
@@ -84,6 +130,11 @@ fact!(
             logs: u64,
             snapshots: u64,
         },
+        SizeOnDisk {
+            log_bytes: u64,
+            snapshot_bytes: u64,
+        },
+        PartlyRead,
         NoDigestChecked,
         DigestsMatch {
             checked: u64,
@@ -104,6 +155,10 @@ fact!(
         },
         ClockWentBack {
             step: ClockStep,
+        },
+        /// Stands for further notes like the one before it.
+        Repeated {
+            count: u64,
         },
     }
 );
@@ -132,28 +187,69 @@ impl FilesSummary {
             (checked, 0) => FilesNote::DigestsMatch { checked },
             (checked, wrong) => FilesNote::DigestsDiffer { checked, wrong },
         };
-        let mut notes = vec![period, digests];
+        let size = FilesNote::SizeOnDisk {
+            log_bytes: self.log_bytes,
+            snapshot_bytes: self.snapshot_bytes,
+        };
+        let mut notes = vec![period, size, digests];
 
         let is_gap = |range: &UncertainRange| range.certainty == Certainty::Gap;
-        if !self.uncertain.iter().any(is_gap) {
+        if self.is_partial {
+            notes.push(FilesNote::PartlyRead);
+        } else if !self.uncertain.iter().any(is_gap) {
             notes.push(FilesNote::NoGaps);
         }
 
-        for &range in &self.uncertain {
-            notes.push(FilesNote::Uncertain { range });
+        for certainty in <Certainty as strum::IntoEnumIterator>::iter() {
+            notes.extend(self.uncertain_notes(certainty));
         }
-        for &range in &self.uncommitted {
-            notes.push(FilesNote::Uncommitted { range });
-        }
-        for damage in &self.damage {
-            let damage = damage.clone();
-            notes.push(FilesNote::Damaged { damage });
-        }
-        for &step in &self.clock_steps {
-            notes.push(FilesNote::ClockWentBack { step });
-        }
+        notes.extend(sum_up(
+            self.uncommitted
+                .iter()
+                .map(|&range| FilesNote::Uncommitted { range }),
+        ));
+        notes.extend(self.damage_notes());
+        notes.extend(sum_up(
+            self.clock_steps
+                .iter()
+                .map(|&step| FilesNote::ClockWentBack { step }),
+        ));
         Statement::all(notes)
     }
+
+    /// The damage and the gaps.
+    pub fn warnings(&self) -> Vec<Statement<FilesNote>> {
+        Statement::all([self.damage_notes(), self.uncertain_notes(Certainty::Gap)].concat())
+    }
+
+    fn damage_notes(&self) -> Vec<FilesNote> {
+        sum_up(
+            self.damage
+                .iter()
+                .cloned()
+                .map(|damage| FilesNote::Damaged { damage }),
+        )
+    }
+
+    fn uncertain_notes(&self, certainty: Certainty) -> Vec<FilesNote> {
+        let ranges = self
+            .uncertain
+            .iter()
+            .filter(|range| range.certainty == certainty);
+        sum_up(ranges.map(|&range| FilesNote::Uncertain { range }))
+    }
+}
+
+/// Further warnings of one kind are only counted.
+pub const MAX_SIMILAR_WARNINGS: usize = 5;
+
+#[cfg(feature = "facts")]
+fn sum_up(mut similar: impl Iterator<Item = FilesNote>) -> Vec<FilesNote> {
+    let mut notes: Vec<_> = similar.by_ref().take(MAX_SIMILAR_WARNINGS).collect();
+
+    let count = similar.count() as u64;
+    notes.extend((count > 0).then_some(FilesNote::Repeated { count }));
+    notes
 }
 
 /// Moments with the same reason for doubt. Both ends are included; for a gap they are the transactions around it.
@@ -272,6 +368,8 @@ pub enum TotalsBy {
 pub struct Total {
     pub path: Option<ZnodePath>,
     pub session: Option<SessionId>,
+    /// The name that this session has written into a lock, if it is known.
+    pub client: Option<String>,
     /// ZooKeeper's code, such as -110 for a znode that exists.
     pub error: Option<i32>,
     /// The number of changes, or of failed writes.
@@ -289,12 +387,48 @@ pub struct Deletion {
     pub path: ZnodePath,
     /// The session that deleted the znode itself.
     pub session: SessionId,
+    /// The name that this session has written into a lock, if it is known.
+    pub client: Option<String>,
     /// The last transaction before the first of the deletes. An export at it has the whole subtree.
     pub before: LogMoment,
+    /// Of the tree at `before`.
+    pub certainty: Certainty,
+    /// The time of the first of the deletes.
+    pub first_time: Timestamp,
     /// The delete of the znode itself.
     pub last: LogMoment,
     /// The number of deleted znodes.
     pub znodes: u64,
+}
+
+/// An overview of all logged changes. Each list has at most 50 rows, the largest first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FilesActivity {
+    /// The start of the first bar.
+    pub from: Timestamp,
+    pub bar_ms: u64,
+    /// The number of changes in each interval.
+    pub bars: Vec<u64>,
+    /// The subtrees of at least two znodes that clients have deleted.
+    pub deletions: Vec<Deletion>,
+    /// Their number without the limit.
+    pub deletion_count: u64,
+    pub growth: Vec<Growth>,
+    /// By session.
+    pub writers: Vec<Total>,
+}
+
+/// How much a directory of the first two levels has grown. One of the first level does not include those below it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Growth {
+    pub path: ZnodePath,
+    pub znodes: i64,
+    /// Of data. It leaves out the changes whose earlier data is unknown.
+    pub bytes: i64,
+    /// The value of `znodes` at the start and after each bar.
+    pub trend: Vec<i64>,
 }
 
 impl ChangeKind {

@@ -12,6 +12,8 @@ fact!(
         Disconnected,
         /// A data directory lacks transactions, or its tree may never have existed.
         FilesNotExact,
+        /// The console is still reading a data directory.
+        NotComputedYet,
         /// `revisions` were dropped.
         DiskTooSlow {
             revisions: u64,

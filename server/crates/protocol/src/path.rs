@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
+/// On texts as short as paths, this pattern is faster than a single `char`, which calls `memchr` and `memcmp`.
+const SLASH: [char; 1] = ['/'];
+
 /// An absolute path that ZooKeeper's `PathUtils.validatePath` (3.8) accepts: it starts with `/`, has no empty, `.` or `..`
 /// segment, no trailing `/` except for the root, and no control character.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
@@ -51,7 +54,7 @@ impl ZnodePath {
         };
 
         if !rest.is_empty() {
-            rest.split('/').try_for_each(check_segment)?;
+            rest.split(SLASH).try_for_each(check_segment)?;
         }
         Ok(Self(Arc::from(text)))
     }
@@ -113,7 +116,7 @@ impl ZnodePath {
 
     /// The last segment. Empty for the root.
     pub fn name(&self) -> &str {
-        self.0.rsplit('/').next().unwrap_or_default()
+        &self.0[self.last_slash() + 1..]
     }
 
     /// The path of the parent; `None` for the root.
@@ -121,15 +124,15 @@ impl ZnodePath {
         if self.is_root() {
             return None;
         }
-        match self.0.rfind('/') {
-            Some(0) | None => Some(Self::root()),
-            Some(at) => Some(Self(Arc::from(&self.0[..at]))),
+        match self.last_slash() {
+            0 => Some(Self::root()),
+            at => Some(Self(Arc::from(&self.0[..at]))),
         }
     }
 
     /// The segments from the root on. None for the root itself.
     pub fn segments(&self) -> impl DoubleEndedIterator<Item = &str> {
-        self.0.split('/').filter(|segment| !segment.is_empty())
+        self.0.split(SLASH).filter(|segment| !segment.is_empty())
     }
 
     /// The number of segments: 0 for the root.
@@ -159,6 +162,10 @@ impl ZnodePath {
                 .strip_prefix(&*ancestor.0)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
+
+    fn last_slash(&self) -> usize {
+        self.0.bytes().rposition(|byte| byte == b'/').unwrap_or(0)
+    }
 }
 
 fn check_segment(segment: &str) -> Result<(), PathError> {
@@ -175,6 +182,12 @@ fn check_segment(segment: &str) -> Result<(), PathError> {
 /// The characters that ZooKeeper's `PathUtils.validatePath` refuses.
 fn is_forbidden(c: char) -> bool {
     matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..='\u{ffff}')
+}
+
+impl std::borrow::Borrow<str> for ZnodePath {
+    fn borrow(&self) -> &str {
+        &self.0
+    }
 }
 
 impl Default for ZnodePath {

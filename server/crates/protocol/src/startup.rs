@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fact::{FactPath, Statement, Verbatim, fact};
 use crate::redact::{Reader, Redact};
-use crate::{SessionId, Zxid};
+use crate::{SessionId, Severity, Zxid};
 
 /// The version of ZooKeeper for which a [`StartCheck`] holds, with default settings.
 pub const CHECKED_VERSION: &str = "3.9.6";
@@ -211,5 +211,20 @@ impl Redact for StartCheck {
             obstacle.member_cure.redact(reader);
             obstacle.cure.redact(reader);
         }
+    }
+}
+
+impl StartCheck {
+    /// `None` unless it is known to be a problem.
+    pub fn severity(&self) -> Option<Severity> {
+        match self.verdict {
+            StartVerdict::Starts | StartVerdict::Unknown => None,
+            StartVerdict::StartsWithLoss => Some(Severity::Warn),
+            StartVerdict::DoesNotStart => Some(Severity::Critical),
+        }
+    }
+
+    pub fn is_problem(&self) -> bool {
+        self.severity().is_some()
     }
 }

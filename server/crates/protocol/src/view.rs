@@ -192,7 +192,7 @@ impl View {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Content {
-    Status(ClusterInfo),
+    Status(Box<ClusterInfo>),
     Overview(Box<Overview>),
     Locks(LockList),
     Lock(LockDetail),

@@ -2,11 +2,17 @@
 
 use std::collections::HashMap;
 
-use zooscope_protocol::ZnodePath;
+use foldhash::fast::RandomState;
+use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
-use crate::data_directory::StoredChange;
-use crate::tree::{AclId, Content, DataSpan, PathId, VersionedTree, is_unlogged};
-use crate::{Acl, DeleteCause, Effect, Operation, Position, StepKind, Transaction};
+use crate::index::{ChangeRow, Index};
+use crate::transaction::acl_entry;
+use crate::tree::{Content, Tree};
+use crate::znode::{AclId, Data, Version, is_unlogged, stored_owner};
+use crate::{
+    Acl, Damage, DeleteCause, Effect, Operation, Snapshot, SnapshotFile, StepKind, StoredStat,
+    Transaction,
+};
 
 /// How a transaction fits the tree, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,13 +24,22 @@ pub(crate) enum Fit {
     Impossible,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Applier {
-    pub(crate) tree: VersionedTree,
-    pub(crate) changes: Vec<StoredChange>,
+    pub(crate) tree: Tree,
+    pub(crate) index: Index,
     /// By their bytes in the log, which saves decoding them.
-    acls: HashMap<Box<[u8]>, AclId>,
-    position: Position,
+    acls: HashMap<Box<[u8]>, AclId, RandomState>,
+}
+
+/// An intact snapshot that has not replaced the tree yet.
+pub(crate) struct SnapshotTree {
+    pub(crate) snapshot: Snapshot,
+    pub(crate) tree: Tree,
+    /// A snapshot has no time of its own. This is the time of its newest data up to its zxid, or 0.
+    pub(crate) time: Timestamp,
+    /// The ids in the file, by the ids in `tree`.
+    acl_keys: Vec<i64>,
 }
 
 pub(crate) fn step_kind(transaction: &Transaction<'_>) -> StepKind {
@@ -42,9 +57,83 @@ pub(crate) fn step_kind(transaction: &Transaction<'_>) -> StepKind {
 }
 
 impl Applier {
-    pub(crate) fn advance(&mut self, position: Position) {
-        self.position = position;
-        self.tree.advance(position);
+    pub(crate) fn new(index: Index) -> Self {
+        Self {
+            tree: Tree::default(),
+            index,
+            acls: HashMap::default(),
+        }
+    }
+
+    /// Creates the znodes with which a new server starts. `/zookeeper/config` exists since 3.5.
+    pub(crate) fn start_empty(&mut self, has_config: bool) {
+        let version = Version {
+            acl: Some(AclId(0)),
+            ..Version::default()
+        };
+        let paths = ["/", "/zookeeper", "/zookeeper/quota"]
+            .into_iter()
+            .chain(has_config.then_some("/zookeeper/config"));
+        for path in paths.flat_map(ZnodePath::parse) {
+            let content = Content::new(&path, &[], version);
+            self.tree.restore(path, content);
+        }
+
+        let open = self.index.add_acl(vec![acl_entry(31, b"world", b"anyone")]);
+        self.tree.publish(&[Some(open)], &mut self.index);
+    }
+
+    /// `progress` gets the size of each znode in the file.
+    pub(crate) fn read_snapshot(
+        &mut self,
+        file: &SnapshotFile,
+        mut progress: impl FnMut(u64),
+    ) -> Result<SnapshotTree, Damage> {
+        let mut tree = Tree::default();
+        let mut time = Timestamp(0);
+        let mut acl_keys = Vec::new();
+        let mut acl_ids = HashMap::<_, _, RandomState>::default();
+
+        let snapshot = Snapshot::read(file, |znode| {
+            progress(znode.stored_bytes());
+            if !is_unlogged(znode.path.as_str())
+                && (file.zxid == Zxid(0) || znode.stat.mzxid <= file.zxid)
+            {
+                time = time.max(znode.stat.mtime);
+            }
+
+            let acl = *acl_ids.entry(znode.acl).or_insert_with(|| {
+                acl_keys.push(znode.acl);
+                AclId(acl_keys.len() as u32 - 1)
+            });
+            let version = Version {
+                data: self.index.add_data(znode.data, znode.is_null),
+                acl: Some(acl),
+                stored: znode.stat,
+                children: 0,
+            };
+            let content = Content::new(&znode.path, znode.data, version);
+            tree.restore(znode.path, content);
+        })?;
+
+        Ok(SnapshotTree {
+            snapshot,
+            tree,
+            time,
+            acl_keys,
+        })
+    }
+
+    /// Replaces all znodes and sessions.
+    pub(crate) fn replace(&mut self, mut new: SnapshotTree) {
+        let add_acl = |key| Some(self.index.add_acl(new.snapshot.acls.remove(key)?));
+        let acls: Vec<_> = new.acl_keys.iter().map(add_acl).collect();
+
+        self.tree = new.tree;
+        self.tree.publish(&acls, &mut self.index);
+        for (session, timeout_ms) in new.snapshot.sessions {
+            self.index.set_timeout(session, Some(timeout_ms));
+        }
     }
 
     pub(crate) fn apply(&mut self, transaction: &Transaction<'_>, kind: StepKind) -> Fit {
@@ -54,7 +143,8 @@ impl Applier {
                 return fits.max().unwrap_or(Fit::Consistent);
             }
             StepKind::SessionCreated { timeout_ms } => {
-                self.tree.set_timeout(transaction.session, Some(timeout_ms));
+                self.index
+                    .set_timeout(transaction.session, Some(timeout_ms));
             }
             StepKind::SessionClosed => self.end_session(transaction, DeleteCause::SessionClosed),
             StepKind::SessionExpired => self.end_session(transaction, DeleteCause::SessionExpired),
@@ -72,9 +162,8 @@ impl Applier {
             return Fit::Impossible;
         };
 
-        let unlogged = is_unlogged(&path);
-        let id = self.tree.intern_path(path);
-        let fit = self.write_znode(transaction, operation, id);
+        let unlogged = is_unlogged(path.as_str());
+        let fit = self.write_znode(transaction, operation, path);
         if unlogged { Fit::Consistent } else { fit }
     }
 
@@ -82,10 +171,13 @@ impl Applier {
         &mut self,
         transaction: &Transaction<'_>,
         operation: Operation<'_>,
-        id: PathId,
+        path: ZnodePath,
     ) -> Fit {
-        let old = self.tree.newest(id);
-        let new = match operation {
+        let found = self.tree.get(path.as_str());
+        let old = found.map(|(_, content)| content.version);
+        let mut new = found.map(|(_, content)| content).unwrap_or_default();
+
+        match operation {
             Operation::Create {
                 data,
                 is_null,
@@ -94,20 +186,27 @@ impl Applier {
                 parent_creates,
                 ..
             } => {
-                let content = Content {
-                    data: self.tree.store(data, is_null),
+                let version = Version {
+                    data: self.index.add_data(data, is_null),
                     acl: Some(self.acl(acl)),
-                    czxid: transaction.zxid,
-                    mzxid: transaction.zxid,
-                    ctime: transaction.time,
-                    mtime: transaction.time,
-                    version: 0,
-                    aversion: 0,
-                    owner: Content::stored_owner(mode, transaction.session),
+                    stored: StoredStat {
+                        czxid: transaction.zxid,
+                        mzxid: transaction.zxid,
+                        pzxid: transaction.zxid,
+                        ctime: transaction.time,
+                        mtime: transaction.time,
+                        owner: stored_owner(mode, transaction.session),
+                        ..StoredStat::default()
+                    },
+                    children: 0,
                 };
-                self.record(id, Effect::Created, Some(content), Some(content.data));
+                self.record(&path, Effect::Created, Some(version), Some(version.data));
 
-                return match (self.tree.create(id, content, parent_creates), old) {
+                let content = Content::new(&path, data, version);
+                let has_parent = self
+                    .tree
+                    .create(path, content, parent_creates, &mut self.index);
+                return match (has_parent, old) {
                     (false, _) => Fit::Impossible,
                     (true, Some(_)) => Fit::Repeated,
                     (true, None) => Fit::Consistent,
@@ -120,8 +219,8 @@ impl Applier {
                     Some(_) => DeleteCause::OtherSession,
                     None => DeleteCause::Client,
                 };
-                self.record(id, Effect::Deleted(cause), old, None);
-                self.tree.delete(id, transaction.zxid);
+                self.record(&path, Effect::Deleted(cause), old, None);
+                self.tree.delete(&path, transaction.zxid, &mut self.index);
                 return old.map_or(Fit::Repeated, |_| Fit::Consistent);
             }
             Operation::SetData {
@@ -130,68 +229,70 @@ impl Applier {
                 version,
                 ..
             } => {
-                let data = self.tree.store(data, is_null);
-                self.record(id, Effect::DataSet, old, Some(data));
-                old.map(|old| Content {
-                    data,
+                new = Content::new(&path, data, new.version);
+                new.version.data = self.index.add_data(data, is_null);
+                new.version.stored = StoredStat {
                     version,
                     mzxid: transaction.zxid,
                     mtime: transaction.time,
-                    ..old
-                })
+                    ..new.version.stored
+                };
+                self.record(&path, Effect::DataSet, old, Some(new.version.data));
             }
             Operation::SetAcl { acl, version, .. } => {
-                self.record(id, Effect::AclSet, old, None);
-                old.map(|old| Content {
-                    acl: Some(self.acl(acl)),
-                    aversion: version,
-                    ..old
-                })
+                new.version.acl = Some(self.acl(acl));
+                new.version.stored.aversion = version;
+                self.record(&path, Effect::AclSet, old, None);
             }
             _ => return Fit::Consistent,
-        };
+        }
 
-        self.tree.set_content(id, new);
-        new.map_or(Fit::Impossible, |_| Fit::Consistent)
+        let Some((slot, _)) = found else {
+            return Fit::Impossible;
+        };
+        self.tree.set(slot, new, &mut self.index);
+        Fit::Consistent
     }
 
     /// The record does not always list the ephemeral znodes, and a fuzzy snapshot can lack those that it lists.
     fn end_session(&mut self, transaction: &Transaction<'_>, cause: DeleteCause) {
-        let mut ids: Vec<_> = self.tree.ephemerals(transaction.session).collect();
+        let mut paths: Vec<_> = self.tree.ephemerals(transaction.session).cloned().collect();
         if let Operation::CloseSession { ephemerals } = transaction.operation {
-            let listed = ephemerals.iter().flat_map(ZnodePath::parse);
-            ids.extend(listed.map(|path| self.tree.intern_path(path)));
+            paths.extend(ephemerals.iter().flat_map(ZnodePath::parse));
         }
-        ids.sort_unstable();
-        ids.dedup();
+        paths.sort_unstable();
+        paths.dedup();
 
-        for id in ids {
-            self.changes.push(StoredChange {
-                position: self.position,
-                path: id,
+        for path in paths {
+            self.index.add_change(&ChangeRow {
+                path: path.as_str(),
                 kind: Effect::Deleted(cause),
-                ephemeral_owner: Some(transaction.session),
-                before: self.tree.newest(id).map(|old| old.data),
+                ephemeral_owner: Some(transaction.session.0),
+                had_children: false,
+                before: self
+                    .tree
+                    .get(path.as_str())
+                    .map(|(_, old)| old.version.data),
                 after: None,
             });
-            self.tree.delete(id, transaction.zxid);
+            self.tree.delete(&path, transaction.zxid, &mut self.index);
         }
-        self.tree.set_timeout(transaction.session, None);
+        self.index.set_timeout(transaction.session, None);
     }
 
     fn record(
         &mut self,
-        path: PathId,
+        path: &ZnodePath,
         kind: Effect,
-        znode: Option<Content>,
-        after: Option<DataSpan>,
+        znode: Option<Version>,
+        after: Option<Data>,
     ) {
         let loses_data = matches!(kind, Effect::DataSet | Effect::Deleted(_));
-        self.changes.push(StoredChange {
-            position: self.position,
-            path,
+        self.index.add_change(&ChangeRow {
+            path: path.as_str(),
             kind,
-            ephemeral_owner: znode.and_then(|znode| znode.session()),
+            ephemeral_owner: znode.and_then(|znode| Some(znode.session()?.0)),
+            had_children: znode.is_none_or(|znode| znode.stored.cversion != 0),
             before: znode.filter(|_| loses_data).map(|znode| znode.data),
             after,
         });
@@ -202,7 +303,7 @@ impl Applier {
             return *id;
         }
 
-        let id = self.tree.intern_acl(acl.entries());
+        let id = self.index.add_acl(acl.entries());
         self.acls.insert(acl.as_bytes().into(), id);
         id
     }

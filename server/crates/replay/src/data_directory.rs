@@ -1,125 +1,58 @@
 //! The result of a replay: a timeline of steps, their changes, and the tree after each.
 
-use zooscope_protocol::files::{Certainty, FilesSummary, LogMoment};
+use std::collections::{BTreeMap, BTreeSet};
+use std::{io, iter};
+
+use zooscope_protocol::files::{Certainty, FilesSummary};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 
-use crate::tree::{DataSpan, PathId, VersionedTree};
-use crate::{Position, State, Znode};
+use crate::index::{ChangeRow, Index, VersionRow};
+use crate::spool::PageCache;
+use crate::steps::{StepReader, Steps, is_reliable};
+use crate::table::Cursor;
+use crate::{Change, Data, Position, Step, StepKind, Version, Znode};
 
-/// Everything that a data directory records. It is in memory, with all written data, so later changes of the files don't affect it.
+/// Everything that a data directory records. It is a copy in temporary files, so later changes of the directory don't affect it.
 ///
-/// A position beyond the end means the last one.
+/// A position beyond the end means the last one. Reads block. If they fail, they find nothing: see [`Self::check`].
 #[derive(Debug)]
 pub struct DataDirectory {
-    pub(crate) tree: VersionedTree,
-    /// Never empty. Zxids and times never go back.
-    pub(crate) steps: Vec<Step>,
-    /// In the order of positions.
-    pub(crate) changes: Vec<StoredChange>,
+    pub(crate) index: Index,
+    /// Never empty.
+    pub(crate) steps: Steps,
     pub(crate) first_with_tree: Position,
     pub(crate) summary: FilesSummary,
 }
 
-/// A transaction, a snapshot, or a hole in the logs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Step {
-    pub zxid: Zxid,
-    /// The highest time so far.
-    pub time: Timestamp,
-    /// The leader's clock, which can go back.
-    pub logged_time: Timestamp,
-    /// 0 for ZooKeeper itself.
-    pub session: SessionId,
-    pub kind: StepKind,
-    /// Of the tree after this step.
-    pub certainty: Certainty,
+/// The temporary files have failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "cannot keep the index in the temporary folder: {0}; set TMPDIR to a folder with more room"
+)]
+pub struct IndexError(pub io::ErrorKind);
+
+/// The tree and the sessions at one position. It is only as reliable as the certainty of that position.
+#[derive(Debug, Clone, Copy)]
+pub struct State<'a> {
+    directory: &'a DataDirectory,
+    position: Position,
 }
 
-/// What happened in a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StepKind {
-    /// A snapshot was loaded, or the server started empty. No changes are listed.
-    TreeReplaced,
-    /// Stands for missing transactions.
-    Hole,
-    Write,
-    /// A write or multi that changed nothing, with ZooKeeper's error code.
-    Failed {
-        code: i32,
-    },
-    SessionCreated {
-        timeout_ms: i32,
-    },
-    SessionClosed,
-    SessionExpired,
-}
-
-/// What a transaction did to one znode. A create or delete also changes the Stat of the parent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Change<'a> {
-    pub position: Position,
-    pub zxid: Zxid,
-    /// The leader's clock, which can go back.
-    pub time: Timestamp,
-    pub session: SessionId,
-    pub path: &'a ZnodePath,
-    pub kind: Effect,
-    pub ephemeral_owner: Option<SessionId>,
-    /// The data that was overwritten or deleted. `None` also if the tree was not reliable then.
-    pub before: Option<&'a [u8]>,
-    /// The written data.
-    pub after: Option<&'a [u8]>,
-}
-
-/// The kind of a [`Change`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
-    Created,
-    DataSet,
-    AclSet,
-    Deleted(DeleteCause),
-}
-
-/// Why a znode is gone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DeleteCause {
-    /// A session deleted its own ephemeral znode.
-    Owner,
-    /// A session deleted a znode that has no known owner.
-    Client,
-    /// A session deleted the ephemeral znode of another.
-    OtherSession,
-    SessionClosed,
-    SessionExpired,
-    /// ZooKeeper removed an empty container, or a znode whose TTL had passed.
-    Server,
-}
-
+/// Reads the data of znodes. It is fastest in the order in which they were written.
 #[derive(Debug)]
-pub(crate) struct StoredChange {
-    pub(crate) position: Position,
-    pub(crate) path: PathId,
-    pub(crate) kind: Effect,
-    pub(crate) ephemeral_owner: Option<SessionId>,
-    pub(crate) before: Option<DataSpan>,
-    pub(crate) after: Option<DataSpan>,
-}
+pub struct DataReader<'a>(PageCache<'a>);
 
-impl Step {
-    pub fn moment(&self) -> LogMoment {
-        LogMoment {
-            zxid: self.zxid,
-            time: self.time,
-        }
-    }
-
-    /// Whether the tree is the result of all transactions up to here.
-    pub(crate) fn has_reliable_tree(&self) -> bool {
-        matches!(
-            self.certainty,
-            Certainty::Exact | Certainty::TimeOccursTwice | Certainty::NotConfirmed
-        )
-    }
+/// Reads one step after the other, with its effects.
+#[derive(Debug)]
+pub struct Playback<'a> {
+    directory: &'a DataDirectory,
+    position: Position,
+    step: Step,
+    steps: StepReader<'a>,
+    changes: Cursor<'a>,
+    next_change: usize,
+    versions: Cursor<'a>,
+    next_version: usize,
 }
 
 impl DataDirectory {
@@ -153,66 +86,223 @@ impl DataDirectory {
     }
 
     pub fn step(&self, position: Position) -> Step {
-        self.steps[position.min(self.last()).0]
+        self.steps.get(position.min(self.last()).0)
+    }
+
+    /// Both ends are included.
+    pub fn steps(&self, from: Position, until: Position) -> impl Iterator<Item = Step> {
+        let mut reader = self.steps.reader();
+        (from.0..=until.min(self.last()).0).map(move |index| reader.get(index))
     }
 
     pub fn certainty(&self, position: Position) -> Certainty {
-        self.step(position).certainty
+        self.steps.certainty(position.0)
     }
 
     /// Takes constant time.
     pub fn state_at(&self, position: Position) -> State<'_> {
         State {
-            tree: &self.tree,
+            directory: self,
             position,
         }
     }
 
-    /// The changes of one step, in their order. Where the tree is not reliable, it can lack a znode that was changed.
-    pub fn changes_at(&self, position: Position) -> impl Iterator<Item = Change<'_>> {
-        let position = position.min(self.last());
-        let stored = self.stored_changes(position, position);
-        stored.iter().map(|change| self.change(change))
+    pub fn data_reader(&self) -> DataReader<'_> {
+        DataReader(PageCache::new(&self.index.data))
     }
 
-    /// The znode before each write of its data, newest first, back to its creation or to an unreliable tree.
-    pub fn earlier_versions<'a>(
-        &'a self,
-        path: &ZnodePath,
-        position: Position,
-    ) -> impl Iterator<Item = Znode<'a>> + use<'a> {
-        let id = self.tree.id(path);
-        id.into_iter()
-            .flat_map(move |id| self.tree.earlier_versions(id, position))
-            .take_while(|(since, _)| {
-                // Each version in a snapshot has existed, even if the whole tree has not.
-                let step = self.step(*since);
-                step.has_reliable_tree() || step.kind == StepKind::TreeReplaced
-            })
-            .map(|(_, znode)| znode)
-    }
+    /// Its first step is the one after `position`.
+    pub fn play_after(&self, position: Position) -> Playback<'_> {
+        let mut changes = self.index.changes.cursor();
+        let mut versions = self.index.versions.cursor();
 
-    pub(crate) fn stored_changes(&self, from: Position, until: Position) -> &[StoredChange] {
-        let end = self.changes.partition_point(|it| it.position <= until);
-        let earlier = &self.changes[..end];
-        &earlier[earlier.partition_point(|it| it.position < from)..]
-    }
-
-    pub(crate) fn change(&self, stored: &StoredChange) -> Change<'_> {
-        let step = self.step(stored.position);
-        let previous = self.step(Position(stored.position.0.saturating_sub(1)));
-        let before = stored.before.filter(|_| previous.has_reliable_tree());
-
-        Change {
-            position: stored.position,
-            zxid: step.zxid,
-            time: step.logged_time,
-            session: step.session,
-            path: self.tree.path(stored.path),
-            kind: stored.kind,
-            ephemeral_owner: stored.ephemeral_owner,
-            before: before.map(|span| self.tree.data(span)),
-            after: stored.after.map(|span| self.tree.data(span)),
+        Playback {
+            directory: self,
+            position,
+            step: self.step(position),
+            steps: self.steps.reader(),
+            next_change: changes.rows_until(position),
+            next_version: versions.rows_until(position),
+            changes,
+            versions,
         }
     }
+
+    /// The znodes that may differ between two trees. `None` if there are more than `limit` versions or a snapshot in between.
+    pub fn changed_paths(
+        &self,
+        one: Position,
+        other: Position,
+        limit: usize,
+    ) -> Option<BTreeSet<ZnodePath>> {
+        let mut cursor = self.index.versions.cursor();
+        let rows = cursor.rows_until(one.min(other))..cursor.rows_until(one.max(other));
+        if rows.len() > limit || self.index.replacement(one) != self.index.replacement(other) {
+            return None;
+        }
+
+        rows.map(|row| Some(read_version(&mut cursor, row)?.0))
+            .collect()
+    }
+
+    /// The znode after each earlier write of its data, newest first, back to its creation or to an unreliable tree.
+    pub fn earlier_versions(
+        &self,
+        path: &ZnodePath,
+        position: Position,
+    ) -> impl Iterator<Item = Version> {
+        let previous = move |newer: &Version| {
+            let overwritten = self.at_zxid(Zxid(newer.stored.mzxid.0.checked_sub(1)?))?;
+            let older = self.state_at(overwritten).version(path)?;
+            let is_older =
+                older.stored.czxid == newer.stored.czxid && older.stored.mzxid < newer.stored.mzxid;
+
+            // Each version in a snapshot has existed, even if the whole tree has not.
+            let since = self
+                .at_zxid(older.stored.mzxid)
+                .max(self.index.replacement(overwritten))?;
+            let step = self.step(since);
+            let has_existed = is_reliable(step.certainty) || step.kind == StepKind::TreeReplaced;
+            (is_older && has_existed).then_some(older)
+        };
+
+        iter::successors(self.state_at(position).version(path), previous).skip(1)
+    }
+
+    /// Call it after reading, before the result is used.
+    ///
+    /// # Errors
+    /// If any read of the temporary files has failed.
+    pub fn check(&self) -> Result<(), IndexError> {
+        self.index
+            .check()
+            .and(self.steps.table.spool.check())
+            .map_err(IndexError)
+    }
+
+    pub(crate) fn change(
+        &self,
+        position: Position,
+        step: &Step,
+        row: &ChangeRow<'_>,
+    ) -> Option<Change> {
+        let was_reliable = is_reliable(self.steps.certainty(position.0.saturating_sub(1)));
+
+        Some(Change {
+            position,
+            zxid: step.zxid,
+            time: step.time,
+            session: step.session,
+            path: row.path.parse().ok()?,
+            kind: row.kind,
+            ephemeral_owner: row.ephemeral_owner.map(SessionId),
+            had_children: row.had_children || !was_reliable,
+            before: row.before.filter(|_| was_reliable),
+            after: row.after,
+        })
+    }
+}
+
+impl<'a> State<'a> {
+    /// Takes a few microseconds.
+    pub fn version(self, path: &ZnodePath) -> Option<Version> {
+        self.directory.index.version(path.as_str(), self.position)
+    }
+
+    /// All znodes, in the order of their last changes. There are none before the first snapshot.
+    pub fn versions(self) -> impl Iterator<Item = (ZnodePath, Version)> + use<'a> {
+        let index = &self.directory.index;
+        let mut cursor = index.versions.cursor();
+
+        index
+            .tree_rows(self.position)
+            .into_iter()
+            .filter_map(move |row| {
+                let (path, version) = read_version(&mut cursor, row)?;
+                Some((path, version?))
+            })
+    }
+
+    pub fn get(self, path: &ZnodePath) -> Option<Znode<'a>> {
+        Some(self.znode(path.clone(), &self.version(path)?))
+    }
+
+    /// Reads the data and the ACL of a version.
+    pub fn znode(self, path: ZnodePath, version: &Version) -> Znode<'a> {
+        let index = &self.directory.index;
+        let mut data = Vec::new();
+        index
+            .data
+            .read(version.data.offset, version.data.length.into(), &mut data);
+
+        Znode {
+            path,
+            data,
+            is_null: version.data.is_null,
+            acl: version
+                .acl
+                .and_then(|acl| index.acls.get(acl.0 as usize))
+                .map(Vec::as_slice),
+            stat: version.stat(),
+            mode: version.mode(),
+        }
+    }
+
+    /// The open sessions with their timeouts in milliseconds. Local sessions are not logged.
+    pub fn sessions(self) -> BTreeMap<SessionId, i32> {
+        let timeouts = self.directory.index.timeouts(self.position).into_iter();
+        timeouts
+            .map(|(session, timeout_ms)| (SessionId(session), timeout_ms))
+            .collect()
+    }
+}
+
+impl DataReader<'_> {
+    /// At most the first `limit` bytes.
+    pub fn read(&mut self, data: Data, limit: usize) -> &[u8] {
+        self.0
+            .read(data.offset, u64::from(data.length).min(limit as u64))
+    }
+}
+
+impl Playback<'_> {
+    /// Skips the changes and versions that were not read.
+    pub fn next_step(&mut self) -> Step {
+        if self.changes.position(self.next_change) == Some(self.position) {
+            self.next_change = self.changes.rows_until(self.position);
+        }
+        if self.versions.position(self.next_version) == Some(self.position) {
+            self.next_version = self.versions.rows_until(self.position);
+        }
+
+        self.position.0 += 1;
+        self.step = self.steps.get(self.position.0);
+        self.step
+    }
+
+    /// Those of the current step, in their order. Where the tree is not reliable, it can lack a znode that was changed.
+    pub fn next_change(&mut self) -> Option<Change> {
+        if self.changes.position(self.next_change)? != self.position {
+            return None;
+        }
+
+        let (_, row) = self.changes.get(self.next_change)?;
+        self.next_change += 1;
+        self.directory.change(self.position, &self.step, &row)
+    }
+
+    /// The znodes that the current step has changed, including parents. A deleted one has no version.
+    pub fn next_version(&mut self) -> Option<(ZnodePath, Option<Version>)> {
+        if self.versions.position(self.next_version)? != self.position {
+            return None;
+        }
+
+        self.next_version += 1;
+        read_version(&mut self.versions, self.next_version - 1)
+    }
+}
+
+fn read_version(cursor: &mut Cursor<'_>, row: usize) -> Option<(ZnodePath, Option<Version>)> {
+    let (_, (_, path, version)) = cursor.get::<VersionRow<'_>>(row)?;
+    Some((path.parse().ok()?, version))
 }

@@ -1,28 +1,42 @@
 #![doc = include_str!("../README.md")]
 
+mod activity;
 mod apply;
+mod change;
 mod damage;
 mod data_directory;
 mod data_file;
+mod index;
 mod jute;
 mod listing;
 mod load;
 mod log;
+mod outline;
+mod path_index;
 mod query;
 mod snapshot;
+mod spool;
 mod startup;
+mod steps;
 mod stream;
+mod table;
 mod transaction;
 mod tree;
+mod znode;
 
+pub use change::{Change, DeleteCause, Effect};
 pub use damage::{Damage, DamageKind};
-pub use data_directory::{Change, DataDirectory, DeleteCause, Effect, Step, StepKind};
+pub use data_directory::{DataDirectory, DataReader, IndexError, Playback, State};
 pub use data_file::{DataFile, LogFile, SnapshotFile};
+pub use index::Detail;
 pub use listing::{DirectoryListing, FindError};
-pub use load::LoadError;
+pub use load::{LoadError, LoadOptions};
+pub use outline::{Moment, Outline};
 pub use query::{ChangeFilter, GroupBy, SubtreeDeletion, Sum};
 pub use snapshot::{Snapshot, SnapshotZnode, StoredStat};
 pub use startup::check_start;
+pub use steps::{Step, StepKind};
 pub use stream::{Entry, TransactionStream};
+pub use table::Position;
 pub use transaction::{Acl, CreateMode, Operation, Parts, Paths, Place, Transaction};
-pub use tree::{Position, State, Znode};
+pub use znode::{Data, Version, Znode};

@@ -124,6 +124,25 @@ impl DirectoryListing {
         &self.logs
     }
 
+    /// Those that can have transactions after one zxid, up to another.
+    pub fn logs_between(&self, after: Zxid, until: Zxid) -> impl Iterator<Item = &LogFile> {
+        self.logs
+            .chunk_by(|a, b| a.member == b.member)
+            .flat_map(move |logs| {
+                let earlier = logs.partition_point(|log| log.zxid.0 - 1 <= after.0);
+                logs[earlier.saturating_sub(1)..]
+                    .iter()
+                    .take_while(move |log| log.zxid <= until)
+            })
+    }
+
+    pub(crate) fn only_log(&self, log: &LogFile) -> Self {
+        Self {
+            logs: [log.clone()].into(),
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn layout(&self) -> &Layout {
         &self.layout
     }

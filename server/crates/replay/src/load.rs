@@ -1,30 +1,60 @@
 //! Replays a data directory: chooses the snapshots, checks the digests, and decides how certain each step is.
 
-use std::ops::Range;
+use std::io;
+use std::ops::{ControlFlow, Range};
+use std::path::PathBuf;
 
-use zooscope_protocol::files::{
-    Certainty, ClockStep, FilesSummary, UncertainRange, UncommittedRange,
-};
+use zooscope_protocol::files::{Certainty, ClockStep, FilesSummary, UncommittedRange};
 use zooscope_protocol::{SessionId, Timestamp, Zxid};
 
-use crate::apply::{Applier, Fit, step_kind};
-use crate::stream::UNCONFIRMED_SECONDS;
-use crate::tree::is_unlogged;
+use crate::apply::{Applier, Fit, SnapshotTree, step_kind};
+use crate::index::Index;
+use crate::steps::{Steps, is_reliable};
+use crate::stream::{UNCONFIRMED_SECONDS, counter, epoch};
 use crate::{
-    Damage, DataDirectory, DirectoryListing, Entry, Position, Snapshot, SnapshotFile, Step,
-    StepKind, Transaction, TransactionStream,
+    Damage, DataDirectory, Detail, DirectoryListing, Entry, IndexError, Position, SnapshotFile,
+    Step, StepKind, Transaction, TransactionStream,
 };
 
 /// The number of steps between two reports of progress.
-const PROGRESS_INTERVAL: usize = 4096;
+const PROGRESS_STEPS: usize = 256;
+/// The same within a snapshot.
+const PROGRESS_BYTES: u64 = 1024 * 1024;
 
-/// The files have nothing to show.
+/// The part of the files that is replayed. The default is all of them, into the system's temporary folder.
+#[derive(Debug, Clone)]
+pub struct LoadOptions {
+    /// Leaves out the snapshots before it, and the transactions up to it.
+    pub since: Zxid,
+    /// Stops after it, as soon as no later digest or epoch can make it uncertain.
+    pub until: Zxid,
+    pub detail: Detail,
+    /// For the index, whose files have no names.
+    pub folder: PathBuf,
+}
+
+impl Default for LoadOptions {
+    fn default() -> Self {
+        Self {
+            since: Zxid(0),
+            until: Zxid(i64::MAX),
+            detail: Detail::Trees,
+            folder: std::env::temp_dir(),
+        }
+    }
+}
+
+/// Why a replay has no result.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
     #[error("the data directory has no transaction and no snapshot")]
     Empty,
     #[error("the data directory has no intact transaction or snapshot: {0}")]
     Damaged(Damage),
+    #[error(transparent)]
+    Index(#[from] IndexError),
+    #[error("the replay was interrupted")]
+    Stopped,
 }
 
 /// A former leader that rejoins by snapshot keeps its uncommitted records. If the snapshot is named after the last committed one,
@@ -34,11 +64,25 @@ struct EpochStart {
     step: usize,
     /// The step after the last snapshot of the epoch before, if there is one.
     after_snapshot: Option<usize>,
+    /// So little was logged after that snapshot that all of it can be uncommitted.
+    may_have_forked: bool,
+}
+
+/// Counts the bytes of the logs and of the first snapshot.
+struct Progress<'a> {
+    callback: &'a mut dyn FnMut(u64, u64) -> ControlFlow<()>,
+    log_bytes: u64,
+    snapshot_bytes: u64,
+    snapshot_total: u64,
+    total: u64,
 }
 
 struct Replay<'a> {
     applier: Applier,
-    steps: Vec<Step>,
+    steps: Steps,
+    progress: Progress<'a>,
+    /// That of the last transaction.
+    logged_time: Timestamp,
     /// Those that the replay has not passed yet.
     snapshots: &'a [SnapshotFile],
     first_with_tree: Option<Position>,
@@ -62,33 +106,35 @@ struct Replay<'a> {
 }
 
 impl DataDirectory {
-    /// Replays all files. `progress` gets the bytes of the logs that were read, and their total.
+    /// Replays the files. `progress` gets the bytes that were read and their total, and can stop it.
     /// Damage, gaps and wrong digests are in the [summary](Self::summary), and mark the steps that they affect.
     ///
     /// # Errors
-    /// If not one transaction or snapshot is intact.
+    /// If not one of the selected transactions or snapshots is intact, or the index cannot be written.
     pub fn load(
         listing: &DirectoryListing,
-        progress: impl FnMut(u64, u64),
-    ) -> Result<Self, LoadError> {
-        Self::load_since(listing, Zxid(0), progress)
-    }
-
-    /// Like [`Self::load`], without the snapshots before `since` and the transactions up to it.
-    ///
-    /// # Errors
-    /// If not one of the remaining transactions or snapshots is intact.
-    pub fn load_since(
-        listing: &DirectoryListing,
-        since: Zxid,
-        mut progress: impl FnMut(u64, u64),
+        options: &LoadOptions,
+        progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
     ) -> Result<Self, LoadError> {
         let snapshots = listing.snapshots();
-        let skipped = snapshots.partition_point(|file| file.zxid < since);
-        let mut replay = Replay::new(&snapshots[skipped..]);
+        let snapshots = &snapshots[snapshots.partition_point(|file| file.zxid < options.since)..];
+        let mut stream = TransactionStream::open(listing, Zxid(options.since.0.saturating_add(1)));
+        let skipped_bytes = stream.bytes_read();
 
-        let total = listing.log_bytes();
-        let mut stream = TransactionStream::open(listing, Zxid(since.0.saturating_add(1)));
+        let snapshot_total = snapshots.first().map_or(0, |file| file.bytes);
+        let logs = listing.logs_between(options.since, options.until);
+        let progress = Progress {
+            callback: progress,
+            log_bytes: 0,
+            snapshot_bytes: 0,
+            snapshot_total,
+            total: snapshot_total + logs.map(|log| log.bytes).sum::<u64>(),
+        };
+
+        let mut replay =
+            Replay::new(snapshots, options, progress).map_err(|error| IndexError(error.kind()))?;
+        replay.summary.is_partial = options.since > Zxid(0);
+
         while let Some(entry) = stream.next_entry() {
             match entry {
                 Entry::Transaction(transaction) => replay.transaction(&transaction),
@@ -100,22 +146,54 @@ impl DataDirectory {
                     replay.summary.uncommitted.push(range);
                 }
             }
-            if replay.steps.len().is_multiple_of(PROGRESS_INTERVAL) {
-                progress(stream.bytes_read().min(total), total);
+
+            if replay.last_zxid > options.until && replay.is_settled(options.until) {
+                replay.summary.is_partial = true;
+                return replay.finish(listing);
+            }
+
+            if replay.steps.len().is_multiple_of(PROGRESS_STEPS) {
+                replay.applier.index.check().map_err(IndexError)?;
+                replay.progress.log_bytes = stream.bytes_read().saturating_sub(skipped_bytes);
+                replay
+                    .progress
+                    .report()
+                    .continue_value()
+                    .ok_or(LoadError::Stopped)?;
             }
         }
 
         replay.pass_snapshots(None);
-        progress(total, total);
         replay.finish(listing)
     }
 }
 
+impl Progress<'_> {
+    fn report(&mut self) -> ControlFlow<()> {
+        let done = self.log_bytes + self.snapshot_bytes.min(self.snapshot_total);
+        (self.callback)(done.min(self.total), self.total)
+    }
+
+    /// A request to stop takes effect after the snapshot.
+    fn add_znode(&mut self, bytes: u64) {
+        self.snapshot_bytes += bytes;
+        if self.snapshot_bytes % PROGRESS_BYTES < bytes {
+            let _ = self.report();
+        }
+    }
+}
+
 impl<'a> Replay<'a> {
-    fn new(snapshots: &'a [SnapshotFile]) -> Self {
-        Self {
-            applier: Applier::default(),
-            steps: Vec::new(),
+    fn new(
+        snapshots: &'a [SnapshotFile],
+        options: &LoadOptions,
+        progress: Progress<'a>,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            applier: Applier::new(Index::create(&options.folder, options.detail)?),
+            steps: Steps::create(&options.folder)?,
+            progress,
+            logged_time: Timestamp(i64::MIN),
             snapshots,
             first_with_tree: None,
             defect: Some(Certainty::Gap),
@@ -128,7 +206,25 @@ impl<'a> Replay<'a> {
             time_estimated: false,
             damage: Vec::new(),
             summary: FilesSummary::default(),
-        }
+        })
+    }
+
+    /// Whether the rest of the files can no longer put an earlier transaction in doubt, apart from its time.
+    fn is_settled(&self, zxid: Zxid) -> bool {
+        // A snapshot is named after a committed transaction.
+        let mut names = self
+            .snapshots
+            .iter()
+            .map(|file| file.zxid)
+            .chain([self.passed_snapshot]);
+        let is_committed = epoch(zxid) == 0
+            || epoch(self.last_zxid) > epoch(zxid)
+            || names.any(|name| name >= zxid && epoch(name) == epoch(zxid));
+
+        let may_be_forked = self
+            .unchecked_epoch
+            .is_some_and(|start| start.may_have_forked);
+        is_committed && self.unproven_since.is_none() && !may_be_forked
     }
 
     fn transaction(&mut self, transaction: &Transaction<'_>) {
@@ -145,9 +241,17 @@ impl<'a> Replay<'a> {
 
         if self.records_lost || !follows(self.last_zxid, zxid) {
             self.push_hole();
-        } else if let Some(snapshot) = self.steps.last_mut().filter(|_| self.time_estimated) {
-            snapshot.time = snapshot.time.max(transaction.time);
-            snapshot.logged_time = snapshot.time;
+        } else if self.time_estimated {
+            self.steps.postpone_last(transaction.time);
+        }
+
+        let from = std::mem::replace(&mut self.logged_time, transaction.time);
+        if transaction.time < from {
+            self.summary.clock_steps.push(ClockStep {
+                zxid,
+                from,
+                to: transaction.time,
+            });
         }
 
         if epoch(zxid) != epoch(self.last_zxid) && self.defect.is_none() {
@@ -173,13 +277,13 @@ impl<'a> Replay<'a> {
         self.defect = None;
         self.first_with_tree = Some(Position(0));
         self.push(Zxid(0), first.time, SessionId(0), StepKind::TreeReplaced);
-        self.applier.tree.start_empty(first.digest.is_some());
+        self.applier.start_empty(first.digest.is_some());
     }
 
     fn start_epoch(&mut self) {
         if self
             .unchecked_epoch
-            .is_some_and(|start| self.may_have_forked(start))
+            .is_some_and(|start| start.may_have_forked)
         {
             return;
         }
@@ -188,24 +292,22 @@ impl<'a> Replay<'a> {
         let has_later_records = snapshot > Zxid(0)
             && epoch(snapshot) == epoch(self.last_zxid)
             && snapshot < self.last_zxid;
-        self.unchecked_epoch = Some(EpochStart {
-            step: self.steps.len(),
-            after_snapshot: has_later_records
-                .then(|| self.steps.partition_point(|step| step.zxid <= snapshot)),
-        });
-    }
+        let after_snapshot =
+            has_later_records.then(|| self.steps.partition_point(|step| step.zxid <= snapshot));
 
-    /// Whether so little was logged after the last snapshot of the epoch before that all of it can be uncommitted.
-    fn may_have_forked(&self, start: EpochStart) -> bool {
-        start
-            .after_snapshot
-            .is_some_and(|step| step >= self.last_seconds_of_epoch(start.step))
+        let step = self.steps.len();
+        self.unchecked_epoch = Some(EpochStart {
+            step,
+            after_snapshot,
+            may_have_forked: after_snapshot
+                .is_some_and(|after| after >= self.last_seconds_of_epoch(step)),
+        });
     }
 
     /// Call it when no digest can follow for this tree.
     fn settle_unchecked_epoch(&mut self) {
         let start = self.unchecked_epoch.take();
-        let forked = start.filter(|start| self.may_have_forked(*start));
+        let forked = start.filter(|start| start.may_have_forked);
         if let Some(since) = forked.and_then(|start| start.after_snapshot) {
             self.mark(since..self.steps.len(), Certainty::NotConfirmed);
         }
@@ -221,10 +323,9 @@ impl<'a> Replay<'a> {
             if let Some(since) = self.unproven_since.take()
                 && self.defect.take().is_some()
             {
-                for step in &mut self.steps[since..current] {
-                    step.certainty = Certainty::Fuzzy;
-                }
-                self.steps[current].certainty = Certainty::Exact;
+                self.steps.mark(since..current, Certainty::Fuzzy, |_| true);
+                self.steps
+                    .mark(current..current + 1, Certainty::Exact, |_| true);
             }
             return;
         }
@@ -241,6 +342,7 @@ impl<'a> Replay<'a> {
         if let Some(EpochStart {
             step,
             after_snapshot,
+            ..
         }) = epoch_start
         {
             let since = self
@@ -276,7 +378,7 @@ impl<'a> Replay<'a> {
 
             let is_in_doubt = self
                 .unchecked_epoch
-                .is_some_and(|start| self.may_have_forked(start));
+                .is_some_and(|start| start.may_have_forked);
             if self.defect.is_none() && !is_in_doubt && file.zxid <= self.last_zxid {
                 if file.zxid > self.exact_from {
                     self.unproven_since = None;
@@ -284,20 +386,24 @@ impl<'a> Replay<'a> {
                 continue;
             }
 
-            match Snapshot::read(file) {
-                Ok(snapshot) => self.load_snapshot(&snapshot, next),
+            match self
+                .applier
+                .read_snapshot(file, |bytes| self.progress.add_znode(bytes))
+            {
+                Ok(snapshot) => self.load_snapshot(snapshot, next),
                 Err(damage) => self.damage.push(damage),
             }
         }
     }
 
-    fn load_snapshot(&mut self, snapshot: &Snapshot, next: Option<Zxid>) {
+    fn load_snapshot(&mut self, new: SnapshotTree, next: Option<Zxid>) {
         self.settle_unchecked_epoch();
 
-        let zxid = snapshot.zxid;
+        let zxid = new.snapshot.zxid;
+        let digest = new.tree.digest();
         if zxid > self.last_zxid {
             // A member writes such a snapshot when it joins a new leader. Its name hides whether records are missing.
-            if counter(zxid) == 0 && self.defect.is_none() && self.has_same_tree(snapshot) {
+            if counter(zxid) == 0 && self.defect.is_none() && digest == self.applier.tree.digest() {
                 self.last_zxid = zxid;
                 self.records_lost &= next.is_none_or(|next| epoch(next) != epoch(zxid));
                 return;
@@ -308,49 +414,41 @@ impl<'a> Replay<'a> {
         let time_estimated = zxid > self.last_zxid || self.steps.is_empty();
         let index = self.steps.len();
         self.defect = None;
-        self.exact_from = snapshot.exact_from;
+        self.exact_from = new.snapshot.exact_from;
         self.unproven_since = Some(index);
         self.first_with_tree.get_or_insert(Position(index));
 
-        let time = newest_time(snapshot);
-        self.push(zxid, time, SessionId(0), StepKind::TreeReplaced);
+        self.push(zxid, new.time, SessionId(0), StepKind::TreeReplaced);
         self.time_estimated = time_estimated;
-        self.applier.tree.replace(snapshot);
 
         // Without a log after it, only its own digest shows that nothing changed while it was written.
-        let digest = self.applier.tree.digest();
         let has_log = next.is_some_and(|next| follows(zxid, next));
-        if !has_log && snapshot.digest != Some((zxid, digest)) {
+        if !has_log && new.snapshot.digest != Some((zxid, digest)) {
             self.mark(index..index + 1, Certainty::Fuzzy);
         }
-    }
-
-    fn has_same_tree(&self, snapshot: &Snapshot) -> bool {
-        let mut other = Applier::default();
-        other.tree.replace(snapshot);
-        other.tree.digest() == self.applier.tree.digest()
+        self.applier.replace(new);
     }
 
     fn push_hole(&mut self) {
         self.settle_unchecked_epoch();
 
-        if let Some(last) = self.steps.last().copied() {
+        if let Some(time) = self.steps.last_time() {
             self.defect = Some(Certainty::Gap);
             self.unproven_since = None;
             let zxid = Zxid(self.last_zxid.0.saturating_add(1));
-            self.push(zxid, last.time, SessionId(0), StepKind::Hole);
+            self.push(zxid, time, SessionId(0), StepKind::Hole);
         }
     }
 
     fn push(&mut self, zxid: Zxid, logged_time: Timestamp, session: SessionId, kind: StepKind) {
-        let clock = self.steps.last().map_or(logged_time, |last| last.time);
+        let clock = self.steps.last_time().unwrap_or(logged_time);
         let certainty = match self.defect {
             Some(defect) => defect,
             None if zxid < self.exact_from => Certainty::Fuzzy,
             None => Certainty::Exact,
         };
 
-        self.applier.advance(Position(self.steps.len()));
+        self.applier.index.advance(Position(self.steps.len()));
         self.steps.push(Step {
             zxid,
             time: clock.max(logged_time),
@@ -365,11 +463,7 @@ impl<'a> Replay<'a> {
     }
 
     fn mark(&mut self, steps: Range<usize>, certainty: Certainty) {
-        for step in self.steps.get_mut(steps).unwrap_or_default() {
-            if step.has_reliable_tree() {
-                step.certainty = certainty;
-            }
-        }
+        self.steps.mark(steps, certainty, is_reliable);
     }
 
     fn mark_unconfirmed(&mut self, first: Zxid, last: Zxid) {
@@ -380,22 +474,23 @@ impl<'a> Replay<'a> {
 
     /// The first step that a leader without a quorum can have logged, in the epoch that ends before `end`.
     fn last_seconds_of_epoch(&self, end: usize) -> usize {
-        let Some(last) = self.steps[..end].last() else {
+        let Some(last) = end.checked_sub(1).map(|index| self.steps.get(index)) else {
             return end;
         };
 
         let ended = epoch(last.zxid);
         let since = Timestamp(last.time.0.saturating_sub(UNCONFIRMED_SECONDS * 1000));
         let is_earlier = |step: &Step| epoch(step.zxid) < ended || step.time < since;
-        self.steps[..end].partition_point(is_earlier)
+        self.steps.partition_point(is_earlier).min(end)
     }
 
     fn finish(mut self, listing: &DirectoryListing) -> Result<DataDirectory, LoadError> {
         self.settle_unchecked_epoch();
-        settle_times(&mut self.steps);
-        mark_repeated_times(&mut self.steps);
+        self.steps.settle_times();
+        self.steps.mark_repeated_times();
+        self.applier.index.finish();
 
-        let (Some(first), Some(last)) = (self.steps.first(), self.steps.last()) else {
+        let Some(last) = self.steps.len().checked_sub(1) else {
             let damage = self.damage.into_iter().next();
             return Err(damage.map_or(LoadError::Empty, LoadError::Damaged));
         };
@@ -403,120 +498,29 @@ impl<'a> Replay<'a> {
         let folders = listing.folders().iter();
         let summary = FilesSummary {
             folders: folders.map(|path| path.display().to_string()).collect(),
-            first: first.moment(),
-            last: last.moment(),
+            first: self.steps.get(0).moment(),
+            last: self.steps.get(last).moment(),
             snapshots: listing.snapshots().len() as u64,
             logs: listing.logs().len() as u64,
-            uncertain: uncertain_ranges(&self.steps),
+            snapshot_bytes: listing.snapshots().iter().map(|file| file.bytes).sum(),
+            log_bytes: listing.log_bytes(),
+            uncertain: self.steps.uncertain_ranges(),
             damage: self.damage.iter().map(Damage::report).collect(),
-            clock_steps: clock_steps(&self.steps),
             ..self.summary
         };
-        let end = Position(self.steps.len() - 1);
-        Ok(DataDirectory {
-            tree: self.applier.tree,
-            changes: self.applier.changes,
-            first_with_tree: self.first_with_tree.unwrap_or(end),
+
+        let directory = DataDirectory {
+            index: self.applier.index,
+            first_with_tree: self.first_with_tree.unwrap_or(Position(last)),
             steps: self.steps,
             summary,
-        })
+        };
+        directory.check()?;
+        Ok(directory)
     }
-}
-
-fn epoch(zxid: Zxid) -> i64 {
-    zxid.0 >> 32
-}
-
-fn counter(zxid: Zxid) -> u32 {
-    zxid.0 as u32
 }
 
 fn follows(previous: Zxid, next: Zxid) -> bool {
     previous.0.checked_add(1) == Some(next.0)
         || (epoch(next) > epoch(previous) && counter(next) == 1)
-}
-
-fn is_transaction(kind: StepKind) -> bool {
-    !matches!(kind, StepKind::TreeReplaced | StepKind::Hole)
-}
-
-/// A snapshot has no time of its own. This is the time of its newest data up to its zxid, or 0.
-fn newest_time(snapshot: &Snapshot) -> Timestamp {
-    let logged = snapshot.znodes.iter().filter(|it| !is_unlogged(&it.path));
-    let times = logged
-        .filter(|znode| snapshot.zxid == Zxid(0) || znode.stat.mzxid <= snapshot.zxid)
-        .map(|znode| znode.stat.mtime);
-    times.max().unwrap_or_default()
-}
-
-/// Starts each hole just after the step before it, and keeps an empty first snapshot out of 1970.
-fn settle_times(steps: &mut [Step]) {
-    for index in (1..steps.len()).rev() {
-        let next = steps[index].time;
-        let step = &mut steps[index - 1];
-        if is_transaction(step.kind) {
-            continue;
-        }
-
-        if step.time == Timestamp(0) {
-            step.time = next;
-        } else if step.kind == StepKind::Hole {
-            step.time = Timestamp(step.time.0.saturating_add(1)).min(next);
-        }
-        step.logged_time = step.time;
-    }
-}
-
-/// Marks the steps after the clock went back, and the earlier ones whose times it passed again.
-fn mark_repeated_times(steps: &mut [Step]) {
-    let mut lowest_later = Timestamp(i64::MAX);
-    let mut next_time = Timestamp(i64::MIN);
-
-    for step in steps.iter_mut().rev() {
-        let is_behind = is_transaction(step.kind) && step.logged_time < step.time;
-        if step.certainty == Certainty::Exact && (is_behind || lowest_later < next_time) {
-            step.certainty = Certainty::TimeOccursTwice;
-        }
-
-        if is_behind {
-            lowest_later = lowest_later.min(step.logged_time);
-        }
-        next_time = step.time;
-    }
-}
-
-fn clock_steps(steps: &[Step]) -> Vec<ClockStep> {
-    let transactions = steps.iter().filter(|step| is_transaction(step.kind));
-    let pairs = transactions.clone().zip(transactions.skip(1));
-    pairs
-        .filter(|(earlier, later)| later.logged_time < earlier.logged_time)
-        .map(|(earlier, later)| ClockStep {
-            zxid: later.zxid,
-            from: earlier.logged_time,
-            to: later.logged_time,
-        })
-        .collect()
-}
-
-fn uncertain_ranges(steps: &[Step]) -> Vec<UncertainRange> {
-    let mut ranges = Vec::new();
-    let mut end = 0;
-
-    for run in steps.chunk_by(|a, b| a.certainty == b.certainty) {
-        let start = end;
-        end += run.len();
-
-        let certainty = run[0].certainty;
-        let (from, until) = match certainty {
-            Certainty::Exact => continue,
-            Certainty::Gap => (start.saturating_sub(1), end.min(steps.len() - 1)),
-            _ => (start, end - 1),
-        };
-        ranges.push(UncertainRange {
-            certainty,
-            from: steps[from].moment(),
-            until: steps[until].moment(),
-        });
-    }
-    ranges
 }

@@ -92,7 +92,7 @@ impl LogReader {
         }
 
         let payload = self.bytes(offset + PREFIX_BYTES as u64, payload_bytes)?;
-        if payload.len() < payload_bytes || adler2::adler32_slice(payload) != checksum {
+        if payload.len() < payload_bytes || simd_adler32::adler32(&payload) != checksum {
             self.rejected_bytes = self.rejected_bytes.saturating_add(payload_bytes);
             return Err(DamageKind::Checksum);
         }
@@ -167,7 +167,11 @@ impl LogReader {
     /// Fewer than `length` at the end of the file.
     pub(crate) fn bytes(&mut self, offset: u64, length: usize) -> io::Result<&[u8]> {
         if self.cached(offset, length).is_none() {
-            self.window.resize(length.max(READ_AHEAD_BYTES), 0);
+            // In debug builds, `resize` writes byte by byte.
+            let size = length.max(READ_AHEAD_BYTES);
+            if self.window.len() != size {
+                self.window = vec![0; size];
+            }
             self.window_offset = offset;
 
             let read = read_fully(&self.file, &mut self.window, offset);

@@ -1,10 +1,13 @@
-//! Questions about the changes in a [`DataDirectory`]: lists, totals, and the deletion of a subtree.
+//! Questions about the changes in a [`DataDirectory`]: lists, totals, and deleted subtrees.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-use zooscope_protocol::{SessionId, ZnodePath};
+use foldhash::fast::RandomState;
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
+use crate::index::ChangeRow;
+use crate::znode::ancestors;
 use crate::{Change, DataDirectory, DeleteCause, Effect, Position, StepKind};
 
 /// Deletes that are further apart don't belong to one recursive delete.
@@ -48,53 +51,174 @@ pub struct Sum {
 }
 
 /// The deletes that ended with the removal of one znode.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubtreeDeletion {
+    pub path: ZnodePath,
     /// The last position with the whole subtree.
     pub before: Position,
-    pub first: Position,
     /// The delete of the znode itself.
     pub last: Position,
     pub session: SessionId,
     pub znodes: u64,
 }
 
+/// Groups deletes into recursive ones, while it goes back through the changes.
+///
+/// ZooKeeper has no recursive delete, so its start is inferred. It includes the earlier deletes of the same session in the
+/// subtree, back to another write of that session there, or to a pause of more than a minute.
+#[derive(Debug, Default)]
+pub(crate) struct DeletionFinder {
+    /// Those whose start is not reached yet, with the time of their earliest delete.
+    open: HashMap<ZnodePath, (SubtreeDeletion, Timestamp), RandomState>,
+    /// The size of `open` after the last search for pauses.
+    swept_size: usize,
+    /// The caller may take them at any time.
+    pub(crate) complete: Vec<SubtreeDeletion>,
+}
+
+impl DeletionFinder {
+    /// Takes the next older change. Returns whether it is a delete that belongs to no followed deletion.
+    pub(crate) fn visit(&mut self, change: &Change) -> bool {
+        let mut is_separate = matches!(change.kind, Effect::Deleted(_));
+        if self.open.is_empty() {
+            return is_separate;
+        }
+
+        let path = change.path.as_str();
+        for top in std::iter::once(path).chain(ancestors(path)) {
+            let Some((deletion, since)) = self.open.get_mut(top) else {
+                continue;
+            };
+
+            let has_started = match change.kind {
+                _ if change.time.millis_until(*since) > MAX_DELETE_PAUSE_MS => true,
+                Effect::Created | Effect::Deleted(_) if top == path => true,
+                _ if change.session != deletion.session => false,
+                // The session can take and release a lock in the subtree at any time.
+                Effect::Created if change.ephemeral_owner.is_some() => false,
+                Effect::Deleted(DeleteCause::Owner) => false,
+                Effect::Deleted(_) => {
+                    deletion.extend_to(change);
+                    *since = change.time;
+                    is_separate = false;
+                    false
+                }
+                Effect::Created | Effect::DataSet | Effect::AclSet => true,
+            };
+            if has_started {
+                self.complete
+                    .extend(self.open.remove(top).map(|(deletion, _)| deletion));
+            }
+        }
+        is_separate
+    }
+
+    /// Looks for the start of the deletion that ends with the change that was visited last.
+    pub(crate) fn follow(&mut self, change: &Change) {
+        if self.open.len() > 2 * self.swept_size {
+            let paused = self
+                .open
+                .extract_if(|_, (_, since)| change.time.millis_until(*since) > MAX_DELETE_PAUSE_MS);
+            self.complete
+                .extend(paused.map(|(_, (deletion, _))| deletion));
+            self.swept_size = self.open.len();
+        }
+
+        let mut deletion = SubtreeDeletion {
+            path: change.path.clone(),
+            before: change.position,
+            last: change.position,
+            session: change.session,
+            znodes: 0,
+        };
+        deletion.extend_to(change);
+
+        if change.had_children {
+            self.open
+                .insert(change.path.clone(), (deletion, change.time));
+        } else {
+            self.complete.push(deletion);
+        }
+    }
+
+    /// The deletions that were not taken, the newest first.
+    pub(crate) fn finish(mut self) -> Vec<SubtreeDeletion> {
+        self.complete
+            .extend(self.open.into_values().map(|(deletion, _)| deletion));
+        self.complete
+            .sort_by(|a, b| (b.last, &a.path).cmp(&(a.last, &b.path)));
+        self.complete
+    }
+}
+
+impl SubtreeDeletion {
+    fn extend_to(&mut self, delete: &Change) {
+        self.before = Position(delete.position.0.saturating_sub(1));
+        self.znodes += 1;
+    }
+}
+
 impl Sum {
-    fn add(&mut self, change: &Change<'_>) {
+    pub fn changes(&self) -> u64 {
+        self.creates + self.writes + self.deletes
+    }
+
+    pub(crate) fn add(&mut self, change: &Change) {
         match change.kind {
             Effect::Created => self.creates += 1,
             Effect::DataSet | Effect::AclSet => self.writes += 1,
             Effect::Deleted(_) => self.deletes += 1,
         }
 
-        let written = change.after.map_or(0, <[u8]>::len);
-        self.bytes_written += written as u64;
-        if change.kind == Effect::Created || change.before.is_some() {
-            self.bytes_grown += written as i64 - change.before.map_or(0, <[u8]>::len) as i64;
-        }
+        self.bytes_written += change.after.map_or(0, |data| u64::from(data.length));
+        self.bytes_grown += change.bytes_grown();
     }
 }
 
 impl DataDirectory {
     /// Newest first. It scans the changes in the filter's range as it goes.
-    pub fn changes<'a>(
-        &'a self,
-        filter: &ChangeFilter,
-    ) -> impl Iterator<Item = Change<'a>> + use<'a> {
-        let filter = filter.clone();
-        let id = filter.path.as_ref().and_then(|path| self.tree.id(path));
-        let from = filter.from.unwrap_or(self.first());
-        let until = filter.until.unwrap_or(self.last());
+    pub fn changes<'a>(&'a self, filter: &ChangeFilter) -> impl Iterator<Item = Change> + use<'a> {
+        let ChangeFilter {
+            path: top,
+            subtree,
+            session,
+            from,
+            until,
+        } = filter.clone();
+        let matches = move |path: &[u8]| {
+            top.as_ref()
+                .is_none_or(|top| match path.strip_prefix(top.as_str().as_bytes()) {
+                    None => false,
+                    Some([]) => true,
+                    Some([next, ..]) => subtree && (*next == b'/' || top.is_root()),
+                })
+        };
 
-        let newest_first = self.stored_changes(from, until).iter().rev();
-        newest_first
-            .filter(move |change| match &filter.path {
-                Some(top) if filter.subtree => self.tree.path(change.path).is_within(top),
-                Some(_) => id == Some(change.path),
-                None => true,
+        let changes = self.changes_where(
+            from.unwrap_or(self.first()),
+            until.unwrap_or(self.last()),
+            matches,
+        );
+        changes.filter(move |change| session.is_none_or(|only| only == change.session))
+    }
+
+    fn changes_where(
+        &self,
+        from: Position,
+        until: Position,
+        matches: impl Fn(&[u8]) -> bool,
+    ) -> impl Iterator<Item = Change> {
+        let mut cursor = self.index.changes.cursor();
+        let mut steps = self.steps.reader();
+
+        cursor
+            .rows_between(from, until)
+            .rev()
+            .filter_map(move |row| {
+                cursor.get(row).filter(|&(_, path)| matches(path))?;
+                let (position, row) = cursor.get::<ChangeRow<'_>>(row)?;
+                self.change(position, &steps.get(position.0), &row)
             })
-            .map(|change| self.change(change))
-            .filter(move |change| filter.session.is_none_or(|only| only == change.session))
     }
 
     /// Sums up the changes of the paths that are `visible`. The group with most changes is first.
@@ -104,27 +228,30 @@ impl DataDirectory {
         group_by: GroupBy,
         mut visible: impl FnMut(&ZnodePath) -> bool,
     ) -> Vec<Sum> {
-        let mut groups: HashMap<_, Sum> = HashMap::new();
-        for change in self.changes(filter).filter(|change| visible(change.path)) {
-            let key = match group_by {
-                GroupBy::Path { depth } => (Some(prefix(change.path, depth)), None),
-                GroupBy::Session => (None, Some(change.session)),
+        let mut by_path: HashMap<String, Sum, RandomState> = HashMap::default();
+        let mut by_session: HashMap<SessionId, Sum, RandomState> = HashMap::default();
+
+        for change in self.changes(filter).filter(|change| visible(&change.path)) {
+            let sum = match group_by {
+                GroupBy::Path { depth } => by_path
+                    .entry(prefix(change.path.as_str(), depth).to_owned())
+                    .or_default(),
+                GroupBy::Session => by_session.entry(change.session).or_default(),
             };
-            groups.entry(key).or_default().add(&change);
+            sum.add(&change);
         }
 
-        let mut groups = Vec::from_iter(groups);
-        groups.sort_unstable_by_key(|(key, sum)| {
-            (Reverse(sum.creates + sum.writes + sum.deletes), *key)
+        let paths = by_path.into_iter().map(|(path, sum)| Sum {
+            path: path.parse().ok(),
+            ..sum
         });
-        groups
-            .into_iter()
-            .map(|((path, session), sum)| Sum {
-                path: path.and_then(|path| path.parse().ok()),
-                session,
-                ..sum
-            })
-            .collect()
+        let sessions = by_session.into_iter().map(|(session, sum)| Sum {
+            session: Some(session),
+            ..sum
+        });
+        let mut sums: Vec<_> = paths.chain(sessions).collect();
+        sums.sort_by_cached_key(|sum| (Reverse(sum.changes()), sum.path.clone(), sum.session));
+        sums
     }
 
     /// The number of failed writes for each of ZooKeeper's error codes, the most frequent first.
@@ -134,7 +261,7 @@ impl DataDirectory {
         let until = filter.until.unwrap_or(self.last()).min(self.last());
 
         let mut counts = BTreeMap::new();
-        for step in self.steps[..=until.0].iter().skip(from.0) {
+        for step in self.steps(from, until) {
             if let StepKind::Failed { code } = step.kind
                 && filter.session.is_none_or(|only| only == step.session)
             {
@@ -148,55 +275,75 @@ impl DataDirectory {
     }
 
     /// The last deletion of `path` up to `until`.
-    ///
-    /// ZooKeeper has no recursive delete, so its start is inferred. It includes the earlier deletes of the same session in the
-    /// subtree, back to another write of that session there, or to a pause of more than a minute.
     pub fn deletion(&self, path: &ZnodePath, until: Position) -> Option<SubtreeDeletion> {
-        let mut changes = self.changes(&ChangeFilter {
+        let changes = self.changes(&ChangeFilter {
             path: Some(path.clone()),
             subtree: true,
             until: Some(until),
             ..ChangeFilter::default()
         });
-        let is_delete = |change: &Change<'_>| matches!(change.kind, Effect::Deleted(_));
-        let last = changes.find(|change| change.path == path && is_delete(change))?;
+        last_deletions(changes, 1, |change| change.path == *path).pop()
+    }
 
-        let mut first = last.position;
-        let mut znodes = 1;
-        for change in changes {
-            let time = self.step(change.position).time;
-            let paused = time.millis_until(self.step(first).time) > MAX_DELETE_PAUSE_MS;
-            if paused || (change.path == path && change.kind == Effect::Created) {
-                break;
-            }
-            if change.session != last.session {
-                continue;
-            }
+    /// The last deletion of up to `limit` paths that `matches` accepts. It must accept their descendants, too. Those whose
+    /// parent does not match come first, and within both groups the newest.
+    pub fn search_deletions(
+        &self,
+        until: Position,
+        limit: usize,
+        matches: impl Fn(&[u8]) -> bool,
+        mut visible: impl FnMut(&ZnodePath) -> bool,
+    ) -> Vec<SubtreeDeletion> {
+        let is_top = |change: &Change| {
+            ancestors(change.path.as_str())
+                .next()
+                .is_none_or(|parent| !matches(parent.as_bytes()))
+        };
+        let mut search = |is_wanted: &dyn Fn(&Change) -> bool| {
+            let changes = self.changes_where(self.first(), until, &matches);
+            last_deletions(
+                changes.filter(|change| visible(&change.path)),
+                limit,
+                is_wanted,
+            )
+        };
 
-            match change.kind {
-                // The session can take and release a lock in the subtree at any time.
-                Effect::Created if change.ephemeral_owner.is_some() => {}
-                Effect::Deleted(DeleteCause::Owner) => {}
-                Effect::Deleted(_) => {
-                    first = change.position;
-                    znodes += 1;
-                }
-                Effect::Created | Effect::DataSet | Effect::AclSet => break,
+        // The released locks below a path would hide its own deletion.
+        let mut found = search(&is_top);
+        for other in search(&|_| true) {
+            if found.len() < limit && !found.contains(&other) {
+                found.push(other);
             }
         }
-
-        Some(SubtreeDeletion {
-            before: Position(first.0.saturating_sub(1)),
-            first,
-            last: last.position,
-            session: last.session,
-            znodes,
-        })
+        found
     }
 }
 
-fn prefix(path: &ZnodePath, depth: usize) -> &str {
-    let text = path.as_str();
-    let slash = text.match_indices('/').nth(depth);
-    slash.map_or(text, |(end, _)| &text[..end.max(1)])
+fn last_deletions(
+    changes: impl Iterator<Item = Change>,
+    limit: usize,
+    is_wanted: impl Fn(&Change) -> bool,
+) -> Vec<SubtreeDeletion> {
+    let mut finder = DeletionFinder::default();
+    let mut followed = Vec::new();
+
+    for change in changes {
+        if finder.visit(&change)
+            && followed.len() < limit
+            && is_wanted(&change)
+            && !followed.contains(&change.path)
+        {
+            finder.follow(&change);
+            followed.push(change.path);
+        }
+        if finder.complete.len() >= limit {
+            break;
+        }
+    }
+    finder.finish()
+}
+
+pub(crate) fn prefix(path: &str, depth: usize) -> &str {
+    let slash = path.match_indices('/').nth(depth);
+    slash.map_or(path, |(end, _)| &path[..end.max(1)])
 }

@@ -3,10 +3,9 @@
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
-use std::sync::Arc;
 
-use adler2::Adler32;
 use flate2::bufread::MultiGzDecoder;
+use simd_adler32::Adler32;
 use zooscope_protocol::{AclEntry, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::damage::{Damage, DamageKind};
@@ -43,8 +42,6 @@ pub struct Snapshot {
     pub sessions: Vec<(SessionId, i32)>,
     /// By id. ACLs that were first used during the snapshot are missing.
     pub acls: HashMap<i64, Vec<AclEntry>>,
-    /// Parents first.
-    pub znodes: Vec<SnapshotZnode>,
     /// The digest of the tree after that transaction. The zxid is 0 in a snapshot that was received from the leader.
     pub digest: Option<(Zxid, u64)>,
     /// The last transaction when the file was complete. Since ZooKeeper 3.9.
@@ -53,9 +50,9 @@ pub struct Snapshot {
 
 /// One entry of a [`Snapshot`]'s tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SnapshotZnode {
+pub struct SnapshotZnode<'a> {
     pub path: ZnodePath,
-    pub data: Arc<[u8]>,
+    pub data: &'a [u8],
     /// Clients distinguish null from empty data. `data` is empty then.
     pub is_null: bool,
     /// A key of [`Snapshot::acls`].
@@ -79,12 +76,20 @@ pub struct StoredStat {
     pub owner: i64,
 }
 
+impl SnapshotZnode<'_> {
+    /// Its size in a snapshot that is not packed.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        (2 * size_of::<i32>() + self.path.as_str().len() + self.data.len() + ZNODE_NUMBERS_BYTES)
+            as u64
+    }
+}
+
 impl Snapshot {
-    /// Reads the whole file into memory. Its first bytes tell the compression.
+    /// Passes each znode to `visit`, parents first. The file's first bytes tell the compression.
     ///
     /// # Errors
-    /// The first defect. No part of such a file is returned, because only the seals at its end prove it.
-    pub fn read(file: &SnapshotFile) -> Result<Self, Damage> {
+    /// The first defect. Discard the visited znodes then, because only the seals at the end prove them.
+    pub fn read(file: &SnapshotFile, visit: impl FnMut(SnapshotZnode<'_>)) -> Result<Self, Damage> {
         let source = unpack(file).map_err(|error| Damage::new(&file.path, 0, error.into()))?;
         let mut input = Input {
             source,
@@ -97,7 +102,7 @@ impl Snapshot {
         };
 
         input
-            .snapshot(file.zxid)
+            .snapshot(file.zxid, visit)
             .map_err(|kind| Damage::new(&file.path, input.field_offset, kind))
     }
 }
@@ -183,7 +188,11 @@ struct Input {
 }
 
 impl Input {
-    fn snapshot(&mut self, zxid: Zxid) -> Result<Snapshot, DamageKind> {
+    fn snapshot(
+        &mut self,
+        zxid: Zxid,
+        mut visit: impl FnMut(SnapshotZnode<'_>),
+    ) -> Result<Snapshot, DamageKind> {
         if self.take(MAGIC.len())? != MAGIC {
             return Err(DamageKind::Malformed);
         }
@@ -199,9 +208,11 @@ impl Input {
             acls.insert(self.i64()?, self.acl()?);
         }
 
-        let mut znodes = Vec::new();
+        let mut newest = zxid;
         while let Some(znode) = self.znode()? {
-            znodes.push(znode);
+            let stat = &znode.stat;
+            newest = newest.max(stat.czxid).max(stat.mzxid).max(stat.pzxid);
+            visit(znode);
         }
         self.seal()?;
 
@@ -221,19 +232,13 @@ impl Input {
             return Err(DamageKind::Malformed);
         }
 
-        let in_stats = znodes
-            .iter()
-            .map(|SnapshotZnode { stat, .. }| stat.czxid.max(stat.mzxid).max(stat.pzxid));
-        let exact_from = in_stats
-            .chain(digest.map(|(zxid, _)| zxid))
-            .chain(last_zxid)
-            .fold(zxid, Zxid::max);
+        let in_blocks = digest.map(|(zxid, _)| zxid).max(last_zxid);
+        let exact_from = newest.max(in_blocks.unwrap_or(zxid));
         Ok(Snapshot {
             zxid,
             exact_from,
             sessions,
             acls,
-            znodes,
             digest,
             last_zxid,
         })
@@ -251,7 +256,7 @@ impl Input {
     }
 
     /// The root is stored with an empty path, and `/` ends the list.
-    fn znode(&mut self) -> Result<Option<SnapshotZnode>, DamageKind> {
+    fn znode(&mut self) -> Result<Option<SnapshotZnode<'_>>, DamageKind> {
         let path = match str::from_utf8(self.buffer()?) {
             Ok("/") => return Ok(None),
             Ok("") => ZnodePath::root(),
@@ -261,10 +266,9 @@ impl Input {
 
         let stored_length = self.i32()?;
         let length = jute::length(stored_length).ok_or(DamageKind::Malformed)?;
-        let data = Arc::from(self.take(length)?);
+        let (data, numbers) = self.take(length + ZNODE_NUMBERS_BYTES)?.split_at(length);
 
-        let (acl, stat) =
-            decode_numbers(Jute(self.take(ZNODE_NUMBERS_BYTES)?)).ok_or(DamageKind::Cut)?;
+        let (acl, stat) = decode_numbers(Jute(numbers)).ok_or(DamageKind::Cut)?;
         Ok(Some(SnapshotZnode {
             path,
             data,
@@ -291,7 +295,7 @@ impl Input {
 
     fn seal(&mut self) -> Result<(), DamageKind> {
         self.update_checksum();
-        let expected = i64::from(self.checksum.checksum());
+        let expected = i64::from(self.checksum.finish());
 
         if self.i64()? != expected {
             return Err(DamageKind::Checksum);
@@ -355,7 +359,7 @@ impl Input {
 
     fn update_checksum(&mut self) {
         self.checksum
-            .write_slice(&self.buffer[self.checked..self.position]);
+            .write(&self.buffer[self.checked..self.position]);
         self.checked = self.position;
     }
 }

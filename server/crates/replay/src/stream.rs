@@ -442,10 +442,10 @@ fn is_successor(last: Option<Zxid>, next: Option<Zxid>) -> bool {
         .is_some_and(|(last, next)| next.0 - 1 == last.0)
 }
 
-fn epoch(zxid: Zxid) -> i64 {
+pub(crate) fn epoch(zxid: Zxid) -> i64 {
     zxid.0 >> 32
 }
 
-fn counter(zxid: Zxid) -> u32 {
+pub(crate) fn counter(zxid: Zxid) -> u32 {
     zxid.0 as u32
 }

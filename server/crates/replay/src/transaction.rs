@@ -62,8 +62,8 @@ pub enum Operation<'a> {
         is_null: bool,
         acl: Acl<'a>,
         mode: CreateMode,
-        /// The number of creates in the parent, including this one.
-        parent_creates: i32,
+        /// The number of creates in the parent, including this one. ZooKeeper 3.3 did not log it.
+        parent_creates: Option<i32>,
     },
     Delete {
         path: &'a str,
@@ -300,7 +300,12 @@ fn decode_create<'a>(code: i32, path: &'a str, input: &mut Jute<'a>) -> Option<O
     let (data, is_null) = input.data()?;
     let acl = Acl(input.list(decode_acl_entry)?);
     let is_ephemeral = matches!(code, code::CREATE | code::CREATE2) && input.bool()?;
-    let parent_creates = input.i32()?;
+    let is_old_record = code == code::CREATE && input.0.is_empty();
+    let parent_creates = if is_old_record {
+        None
+    } else {
+        Some(input.i32()?).filter(|count| *count != -1)
+    };
 
     let mode = match code {
         code::CREATE_CONTAINER => CreateMode::Container,

@@ -3,6 +3,7 @@
 #[path = "support/fixture.rs"]
 mod fixture;
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::ops::{Range, RangeInclusive};
 use std::os::unix::fs::FileExt;
@@ -12,12 +13,26 @@ use tempfile::TempDir;
 use zooscope_protocol::Zxid;
 use zooscope_replay::{
     CreateMode, Damage, DamageKind, DirectoryListing, Entry, FindError, Operation, Snapshot,
-    Transaction, TransactionStream,
+    SnapshotFile, StoredStat, Transaction, TransactionStream,
 };
 
 const EPOCH_1: i64 = 1 << 32;
 const EPOCH_2: i64 = 2 << 32;
 const EPOCH_3: i64 = 3 << 32;
+
+/// With the data, the ACL's id and the stat of each znode.
+type Znodes = BTreeMap<String, (Vec<u8>, i64, StoredStat)>;
+
+fn read_snapshot(file: &SnapshotFile) -> Result<(Snapshot, Znodes), Damage> {
+    let mut znodes = Znodes::new();
+    let snapshot = Snapshot::read(file, |znode| {
+        znodes.insert(
+            znode.path.to_string(),
+            (znode.data.to_vec(), znode.acl, znode.stat),
+        );
+    })?;
+    Ok((snapshot, znodes))
+}
 
 fn find(path: impl Into<PathBuf>) -> DirectoryListing {
     DirectoryListing::find(&[path.into()]).unwrap()
@@ -138,7 +153,7 @@ fn write_member(
         ]
         .concat();
 
-        log.extend(u64::from(adler2::adler32_slice(&payload)).to_be_bytes());
+        log.extend(u64::from(simd_adler32::adler32(&payload.as_slice())).to_be_bytes());
         log.extend((payload.len() as u32).to_be_bytes());
         log.extend(payload);
         log.push(b'B');
@@ -223,7 +238,7 @@ fn a_renamed_snapshot_is_known_by_its_content() {
     )
     .unwrap();
 
-    let snapshot = Snapshot::read(&find(download).snapshots()[0]).unwrap();
+    let (snapshot, _) = read_snapshot(&find(download).snapshots()[0]).unwrap();
     assert_eq!(
         (snapshot.zxid, snapshot.exact_from),
         (Zxid(0), Zxid(0x8c7 + 70))
@@ -257,7 +272,7 @@ fn recorded_directories_are_read_to_their_last_zxid() {
         );
 
         for file in listing.snapshots() {
-            assert!(Snapshot::read(file).unwrap().znodes[0].path.is_root());
+            assert!(read_snapshot(file).unwrap().1.contains_key("/"));
         }
     }
 }
@@ -317,25 +332,18 @@ fn each_setting_of_the_formats_is_read() {
         ("no-close-list", true, false, 0),
     ] {
         let listing = find(folder.path().join("settings-3.9").join(name));
-        let snapshot = Snapshot::read(listing.snapshots().last().unwrap()).unwrap();
+        let (snapshot, znodes) = read_snapshot(listing.snapshots().last().unwrap()).unwrap();
         assert_eq!(
             (snapshot.digest.is_some(), snapshot.last_zxid.is_some()),
             (has_digest, has_last_zxid),
             "{name}"
         );
 
-        let znode = |path: &str| {
-            snapshot
-                .znodes
-                .iter()
-                .find(|znode| znode.path.as_str() == path)
-                .unwrap()
-        };
-        assert_eq!(&*znode("/app").data, b"hello");
-        assert_eq!(&*znode("/app/null").data, b"");
-        assert_eq!(snapshot.acls[&znode("/app/é").acl][0].scheme, "digest");
+        assert_eq!(znodes["/app"].0, b"hello");
+        assert_eq!(znodes["/app/null"].0, b"");
+        assert_eq!(snapshot.acls[&znodes["/app/é"].1][0].scheme, "digest");
         if name == "snappy" {
-            assert_eq!(*znode("/app/large").data, b"0123456789".repeat(10_000));
+            assert_eq!(znodes["/app/large"].0, b"0123456789".repeat(10_000));
         }
 
         let closes = collect(&listing, |transaction| match transaction.operation {
@@ -496,14 +504,14 @@ fn a_damaged_snapshot_never_gives_another_tree() {
 
     for snapshot in [plain, snappy, gzip] {
         let bytes = fs::read(&snapshot.path).unwrap();
-        let intact = Snapshot::read(&snapshot).unwrap();
+        let intact = read_snapshot(&snapshot).unwrap();
         let file = File::options().write(true).open(&snapshot.path).unwrap();
 
         for offset in 0..bytes.len() {
             file.write_all_at(&[bytes[offset] ^ (1 << (offset % 8))], offset as u64)
                 .unwrap();
             assert!(
-                Snapshot::read(&snapshot)
+                read_snapshot(&snapshot)
                     .ok()
                     .is_none_or(|read| read == intact),
                 "{snapshot:?} at {offset}"
@@ -515,8 +523,8 @@ fn a_damaged_snapshot_never_gives_another_tree() {
         let mut accepted = 0;
         for length in (0..bytes.len()).rev() {
             file.set_len(length as u64).unwrap();
-            if let Ok(read) = Snapshot::read(&snapshot) {
-                assert_eq!(read.znodes, intact.znodes);
+            if let Ok(read) = read_snapshot(&snapshot) {
+                assert_eq!(read.1, intact.1);
                 accepted += 1;
             }
         }

@@ -5,7 +5,7 @@ mod fixture;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -15,8 +15,8 @@ use tempfile::TempDir;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{
-    ChangeFilter, DataDirectory, DeleteCause, DirectoryListing, Effect, GroupBy, Position, State,
-    StepKind, Znode,
+    ChangeFilter, DataDirectory, DeleteCause, DirectoryListing, Effect, GroupBy, LoadError,
+    LoadOptions, Moment, Outline, Position, State, StepKind, Znode,
 };
 
 const FIXTURES: [&str; 4] = ["incident-3.8", "old-3.4", "fuzzy-3.9", "ensemble-3.9"];
@@ -44,7 +44,7 @@ impl Recording {
     }
 
     fn load(&self) -> DataDirectory {
-        DataDirectory::load(&self.listing(), |_, _| {}).unwrap()
+        load(&self.listing())
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -59,6 +59,18 @@ impl Recording {
         let found = self.list("facts").iter().find(|it| it["what"] == fact);
         SessionId(number(&found.unwrap()["session"]))
     }
+}
+
+fn load(listing: &DirectoryListing) -> DataDirectory {
+    load_since(listing, Zxid(0)).unwrap()
+}
+
+fn load_since(listing: &DirectoryListing, since: Zxid) -> Result<DataDirectory, LoadError> {
+    let options = LoadOptions {
+        since,
+        ..LoadOptions::default()
+    };
+    DataDirectory::load(listing, &options, &mut |_, _| ControlFlow::Continue(()))
 }
 
 fn number(hex: &Value) -> i64 {
@@ -77,8 +89,10 @@ fn changes_of(text: &str) -> ChangeFilter {
 }
 
 fn logged(state: State<'_>) -> impl Iterator<Item = Znode<'_>> {
-    state
-        .walk()
+    let sorted: BTreeMap<_, _> = state.versions().collect();
+    sorted
+        .into_iter()
+        .map(move |(path, version)| state.znode(path, &version))
         .filter(|znode| !znode.path.as_str().starts_with("/zookeeper/"))
 }
 
@@ -86,7 +100,7 @@ fn as_truth(znode: &Znode<'_>) -> Value {
     let stat = znode.stat;
     let acl = znode.acl.unwrap().iter();
     json!({
-        "data_base64": (!znode.is_null).then(|| BASE64_STANDARD.encode(znode.data)),
+        "data_base64": (!znode.is_null).then(|| BASE64_STANDARD.encode(&znode.data)),
         "acl": Vec::from_iter(acl.map(|it| json!([it.permissions, it.scheme, it.id]))),
         "czxid": format!("{:#x}", stat.czxid.0),
         "mzxid": format!("{:#x}", stat.mzxid.0),
@@ -107,7 +121,7 @@ fn assert_moment(directory: &DataDirectory, moment: &Value) {
     assert!(is_trusted(directory, position), "{:?}", directory.summary());
 
     let mut replayed: BTreeMap<_, _> = logged(directory.state_at(position))
-        .map(|znode| (znode.path.as_str(), as_truth(&znode)))
+        .map(|znode| (znode.path.to_string(), as_truth(&znode)))
         .collect();
     for (path, znode) in moment["nodes"].as_object().unwrap() {
         if !path.starts_with("/zookeeper/") {
@@ -159,7 +173,7 @@ fn payloads(log: &[u8]) -> Vec<Range<usize>> {
 }
 
 fn repair_checksum(log: &mut [u8], payload: &Range<usize>) {
-    let checksum = u64::from(adler2::adler32_slice(&log[payload.clone()]));
+    let checksum = u64::from(simd_adler32::adler32(&&log[payload.clone()]));
     log[payload.start - 12..payload.start - 4].copy_from_slice(&checksum.to_be_bytes());
 }
 
@@ -186,7 +200,7 @@ fn replay_from_each_snapshot_equals_the_live_tree() {
         let snapshots = listing.snapshots().iter().map(|file| file.zxid);
 
         for since in snapshots.chain([Zxid(0)]) {
-            let directory = DataDirectory::load_since(&listing, since, |_, _| {}).unwrap();
+            let directory = load_since(&listing, since).unwrap();
             let summary = directory.summary();
             assert_eq!(summary.digests_wrong, 0, "{name} from {since}");
             assert_eq!(summary.digests_checked == 0, name == "old-3.4");
@@ -201,13 +215,157 @@ fn replay_from_each_snapshot_equals_the_live_tree() {
     }
 }
 
+/// Returns how many of the moments needed only some of the files.
+fn assert_parts_equal_the_whole(listing: &DirectoryListing, stride: usize) -> usize {
+    let whole = load(listing);
+    let outline = Outline::of(listing);
+    let steps = whole.steps(whole.first(), whole.last()).step_by(stride);
+    let moments = steps.flat_map(|step| [Moment::Zxid(step.zxid), Moment::Time(step.time)]);
+
+    let is_partial = |moment: &Moment| {
+        let options = outline.select(*moment, 3, LoadOptions::default());
+        let part = DataDirectory::load_moment(listing, *moment, options, &mut |_, _| {
+            ControlFlow::Continue(())
+        })
+        .unwrap();
+
+        let [found, expected] = [&part, &whole].map(|directory| {
+            let position = directory.at(*moment).unwrap();
+            let tree = is_trusted(directory, position)
+                .then(|| Vec::from_iter(logged(directory.state_at(position))));
+            (directory.certainty(position), tree)
+        });
+        assert_eq!(found.0, expected.0, "{moment:?} of {:?}", listing.folders());
+        assert!(found == expected, "{moment:?} of {:?}", listing.folders());
+        part.summary().is_partial
+    };
+    moments.chain([Moment::End]).filter(is_partial).count()
+}
+
+#[test]
+fn moment_from_some_files_equals_that_from_all() {
+    for name in FIXTURES {
+        assert!(
+            assert_parts_equal_the_whole(&Recording::unpack(name).listing(), 37) > 5,
+            "{name}"
+        );
+    }
+
+    let recording = Recording::unpack("ensemble-3.9");
+    for member in ["server-1", "server-2", "server-3"] {
+        assert_parts_equal_the_whole(
+            &DirectoryListing::find(&[recording.top.join(member)]).unwrap(),
+            37,
+        );
+    }
+}
+
+#[test]
+fn damaged_newest_snapshot_gives_way_to_an_older_one() {
+    let recording = Recording::unpack("incident-3.8");
+    let listing = recording.listing();
+    fs::write(&listing.snapshots().last().unwrap().path, "ZKSN").unwrap();
+
+    assert_parts_equal_the_whole(&listing, 37);
+}
+
+#[test]
+fn lost_end_of_an_epoch_is_a_gap_from_its_snapshot_too() {
+    let recording = Recording::unpack("ensemble-3.9");
+    let listing = DirectoryListing::find(&[recording.top.join("server-3")]).unwrap();
+    let lost = 0x1_0000_0275..0x2_0000_0000;
+
+    for file in listing.logs() {
+        let mut log = fs::read(&file.path).unwrap();
+        for payload in payloads(&log) {
+            let zxid = i64::from_be_bytes(log[payload.clone()][12..20].try_into().unwrap());
+            if lost.contains(&zxid) {
+                log.truncate(payload.start);
+                break;
+            }
+
+            hide_digest(&mut log[payload.clone()]);
+            repair_checksum(&mut log, &payload);
+        }
+        fs::write(&file.path, log).unwrap();
+    }
+
+    assert!(certainties(&load(&listing)).contains(&Certainty::Gap));
+    assert_parts_equal_the_whole(&listing, 11);
+}
+
+#[test]
+fn deletion_without_a_reliable_tree_has_all_its_znodes() {
+    let recording = Recording::unpack("old-3.4");
+    let intact = recording.load();
+    let config = path("/shop/config");
+
+    let below = ChangeFilter {
+        subtree: true,
+        ..changes_of("/shop/config")
+    };
+    for change in intact
+        .changes(&below)
+        .filter(|it| it.kind == Effect::Created && it.path != config)
+    {
+        edit_record(&recording.file("log.1"), change.position.0 - 1, |payload| {
+            payload[28..32].fill(1);
+        });
+    }
+
+    let [found, expected] =
+        [recording.load(), intact].map(|it| it.deletion(&config, it.last()).unwrap().znodes);
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn creates_without_the_parents_counter_give_the_same_tree() {
+    let recording = Recording::unpack("old-3.4");
+    let intact = recording.load();
+
+    let log = fs::read(recording.file("log.1")).unwrap();
+    let mut old = log[..16].to_vec();
+    for range in payloads(&log) {
+        let is_create = log[range.clone()][28..32] == [0, 0, 0, 1];
+        let payload = &log[range.start..range.end - 4 * usize::from(is_create)];
+
+        old.extend(u64::from(simd_adler32::adler32(&payload)).to_be_bytes());
+        old.extend((payload.len() as u32).to_be_bytes());
+        old.extend(payload.iter().chain(b"B"));
+    }
+    fs::write(recording.file("log.1"), old).unwrap();
+
+    let directory = recording.load();
+    assert_eq!(directory.summary().damage, []);
+    assert_eq!(certainties(&directory), certainties(&intact));
+    assert_no_wrong_tree(&directory, &intact, 7, "old creates");
+}
+
+#[test]
+fn repeated_warnings_are_summed_up() {
+    let recording = Recording::unpack("old-3.4");
+    for index in 10..40 {
+        // An unknown type.
+        edit_record(&recording.file("log.1"), index, |payload| {
+            payload[28..32].fill(1);
+        });
+    }
+
+    let warnings = recording.load().summary().warnings();
+    assert_eq!(
+        warnings[5].to_string(),
+        "And 25 more warnings of this kind."
+    );
+    assert_eq!(warnings.len(), 7);
+}
+
 #[test]
 fn null_data_stays_null_in_logs_and_snapshots() {
     let folder = fixture::unpack("settings-3.9");
     let listing = DirectoryListing::find(&[folder.path().join("settings-3.9/gzip")]).unwrap();
 
     for since in [Zxid(0), listing.snapshots().last().unwrap().zxid] {
-        let directory = DataDirectory::load_since(&listing, since, |_, _| {}).unwrap();
+        let directory = load_since(&listing, since).unwrap();
         let state = directory.state_at(directory.last());
         assert!(state.get(&path("/app/null")).unwrap().is_null);
         assert!(!state.get(&path("/zookeeper")).unwrap().is_null);
@@ -235,7 +393,7 @@ fn each_hold_has_its_session_and_cause_of_end() {
             let owner = SessionId(number(&hold["session"]));
             let before = directory.state_at(Position(newest.position.0 - 1));
             assert_eq!(newest.ephemeral_owner, Some(owner));
-            assert!(before.session_timeout(owner).is_some());
+            assert!(before.sessions().contains_key(&owner));
         }
     }
 }
@@ -246,7 +404,7 @@ fn other_members_fill_the_gap_of_a_follower() {
     assert_eq!(certainties(&recording.load()), []);
 
     let follower = DirectoryListing::find(&[recording.top.join("server-1")]).unwrap();
-    let directory = DataDirectory::load(&follower, |_, _| {}).unwrap();
+    let directory = load(&follower);
     let gap = directory.summary().uncertain[0];
     assert_eq!(gap.certainty, Certainty::Gap);
     assert_eq!(gap.from.zxid, Zxid(0x1_0000_001a));
@@ -274,17 +432,17 @@ fn purged_directory_starts_without_a_tree_then_fuzzy() {
         directory.step(directory.first_with_tree()).zxid,
         Zxid(0x8c7)
     );
-    assert_eq!(directory.state_at(directory.first()).walk().count(), 0);
+    assert_eq!(directory.state_at(directory.first()).versions().count(), 0);
 }
 
 #[test]
 fn fuzzy_snapshot_without_logs_is_marked() {
     let recording = Recording::unpack("fuzzy-3.9");
     let listing = DirectoryListing::find(&[recording.file("snapshot.8c7.gz")]).unwrap();
-    let directory = DataDirectory::load(&listing, |_, _| {}).unwrap();
+    let directory = load(&listing);
 
     assert_eq!(certainties(&directory), [Certainty::Fuzzy]);
-    assert!(directory.state_at(directory.last()).walk().count() > 100);
+    assert!(directory.state_at(directory.last()).versions().count() > 100);
 }
 
 #[test]
@@ -313,8 +471,7 @@ fn wrong_digest_in_a_new_epoch_doubts_the_old_end() {
         *payload.last_mut().unwrap() ^= 1;
     });
 
-    let directory =
-        DataDirectory::load(&DirectoryListing::find(&[member]).unwrap(), |_, _| {}).unwrap();
+    let directory = load(&DirectoryListing::find(&[member]).unwrap());
     let first = directory.at_zxid(Zxid(0x2_0000_0001)).unwrap();
     let old_end = Position(first.0 - 1);
     assert_eq!(directory.certainty(first), Certainty::WrongDigest);
@@ -337,8 +494,7 @@ fn late_first_digest_of_an_epoch_doubts_its_start() {
     edit_record(&log, 0, hide_digest);
     edit_record(&log, 1, |payload| *payload.last_mut().unwrap() ^= 1);
 
-    let directory =
-        DataDirectory::load(&DirectoryListing::find(&[member]).unwrap(), |_, _| {}).unwrap();
+    let directory = load(&DirectoryListing::find(&[member]).unwrap());
     let first = directory.at_zxid(Zxid(0x2_0000_0001)).unwrap();
     let old_end = Position(first.0 - 1);
     assert_eq!(directory.certainty(first), Certainty::WrongDigest);
@@ -349,26 +505,26 @@ fn late_first_digest_of_an_epoch_doubts_its_start() {
 fn possible_rejoin_without_digests_is_not_confirmed() {
     let recording = Recording::unpack("ensemble-3.9");
     let member = recording.top.join("server-3/data/version-2");
-    let load = || {
+    let reload = || {
         let listing = DirectoryListing::find(std::slice::from_ref(&member)).unwrap();
-        DataDirectory::load(&listing, |_, _| {}).unwrap()
+        load(&listing)
     };
 
     // Only the name of this snapshot is read.
-    let intact = load();
+    let intact = reload();
     let first = intact.at_zxid(Zxid(0x2_0000_0001)).unwrap();
     let committed = Position(first.0 - 2);
     let old_end = Position(first.0 - 1);
     let name = format!("snapshot.{:x}", intact.step(committed).zxid.0);
     fs::copy(member.join("snapshot.100000274"), member.join(name)).unwrap();
-    assert_eq!(load().certainty(old_end), Certainty::Exact);
+    assert_eq!(reload().certainty(old_end), Certainty::Exact);
 
     let log = member.join("log.200000001");
     for index in 0..payloads(&fs::read(&log).unwrap()).len() {
         edit_record(&log, index, hide_digest);
     }
 
-    let directory = load();
+    let directory = reload();
     assert_eq!(directory.certainty(committed), Certainty::Exact);
     assert_eq!(directory.certainty(old_end), Certainty::NotConfirmed);
     assert_eq!(directory.certainty(first), Certainty::NotConfirmed);
@@ -392,6 +548,7 @@ fn clock_that_goes_back_marks_both_passes() {
     assert_eq!(twice.certainty, Certainty::TimeOccursTwice);
     assert_eq!((twice.from.time, twice.until.zxid), (earlier, Zxid(100)));
     assert_eq!(directory.at_time(earlier), intact.at_time(earlier));
+    assert_parts_equal_the_whole(&recording.listing(), 13);
 }
 
 #[test]
@@ -403,12 +560,25 @@ fn deletion_starts_before_the_first_delete() {
         let deletion = directory.deletion(&config, directory.last()).unwrap();
 
         let moment = directory.at_zxid(Zxid(number(&recording.list("moments")[0]["zxid"])));
-        let whole = Vec::from_iter(directory.state_at(moment.unwrap()).subtree(&config));
-        let found = Vec::from_iter(directory.state_at(deletion.before).subtree(&config));
+        let [whole, found] = [moment.unwrap(), deletion.before].map(|position| {
+            Vec::from_iter(
+                logged(directory.state_at(position)).filter(|znode| znode.path.is_within(&config)),
+            )
+        });
         assert_eq!(found, whole);
         assert_eq!(deletion.znodes, whole.len() as u64);
         assert_eq!(deletion.session, recording.session_of("recursive delete"));
         assert_eq!(directory.deletion(&config, deletion.before), None);
+
+        let has_config = |path: &[u8]| path.starts_with(b"/shop/conf");
+        assert_eq!(
+            directory.search_deletions(directory.last(), 10, has_config, |_| true),
+            std::slice::from_ref(&deletion)
+        );
+        assert_eq!(
+            directory.activity(directory.last(), |_| true).deletions[0],
+            directory.describe(deletion)
+        );
     }
 }
 
@@ -430,7 +600,7 @@ fn totals_find_the_noisy_writer_and_the_failures() {
     assert_eq!(by_session[0].writes, 120);
 
     let earlier = directory.earlier_versions(&heartbeat, directory.last());
-    assert!(earlier.map(|it| it.stat.version).eq((0..120).rev()));
+    assert!(earlier.map(|it| it.stat().version).eq((0..120).rev()));
 
     let failing = ChangeFilter {
         session: Some(recording.session_of("25 creates of an existing znode")),
@@ -456,7 +626,7 @@ fn cut_files_give_the_right_tree_or_a_warning() {
 
         for length in (0..=used).step_by(stride) {
             fs::write(&file, &whole[..length]).unwrap();
-            let directory = DataDirectory::load(&listing, |_, _| {}).unwrap();
+            let directory = load(&listing);
             assert_no_wrong_tree(
                 &directory,
                 &intact,
@@ -517,7 +687,7 @@ fn mutate(bytes: &mut Vec<u8>, random: &mut Random) -> bool {
             let end = bytes.windows(9).position(|it| it == b"\0\0\0\x01/\0\0\0\0");
             bytes.truncate(end.unwrap() + 5);
             random.scramble(bytes);
-            bytes.extend(u64::from(adler2::adler32_slice(bytes)).to_be_bytes());
+            bytes.extend(u64::from(simd_adler32::adler32(&bytes.as_slice())).to_be_bytes());
             bytes.extend(b"\0\0\0\x01/");
             return true;
         }
@@ -531,13 +701,12 @@ fn query_everything(directory: &DataDirectory) {
     directory.totals(&all, GroupBy::Path { depth: 2 }, |_| true);
     directory.failures(&all);
     directory.deletion(&path("/shop/config"), directory.last());
-    for znode in directory.state_at(directory.last()).walk() {
-        directory
-            .earlier_versions(znode.path, directory.last())
-            .count();
+    directory.activity(directory.last(), |_| true);
+    for (path, _) in directory.state_at(directory.last()).versions() {
+        directory.earlier_versions(&path, directory.last()).count();
     }
 
-    let steps = Vec::from_iter((0..=directory.last().0).map(|it| directory.step(Position(it))));
+    let steps = Vec::from_iter(directory.steps(directory.first(), directory.last()));
     assert!(steps.is_sorted_by_key(|step| step.zxid));
     assert!(steps.is_sorted_by_key(|step| step.time));
     let mut holes = steps.iter().filter(|step| step.kind == StepKind::Hole);
@@ -570,7 +739,7 @@ fn mutated_files_give_the_right_tree_or_a_warning() {
         // A replay from the start reads no later snapshot.
         let snapshot = listing.snapshots().iter().find(|it| it.path == *file);
         let since = snapshot.map_or(Zxid(0), |snapshot| snapshot.zxid);
-        if let Ok(directory) = DataDirectory::load_since(&recording.listing(), since, |_, _| {}) {
+        if let Ok(directory) = load_since(&recording.listing(), since) {
             query_everything(&directory);
             if !repaired {
                 let case = format!("round {round}, {}", file.display());

@@ -3,17 +3,22 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use regex::bytes::RegexBuilder;
+use tokio::sync::Semaphore;
 use zooscope_cluster::FilesReader;
-use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::files::{
-    ChangeKind, ChangePage, FilesSummary, LoggedChange, Total, TotalsBy,
+    ChangeKind, ChangePage, Deletion, FilesActivity, FilesSummary, LoggedChange, Total, TotalsBy,
 };
 use zooscope_protocol::request::{
-    FilesRequest, FilesSentences, FilesSentencesRequest, LoggedChangesRequest, TotalsRequest,
+    ActivityRequest, DeletionsRequest, FilesRequest, FilesSentences, FilesSentencesRequest,
+    LoggedChangesRequest, StartChecksRequest, TotalsRequest,
 };
+use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::view::SessionQuery;
-use zooscope_protocol::{Bytes, Refusal, SessionId, Timestamp, Zxid};
-use zooscope_replay::{Change, ChangeFilter, DeleteCause, Effect, GroupBy};
+use zooscope_protocol::{Bytes, Refusal, SessionId, Zxid};
+use zooscope_replay::{Change, ChangeFilter, DataReader, DeleteCause, Effect, GroupBy, Position};
 
 use super::{Read, Source, check_limit, in_background};
 use crate::access::visibility::VisibleRevision;
@@ -22,14 +27,65 @@ use crate::app::VisibleCluster;
 const DEFAULT_DEPTH: u8 = 2;
 /// The name of an ended session needs a revision of the past. After this time, a page leaves out further names.
 const MAX_NAMING_TIME: Duration = Duration::from_millis(500);
+/// How many transactions around a change are searched for the name of its session.
+const MAX_NAMING_DISTANCE: usize = 250_000;
+
+/// Finds the names that sessions have written into locks.
+struct ClientNames<'a> {
+    cluster: &'a VisibleCluster,
+    files: &'a FilesReader,
+    started: Instant,
+    known: HashMap<SessionId, Option<String>>,
+}
 
 impl Read for FilesRequest {
     async fn answer(self, source: Source) -> Result<FilesSummary, Refusal> {
-        let files = source
-            .unredacted
-            .files()
-            .ok_or(ReadRefusal::NotDataDirectory)?;
+        let files = source.visible.files_or(ReadRefusal::NotDataDirectory)?;
         Ok(files.directory().summary().clone())
+    }
+}
+
+impl Read for StartChecksRequest {
+    async fn answer(self, source: Source) -> Result<Vec<StartCheck>, Refusal> {
+        let files = source.visible.files_or(ReadRefusal::NotDataDirectory)?;
+        Ok(files.start_checks().to_vec())
+    }
+}
+
+impl Read for ActivityRequest {
+    async fn answer(self, source: Source) -> Result<FilesActivity, Refusal> {
+        scan(source, activity).await
+    }
+}
+
+impl Read for DeletionsRequest {
+    async fn answer(self, source: Source) -> Result<Vec<Deletion>, Refusal> {
+        let limit = check_limit(self.limit, 20)?;
+        let pattern = RegexBuilder::new(&regex::escape(&self.q))
+            .case_insensitive(true)
+            .build();
+        let pattern = pattern.map_err(|_| RequestRefusal::InvalidParameter {
+            name: Verbatim::new("q"),
+            error: Verbatim::new("it is too long"),
+        })?;
+
+        scan(source, move |source, files| {
+            let directory = files.directory();
+            let found = directory.search_deletions(
+                files.until(),
+                limit,
+                |path| pattern.is_match(path),
+                source.path_filter(),
+            );
+
+            let mut deletions: Vec<_> = found
+                .into_iter()
+                .map(|deletion| directory.describe(deletion))
+                .collect();
+            ClientNames::new(&source.visible, files).add_to(&mut deletions);
+            deletions
+        })
+        .await
     }
 }
 
@@ -43,7 +99,10 @@ impl Read for FilesSentencesRequest {
 impl Read for LoggedChangesRequest {
     async fn answer(self, source: Source) -> Result<ChangePage, Refusal> {
         let limit = check_limit(self.limit, 50)?;
-        in_background(move || logged_changes(&source, self, limit)).await
+        scan(source, move |source, files| {
+            logged_changes(source, files, self, limit)
+        })
+        .await
     }
 }
 
@@ -52,22 +111,62 @@ impl Read for TotalsRequest {
         let limit = check_limit(self.limit, 50)?;
         let depth = usize::from(self.depth.unwrap_or(DEFAULT_DEPTH));
 
-        let mut totals = in_background(move || totals(&source, self.by, depth)).await?;
+        let mut totals = scan(source, move |source, files| {
+            totals(source, files, self.by, depth)
+        })
+        .await?;
         totals.truncate(limit);
         Ok(totals)
     }
 }
 
-/// At least `limit` changes if there are so many, the newest first. Blocks.
+/// Runs a query that may read all changes. Only a few run at once.
+async fn scan<T: Send + 'static>(
+    source: Source,
+    query: impl FnOnce(&Source, &FilesReader) -> T + Send + 'static,
+) -> Result<T, Refusal> {
+    static SCANS: Semaphore = Semaphore::const_new(2);
+
+    let permit = SCANS.acquire().await;
+    in_background(move || {
+        // The query continues after its caller is cancelled, so it owns the permit.
+        let _permit = permit;
+        let files = source.visible.files_or(ReadRefusal::NotDataDirectory)?;
+
+        let answer = query(&source, files);
+        files.check()?;
+        Ok(answer)
+    })
+    .await
+}
+
+fn activity(source: &Source, files: &FilesReader) -> FilesActivity {
+    let mut activity = if source.visible.visibility.hides_znodes() {
+        files
+            .directory()
+            .activity(files.until(), source.path_filter())
+    } else {
+        files.activity().clone()
+    };
+
+    let mut names = ClientNames::new(&source.visible, files);
+    names.add_to(&mut activity.deletions);
+    for writer in &mut activity.writers {
+        writer.client = writer
+            .session
+            .and_then(|session| names.find(session, Zxid(i64::MAX)));
+    }
+    activity
+}
+
+/// At least `limit` changes if there are so many, the newest first.
 fn logged_changes(
     source: &Source,
+    files: &FilesReader,
     request: LoggedChangesRequest,
     limit: usize,
-) -> Result<ChangePage, Refusal> {
-    let (files, end) = source
-        .visible
-        .files()
-        .ok_or(ReadRefusal::NotDataDirectory)?;
+) -> ChangePage {
+    let end = files.until();
     let directory = files.directory();
     let until = match request.before {
         Some(before) => directory.at_zxid(Zxid(before.0.saturating_sub(1))),
@@ -76,7 +175,7 @@ fn logged_changes(
 
     let mut page = ChangePage::default();
     let Some(until) = until else {
-        return Ok(page);
+        return page;
     };
 
     let filter = ChangeFilter {
@@ -88,8 +187,9 @@ fn logged_changes(
     };
     let visible = directory
         .changes(&filter)
-        .filter(|change| source.visible.visibility.can_see(change.path));
+        .filter(|change| source.visible.visibility.can_see(&change.path));
 
+    let mut data = directory.data_reader();
     for change in visible {
         let last = page.items.last().map(|last| last.zxid);
         if page.items.len() >= limit && last != Some(change.zxid) {
@@ -97,23 +197,21 @@ fn logged_changes(
             break;
         }
 
-        let time = directory.step(change.position).time;
-        page.items.push(to_logged_change(&change, time));
+        page.items.push(to_logged_change(change, &mut data));
     }
 
-    add_client_names(&source.visible, files, &mut page.items);
-    Ok(page)
+    let mut names = ClientNames::new(&source.visible, files);
+    for change in &mut page.items {
+        change.client = names.find(change.session, change.zxid);
+    }
+    page
 }
 
-/// The sums of all changes, the largest first. Paths are cut after `depth` names. Blocks.
-fn totals(source: &Source, by: TotalsBy, depth: usize) -> Result<Vec<Total>, Refusal> {
-    let (files, end) = source
-        .visible
-        .files()
-        .ok_or(ReadRefusal::NotDataDirectory)?;
+/// The sums of all changes, the largest first. Paths are cut after `depth` names.
+fn totals(source: &Source, files: &FilesReader, by: TotalsBy, depth: usize) -> Vec<Total> {
     let directory = files.directory();
     let filter = ChangeFilter {
-        until: Some(end),
+        until: Some(files.until()),
         ..ChangeFilter::default()
     };
 
@@ -127,76 +225,82 @@ fn totals(source: &Source, by: TotalsBy, depth: usize) -> Result<Vec<Total>, Ref
                 writes: count,
                 ..Total::default()
             });
-            return Ok(totals.collect());
+            return totals.collect();
         }
     };
 
     let sums = directory
         .totals(&filter, group, source.path_filter())
         .into_iter();
-    let totals = sums.map(|sum| Total {
-        path: sum.path,
-        session: sum.session,
-        error: None,
-        writes: sum.creates + sum.writes + sum.deletes,
-        created: sum.creates,
-        deleted: sum.deletes,
-        bytes: sum.bytes_written,
-    });
-    Ok(totals.collect())
+    sums.map(Total::from).collect()
 }
 
-fn to_logged_change(change: &Change<'_>, time: Timestamp) -> LoggedChange {
-    let start = |data: &[u8]| Bytes(data[..data.len().min(LoggedChange::DATA_BYTES)].to_vec());
+fn to_logged_change(change: Change, reader: &mut DataReader<'_>) -> LoggedChange {
+    let mut start = |data| Bytes(reader.read(data, LoggedChange::DATA_BYTES).to_vec());
 
     LoggedChange {
         zxid: change.zxid,
-        time,
+        time: change.time,
         session: change.session,
         client: None,
         kind: change_kind(change.kind),
-        path: change.path.clone(),
-        size: change.after.map_or(0, |data| data.len() as u64),
-        before: change.before.map(start),
+        path: change.path,
+        size: change.after.map_or(0, |data| data.length.into()),
+        before: change.before.map(&mut start),
         after: change.after.map(start),
     }
 }
 
-fn add_client_names(cluster: &VisibleCluster, files: &FilesReader, changes: &mut [LoggedChange]) {
-    let started = Instant::now();
-    let newest = cluster.revision();
-    let mut names = HashMap::new();
-
-    for change in changes {
-        let session = change.session;
-        let name = names.entry(session).or_insert_with(|| {
-            let has_time = started.elapsed() < MAX_NAMING_TIME;
-            client_name(&newest, session)
-                .or_else(|| has_time.then(|| earlier_name(cluster, files, session))?)
-        });
-        change.client.clone_from(name);
+impl<'a> ClientNames<'a> {
+    fn new(cluster: &'a VisibleCluster, files: &'a FilesReader) -> Self {
+        Self {
+            cluster,
+            files,
+            started: Instant::now(),
+            known: HashMap::new(),
+        }
     }
-}
 
-/// The name of a session when it last created an ephemeral znode.
-fn earlier_name(
-    cluster: &VisibleCluster,
-    files: &FilesReader,
-    session: SessionId,
-) -> Option<String> {
-    let filter = ChangeFilter {
-        session: Some(session),
-        from: Some(files.from()),
-        until: Some(files.until()),
-        ..ChangeFilter::default()
-    };
-    let creation = files.directory().changes(&filter).find(|change| {
-        matches!(change.kind, Effect::Created)
-            && change.ephemeral_owner.is_some()
-            && cluster.visibility.can_see_data(change.path)
-    })?;
+    fn add_to(&mut self, deletions: &mut [Deletion]) {
+        for deletion in deletions {
+            deletion.client = self.find(deletion.session, deletion.last.zxid);
+        }
+    }
 
-    client_name(&cluster.revision_of(files, creation.position), session)
+    fn find(&mut self, session: SessionId, near: Zxid) -> Option<String> {
+        if let Some(known) = self.known.get(&session) {
+            return known.clone();
+        }
+
+        let has_time = self.started.elapsed() < MAX_NAMING_TIME;
+        let name = client_name(&self.cluster.revision(), session)
+            .or_else(|| has_time.then(|| self.earlier_name(session, near))?);
+        self.known.insert(session, name.clone());
+        name
+    }
+
+    /// The name of a session when it last created an ephemeral znode.
+    fn earlier_name(&self, session: SessionId, near: Zxid) -> Option<String> {
+        let Self { cluster, files, .. } = self;
+        let near = files.directory().at_zxid(near)?.0;
+        let filter = ChangeFilter {
+            session: Some(session),
+            from: Some(
+                files
+                    .computed_from()
+                    .max(Position(near.saturating_sub(MAX_NAMING_DISTANCE))),
+            ),
+            until: Some(files.until().min(Position(near + MAX_NAMING_DISTANCE))),
+            ..ChangeFilter::default()
+        };
+
+        let creation = files.directory().changes(&filter).find(|change| {
+            matches!(change.kind, Effect::Created)
+                && change.ephemeral_owner.is_some()
+                && cluster.visibility.can_see_data(&change.path)
+        })?;
+        client_name(&cluster.revision_of(files, creation.position), session)
+    }
 }
 
 fn client_name(revision: &VisibleRevision, session: SessionId) -> Option<String> {

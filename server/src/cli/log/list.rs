@@ -1,12 +1,15 @@
 //! Prints the transactions while it reads the logs.
 
+use std::collections::HashMap;
 use std::io;
 
 use anyhow::Context as _;
 use zooscope_protocol::fact::Wording as _;
-use zooscope_protocol::files::{ClockStep, LogMoment};
+use zooscope_protocol::files::{ClockStep, LogMoment, MAX_SIMILAR_WARNINGS};
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
-use zooscope_replay::{DirectoryListing, Entry, Operation, Transaction, TransactionStream};
+use zooscope_replay::{
+    DirectoryListing, Entry, Operation, Outline, Transaction, TransactionStream,
+};
 
 use super::line::{Kind, Line, Style};
 use super::{LogFlags, Rules};
@@ -32,7 +35,8 @@ struct Period {
 pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
     let listing = DirectoryListing::find(&flags.from)
         .map_err(|error| Failure::usage(one_line(&error.to_string())))?;
-    let period = Period::resolve(flags, &listing)?;
+    let outline = Outline::of(&listing);
+    let period = Period::resolve(flags, &outline)?;
     let mut printer = Printer {
         flags,
         rules,
@@ -40,12 +44,20 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
         last_printed: None,
     };
 
-    let mut stream = TransactionStream::open(&listing, Zxid(0));
+    let (first, last) = outline.logs_of(period.first, period.last);
+    let mut stream = TransactionStream::open(&listing, first);
+    let mut warnings = HashMap::new();
+    let mut is_partial = first > Zxid(0);
     let mut covered: Option<(LogMoment, LogMoment)> = None;
     let mut previous_time = Timestamp(i64::MIN);
     while let Some(entry) = stream.next_entry() {
         let warning = if let Entry::Transaction(transaction) = &entry {
             let Transaction { zxid, time, .. } = *transaction;
+            if zxid > last {
+                is_partial = true;
+                break;
+            }
+
             let moment = LogMoment {
                 zxid,
                 time: covered.map_or(time, |(_, last)| last.time.max(time)),
@@ -71,6 +83,12 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
             describe_doubt(&entry, printer.last_printed)
         };
 
+        let warning = warning.filter(|_| {
+            let count = warnings.entry(kind_of(&entry)).or_insert(0);
+            *count += 1;
+            *count <= MAX_SIMILAR_WARNINGS
+        });
+
         let is_due = warning.is_some() || printer.buffer.len() >= BUFFER_BYTES;
         if is_due && !printer.flush()? {
             return Ok(());
@@ -80,10 +98,34 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
         }
     }
 
-    if printer.flush()? {
-        report_coverage(covered);
+    if !printer.flush()? {
+        return Ok(());
     }
+
+    let omitted: usize = warnings
+        .values()
+        .map(|count| count.saturating_sub(MAX_SIMILAR_WARNINGS))
+        .sum();
+    if omitted > 0 {
+        note!("Warning: {omitted} more like those above.");
+    }
+    report_coverage(if is_partial {
+        outline.start().zip(outline.end())
+    } else {
+        covered
+    });
     Ok(())
+}
+
+/// Warnings of one kind are summed up.
+fn kind_of(entry: &Entry<'_>) -> &'static str {
+    match entry {
+        Entry::Transaction(_) => "clock",
+        Entry::Gap { .. } => "gap",
+        Entry::Damage(_) => "damage",
+        Entry::Uncommitted { .. } => "uncommitted",
+        Entry::Unconfirmed { .. } => "unconfirmed",
+    }
 }
 
 fn describe_doubt(entry: &Entry<'_>, last_printed: Option<Zxid>) -> Option<String> {
@@ -129,8 +171,8 @@ fn report_coverage(covered: Option<(LogMoment, LogMoment)>) {
 }
 
 impl Period {
-    fn resolve(flags: &LogFlags, listing: &DirectoryListing) -> Result<Self, Failure> {
-        let end = std::cell::LazyCell::new(|| end_time(listing));
+    fn resolve(flags: &LogFlags, outline: &Outline<'_>) -> Result<Self, Failure> {
+        let end = std::cell::LazyCell::new(|| outline.end().unwrap_or_default().time);
         let limit = |at: Option<&Moment>, open: i64| {
             let mut moment = LogMoment {
                 zxid: Zxid(open),
@@ -154,18 +196,6 @@ impl Period {
         (self.first.zxid..=self.last.zxid).contains(&moment.zxid)
             && (self.first.time..=self.last.time).contains(&moment.time)
     }
-}
-
-/// The highest time, which is in an earlier log if the clock went back.
-fn end_time(listing: &DirectoryListing) -> Timestamp {
-    let mut stream = TransactionStream::open(listing, Zxid(0));
-    let mut end = Timestamp(0);
-    while let Some(entry) = stream.next_entry() {
-        if let Entry::Transaction(transaction) = entry {
-            end = end.max(transaction.time);
-        }
-    }
-    end
 }
 
 impl Printer<'_> {

@@ -2,23 +2,29 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::mem::ManuallyDrop;
 use std::sync::Arc;
 
 use anyhow::Context as _;
 use serde::Serialize;
 use serde_json::json;
+use zooscope::open;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
-use zooscope_replay::{ChangeFilter, DataDirectory, GroupBy, Position, StepKind, Sum};
+use zooscope_replay::{
+    ChangeFilter, DataDirectory, Detail, DirectoryListing, GroupBy, LoadOptions, Moment, Outline,
+    Position, StepKind, Sum,
+};
 
 use super::line::write_visible_json;
 use super::{LogFlags, Rules, SumBy};
-use crate::cli::moment::Moment;
+use crate::cli::files::{resolve, warn_of_shortages};
 use crate::cli::views::table;
 use crate::cli::{Failure, one_line, print};
 
 const DEFAULT_DEPTH: usize = 2;
+
+/// The first and the last one.
+type Positions = (Position, Position);
 
 #[derive(Debug, Default, Serialize)]
 struct SumRow {
@@ -34,11 +40,12 @@ struct SumRow {
 }
 
 pub(super) fn print_sums(flags: &LogFlags, rules: &Rules, by: SumBy) -> Result<(), Failure> {
-    let directory = load(flags)?;
-    let rows = match positions(flags, &directory)? {
+    let (directory, positions) = load(flags)?;
+    let rows = match positions {
         Some((from, until)) => sum_up(flags, rules, &directory, by, (from, until)),
         None => Vec::new(),
     };
+    directory.check().context("cannot sum up the changes")?;
 
     if flags.json {
         return print_json(&rows);
@@ -56,7 +63,7 @@ pub(super) fn print_deletion(
     rules: &Rules,
     path: &ZnodePath,
 ) -> Result<(), Failure> {
-    let directory = load(flags)?;
+    let (directory, positions) = load(flags)?;
     let not_found = || {
         Failure::runtime(format!(
             "the files have no deletion of {} in this period; try older logs, or those of another server",
@@ -64,7 +71,7 @@ pub(super) fn print_deletion(
         ))
     };
 
-    let (_, until) = positions(flags, &directory)?.ok_or_else(not_found)?;
+    let (_, until) = positions.ok_or_else(not_found)?;
     let deletion = directory
         .deletion(path, until)
         .filter(|_| rules.0.can_see(path))
@@ -118,45 +125,42 @@ pub(super) fn print_deletion(
     print(lines.join("\n") + "\n").map(drop)
 }
 
-/// Reports the period and all doubts. The replayed directory is never freed, because that would only delay the exit.
-fn load(flags: &LogFlags) -> Result<ManuallyDrop<Arc<DataDirectory>>, Failure> {
-    let directory = zooscope::open::load(&flags.from)?;
+/// Replays the files for `--since` and `--until`, and reports their period and all doubts. The range is `None` if it is empty.
+fn load(flags: &LogFlags) -> Result<(Arc<DataDirectory>, Option<Positions>), Failure> {
+    let listing = DirectoryListing::find(&flags.from)?;
+    let outline = Outline::of(&listing);
+    let resolve = |at: Option<_>| at.map(|at| resolve(&listing, &outline, at)).transpose();
 
+    let until = resolve(flags.until.as_ref())?;
+    let excluded = resolve(flags.since.as_ref())?.map(|since| match since {
+        Moment::Zxid(zxid) => Moment::Zxid(Zxid(zxid.0.saturating_sub(1))),
+        Moment::Time(time) => Moment::Time(Timestamp(time.0.saturating_sub(1))),
+        Moment::End => since,
+    });
+
+    let select = |moment: Option<Moment>| {
+        moment.map_or_else(open::select_all, |moment| {
+            open::select_moment(&outline, moment)
+        })
+    };
+    let options = LoadOptions {
+        until: select(until).until,
+        detail: Detail::Changes,
+        ..select(excluded)
+    };
+    warn_of_shortages(&listing, &options);
+
+    let directory = open::load(&listing, excluded.unwrap_or(Moment::End), options)?;
     for statement in directory.summary().notes() {
         note!("{}", one_line(&statement.to_string()));
     }
-    Ok(ManuallyDrop::new(directory))
-}
 
-/// The range of positions that `--since` and `--until` select. `None` if it is empty.
-fn positions(
-    flags: &LogFlags,
-    directory: &DataDirectory,
-) -> Result<Option<(Position, Position)>, Failure> {
-    let end = directory.summary().last.time;
-    // `earlier` is in zxids or in milliseconds.
-    let locate = |moment: &Moment, earlier: i64| {
-        Ok::<_, Failure>(match moment {
-            Moment::Zxid(zxid) => directory.at_zxid(Zxid(zxid.0.saturating_sub(earlier))),
-            Moment::Time(time) => {
-                directory.at_time(Timestamp(time.resolve(end)?.0.saturating_sub(earlier)))
-            }
-        })
-    };
-
-    let excluded = match &flags.since {
-        Some(since) => locate(since, 1)?,
-        None => None,
-    };
-    let from = excluded.map_or_else(|| directory.first(), |excluded| Position(excluded.0 + 1));
-    let until = match &flags.until {
-        Some(until) => locate(until, 0)?,
-        None => Some(directory.last()),
-    };
-
-    Ok(until
-        .filter(|until| from <= *until)
-        .map(|until| (from, until)))
+    let excluded = excluded.and_then(|moment| directory.at(moment));
+    let from = excluded.map_or(directory.first(), |excluded| Position(excluded.0 + 1));
+    let until = directory
+        .at(until.unwrap_or(Moment::End))
+        .filter(|until| from <= *until);
+    Ok((directory, until.map(|until| (from, until))))
 }
 
 /// Paths by the growth of their data and then of their znodes, and sessions by their writes.
@@ -165,7 +169,7 @@ fn sum_up(
     rules: &Rules,
     directory: &DataDirectory,
     by: SumBy,
-    (from, until): (Position, Position),
+    (from, until): Positions,
 ) -> Vec<SumRow> {
     let filter = ChangeFilter {
         path: flags.path.clone(),
@@ -191,7 +195,7 @@ fn sum_up(
 
     if flags.path.is_none() {
         let mut failures = BTreeMap::new();
-        for step in (from.0..=until.0).map(|number| directory.step(Position(number))) {
+        for step in directory.steps(from, until) {
             let is_selected = flags.session.is_none_or(|session| session == step.session);
             if is_selected && matches!(step.kind, StepKind::Failed { .. }) {
                 *failures.entry(Some(step.session)).or_insert(0) += 1;

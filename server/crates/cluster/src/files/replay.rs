@@ -3,266 +3,224 @@
 //! The result depends only on the files, so a replay from a checkpoint repeats the first one.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 
-use zooscope_model::{Record, Revision, SessionReport, Tree};
+use foldhash::fast::RandomState;
+use zooscope_model::{PutResult, Revision, SessionReport, Tree, views};
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::files::{Certainty, FilesInfo};
+use zooscope_protocol::files::Certainty;
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::{
-    Capabilities, ClientInfo, ClusterInfo, ClusterStatus, EventKind, SessionId, Timestamp,
-    ZnodePath, Zxid,
+use zooscope_protocol::{ClientInfo, ClusterInfo, ClusterStatus, SessionId, Timestamp, ZnodePath};
+use zooscope_replay::{
+    Change, DataReader, DeleteCause, Effect, Playback, Position, StepKind, Version,
 };
-use zooscope_replay::{DataDirectory, DeleteCause, Effect, Position, State, StepKind, Znode};
 
-use super::Files;
+use super::timeline::{Timeline, is_gap, time_of, to_record};
 
-/// Ticks are a second apart, unless the files would have more than this.
-const MAX_TICKS: u64 = 50_000;
 /// Without transactions, the next tick comes after this fraction of the idle time. So an idle month has about 60.
 const IDLE_TICK_DIVISOR: u64 = 4;
-/// The cost of a revision, as a multiple of the cost of changing a znode.
-const REVISION_WORK: u64 = 10;
+/// After so many revisions since a tick, those of known locks leave the rest of the tree to the next tick.
+const WHOLE_REVISIONS_PER_TICK: u32 = if cfg!(test) { 5 } else { 100 };
+const MAX_DEFERRED: usize = 5_000;
+
+/// The costs of a revision and of a znode in it, as multiples of the cost of reading a transaction.
+const REVISION_WORK: u64 = 20;
+const ZNODE_WORK: u64 = 5;
+/// About a tenth of a second. The files of the tests are small, and must have checkpoints too.
+const WORK_PER_CHECKPOINT: u64 = if cfg!(test) { 600 } else { 100_000 };
 
 /// Why znodes were deleted.
 pub(crate) type Ends = HashMap<ZnodePath, ContenderEnd>;
 
-/// Follows a replay.
-pub(crate) trait Observer {
-    type Error;
-
-    /// Called before the revision that has the change.
-    fn change(&mut self, kind: EventKind, path: &ZnodePath, zxid: Zxid, at: Timestamp);
-
-    /// Called for each revision, in the order of their ids.
-    fn revision(&mut self, revision: &Arc<Revision>, ends: &Ends) -> Result<(), Self::Error>;
-
-    /// Called after [`Self::revision`], if the revision is that of a tick.
-    fn tick(&mut self, revision: &Revision) -> Result<(), Self::Error>;
-
-    /// Called at the end of the first replay.
-    fn finish(self) -> Result<(), Self::Error>;
-}
-
-impl Observer for () {
-    type Error = Infallible;
-
-    fn change(&mut self, _: EventKind, _: &ZnodePath, _: Zxid, _: Timestamp) {}
-
-    fn revision(&mut self, _: &Arc<Revision>, _: &Ends) -> Result<(), Infallible> {
-        Ok(())
-    }
-
-    fn tick(&mut self, _: &Revision) -> Result<(), Infallible> {
-        Ok(())
-    }
-
-    fn finish(self) -> Result<(), Infallible> {
-        Ok(())
-    }
-}
-
-/// The shown transactions with their times.
+/// What a replay passes on to the recorder.
 #[derive(Debug)]
-pub(super) struct Timeline {
-    pub(super) directory: Arc<DataDirectory>,
-    pub(super) from: Position,
-    pub(super) until: Position,
-    pub(super) start: Timestamp,
-    pub(super) end: Timestamp,
-    /// The shortest time between two ticks.
-    tick_ms: u64,
+pub(crate) enum ReplayEvent {
+    /// Comes before the revision that has it. Only the last ones of the files are passed on.
+    Change(Box<Change>, Timestamp),
+    /// In the order of their ids.
+    Revision(Arc<Revision>, Ends),
+    /// The last revision was that of a tick.
+    Tick,
 }
 
 /// The state of a replay after a transaction. A clone costs a few pointers.
 #[derive(Debug, Clone)]
-pub(super) struct Replay {
-    position: Position,
-    /// It may have changes that `revision` lacks.
-    tree: Tree,
+pub(super) struct ReplayState {
+    pub(super) position: Position,
+    pub(super) revision: Arc<Revision>,
     info: ClusterInfo,
-    revision: Arc<Revision>,
     /// The time of the last transaction.
     changed_at: Timestamp,
     ticked_at: Timestamp,
-    /// The cost so far, in changed znodes.
+    revisions_since_tick: u32,
+}
+
+pub(super) struct Replay<'a> {
+    timeline: &'a Timeline,
+    playback: Playback<'a>,
+    data: DataReader<'a>,
+    state: ReplayState,
+    /// It may have changes that the revision lacks.
+    tree: Tree,
+    /// The newest versions that `tree` lacks.
+    deferred: HashMap<ZnodePath, Option<Version>, RandomState>,
+    /// Since the last checkpoint.
     work: u64,
+    observer: &'a mut dyn FnMut(ReplayEvent),
 }
 
-/// States of the first replay, with the same work between them. They share their unchanged subtrees.
-#[derive(Debug)]
-pub(super) struct Checkpoints {
-    /// The revision before the first tree.
-    empty: Arc<Revision>,
-    states: Vec<Replay>,
-    work_between: u64,
+/// When a transaction must be in a revision, from the least urgent.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    NextTick,
+    /// At once, but earlier changes elsewhere can wait.
+    KnownLock,
+    WithWholeTree,
 }
 
-impl Timeline {
-    pub(super) fn new(files: Files) -> Self {
-        /// A longer pause needs about as many ticks as this one has seconds.
-        const MAX_PAUSE_MS: u64 = 60_000;
-
-        let directory = files.directory;
-        let until = files.until.min(directory.last());
-        let from = files.from.max(directory.first_with_tree()).min(until);
-
-        let time = |index: usize| time_of(&directory, Position(index));
-        let pauses = (from.0..until.0).map(|index| time(index).millis_until(time(index + 1)));
-        let busy_ms: u64 = pauses.map(|pause| pause.min(MAX_PAUSE_MS)).sum();
-
-        let start = time(from.0);
-        let last = time(until.0);
-        let end = files.now.unwrap_or(last).min(time(until.0 + 1)).max(last);
-
-        Self {
-            directory,
-            from,
-            until,
-            start,
-            end,
-            tick_ms: (busy_ms / MAX_TICKS).max(1_000),
-        }
-    }
-
-    pub(super) fn time(&self, position: Position) -> Timestamp {
-        time_of(&self.directory, position)
-    }
-
-    fn info(&self, position: Position) -> FilesInfo {
-        FilesInfo {
-            from: self.start,
-            until: self.end,
-            zxid: self.directory.step(position).zxid,
-            certainty: self.directory.certainty(position),
-        }
-    }
-
-    /// Whether the tree may be one that never existed. A wrong digest is only a warning, because the character set of the server can
-    /// cause it.
-    fn is_gap(&self, position: Position) -> bool {
-        matches!(
-            self.directory.certainty(position),
-            Certainty::Gap | Certainty::Fuzzy
-        )
-    }
-}
-
-impl Replay {
-    /// `empty` has the settings of the cluster.
-    pub(super) fn start<O: Observer>(
+impl ReplayState {
+    /// `empty` has the settings of the cluster, and `tree` is that of the position.
+    pub(super) fn first(
         timeline: &Timeline,
-        empty: &Arc<Revision>,
+        empty: &Revision,
         position: Position,
-        observer: &mut O,
-    ) -> Result<Self, O::Error> {
-        let at = timeline.time(position);
-        let mut replay = Self {
-            position,
-            tree: whole_tree(timeline.directory.state_at(position)),
-            info: empty.info.clone(),
-            revision: empty.clone(),
-            changed_at: at,
-            ticked_at: at,
-            work: 0,
+        tree: Tree,
+    ) -> Self {
+        let step = timeline.directory.step(position);
+        let at = time_of(&step);
+        let info = ClusterInfo {
+            status: if is_gap(&step) {
+                ClusterStatus::Stale
+            } else {
+                ClusterStatus::Live
+            },
+            since: at,
+            files: Some(timeline.info(&step)),
+            ..empty.info.clone()
         };
 
-        replay.info.files = Some(timeline.info(position));
-        replay.info.capabilities = Capabilities::DATA_DIRECTORY;
-        replay.set_status(if timeline.is_gap(position) {
-            ClusterStatus::Stale
-        } else {
-            ClusterStatus::Live
-        });
-        replay.publish(at, &Ends::new(), observer)?;
-        Ok(replay)
+        Self {
+            position,
+            revision: Arc::new(empty.next(tree, info.clone(), at)),
+            info,
+            changed_at: at,
+            ticked_at: at,
+            revisions_since_tick: 0,
+        }
+    }
+}
+
+impl<'a> Replay<'a> {
+    pub(super) fn resume(
+        timeline: &'a Timeline,
+        state: ReplayState,
+        observer: &'a mut dyn FnMut(ReplayEvent),
+    ) -> Self {
+        Self {
+            timeline,
+            playback: timeline.directory.play_after(state.position),
+            data: timeline.directory.data_reader(),
+            tree: state.revision.tree.clone(),
+            state,
+            deferred: HashMap::default(),
+            work: 0,
+            observer,
+        }
     }
 
-    pub(super) fn position(&self) -> Position {
-        self.position
+    /// Returns the next state from which a replay can resume, or `None` when it has reached `until`.
+    pub(super) fn run_to_checkpoint(&mut self, until: Position) -> Option<&ReplayState> {
+        while self.state.position < until {
+            self.step();
+
+            if self.work >= WORK_PER_CHECKPOINT {
+                self.publish_all(self.state.changed_at);
+                self.work = 0;
+                return Some(&self.state);
+            }
+        }
+        None
     }
 
     /// Applies the next transaction, after the ticks before it.
-    pub(super) fn step<O: Observer>(
-        &mut self,
-        timeline: &Timeline,
-        observer: &mut O,
-    ) -> Result<(), O::Error> {
-        let position = Position(self.position.0 + 1);
-        let at = timeline.time(position);
-        let is_replaced = matches!(
-            timeline.directory.step(position).kind,
-            StepKind::TreeReplaced
-        );
-        let is_gap = timeline.is_gap(position);
+    fn step(&mut self) {
+        let step = self.playback.next_step();
+        let at = time_of(&step);
+        let is_replaced = step.kind == StepKind::TreeReplaced;
 
-        if self.is_live() && (is_gap || is_replaced) {
-            self.begin_gap(at, observer)?;
+        if self.is_live() && (is_gap(&step) || is_replaced) {
+            self.begin_gap(at);
         }
-        self.tick_until(timeline, at, observer)?;
+        self.tick_until(at);
 
-        self.position = position;
-        self.changed_at = at;
-        self.info.files = Some(timeline.info(position));
+        self.work += 1;
+        self.state.position.0 += 1;
+        self.state.changed_at = at;
+        self.state.info.files = Some(self.timeline.info(&step));
 
-        let mut ends = Ends::new();
-        let touches_lock = self.apply_changes(timeline, &mut ends, observer);
+        let (mut urgency, ends) = self.read_changes();
+        if !self.is_live() {
+            urgency = Urgency::NextTick;
+        }
 
-        // In a fuzzy part, a Stat can change without a listed change.
-        let ends_gap = !self.is_live() && !is_gap;
-        if is_replaced || ends_gap {
-            self.tree = whole_tree(timeline.directory.state_at(position));
+        if is_replaced {
+            self.deferred.clear();
+            self.tree = self.timeline.whole_tree(self.state.position, &self.tree);
             self.work += self.tree.len();
+        } else {
+            urgency = self.read_versions(urgency);
         }
+
+        let ends_gap = !self.is_live() && !is_gap(&step);
         if ends_gap {
             self.set_status(ClusterStatus::Live);
-            self.ticked_at = at;
+            self.state.ticked_at = at;
         }
 
-        if is_replaced || ends_gap || (touches_lock && self.is_live()) {
-            self.publish(at, &ends, observer)?;
+        if is_replaced
+            || ends_gap
+            || urgency == Urgency::WithWholeTree
+            || self.deferred.len() >= MAX_DEFERRED
+        {
+            self.apply_deferred();
+        } else if urgency == Urgency::NextTick {
+            return;
         }
-        Ok(())
+        self.publish(at, ends);
     }
 
     /// Publishes all changes, and lets the time pass until `at`.
-    pub(super) fn stop_at<O: Observer>(
-        &mut self,
-        timeline: &Timeline,
-        at: Timestamp,
-        observer: &mut O,
-    ) -> Result<(), O::Error> {
-        self.tick_until(timeline, at, observer)?;
+    pub(super) fn stop_at(&mut self, at: Timestamp) {
+        self.tick_until(at);
 
-        if self.is_live() && self.ticked_at == at && self.revision.tree.is_same(&self.tree) {
-            return Ok(());
+        if !self.is_live() || self.state.ticked_at != at || !self.deferred.is_empty() {
+            self.tick(at);
         }
-        self.tick(at, observer)
     }
 
     /// The shown time is in a gap, although the transaction before it may be exact.
     pub(super) fn mark_gap(&mut self, gap: RecordingGap) {
         let was_live = self.is_live();
-        if let Some(files) = self.info.files.as_mut().filter(|_| was_live) {
+        let info = &mut self.state.info;
+        if let Some(files) = info.files.as_mut().filter(|_| was_live) {
             files.certainty = Certainty::Gap;
         }
 
-        self.info.status = ClusterStatus::Stale;
-        self.info.since = gap.since;
-        self.info.error = Some(MirrorError::RecordingGap { cause: gap.cause }.into());
+        info.status = ClusterStatus::Stale;
+        info.since = gap.since;
+        info.error = Some(MirrorError::RecordingGap { cause: gap.cause }.into());
     }
 
     pub(super) fn set_status(&mut self, status: ClusterStatus) {
-        if self.info.status != status {
-            self.info.status = status;
-            self.info.since = self.changed_at;
+        if self.state.info.status != status {
+            self.state.info.status = status;
+            self.state.info.since = self.state.changed_at;
         }
     }
 
     /// The revision after [`Self::stop_at`], with the timeouts of its sessions. The files have no other details about them.
-    pub(super) fn into_revision(self, timeline: &Timeline) -> Revision {
+    pub(super) fn into_revision(self) -> Revision {
         let client = |(session, timeout_ms): (SessionId, i32)| {
             let client = ClientInfo {
                 timeout_ms: u32::try_from(timeout_ms).ok(),
@@ -271,191 +229,171 @@ impl Replay {
             (session, client)
         };
 
-        let at = self.revision.at;
-        let sessions = timeline.directory.state_at(self.position).sessions();
+        let ReplayState {
+            position,
+            revision,
+            info,
+            ..
+        } = self.state;
+        let at = revision.at;
+        let sessions = self.timeline.directory.state_at(position).sessions();
         let report = SessionReport {
             at,
-            clients: sessions.map(client).collect(),
+            clients: sessions.into_iter().map(client).collect(),
             ..SessionReport::default()
         };
 
-        let revision = self.revision.next(self.tree, self.info, at);
-        revision.with_session_report(Arc::new(report), at)
+        revision
+            .next(self.tree, info, at)
+            .with_session_report(Arc::new(report), at)
     }
 
     fn is_live(&self) -> bool {
-        self.info.status == ClusterStatus::Live
+        self.state.info.status == ClusterStatus::Live
     }
 
     /// Nothing is known from the millisecond after the last transaction. `next_at` is the time of the next one.
-    fn begin_gap<O: Observer>(
-        &mut self,
-        next_at: Timestamp,
-        observer: &mut O,
-    ) -> Result<(), O::Error> {
-        self.publish(self.changed_at, &Ends::new(), observer)?;
+    fn begin_gap(&mut self, next_at: Timestamp) {
+        self.publish_all(self.state.changed_at);
 
-        let since = Timestamp(self.changed_at.0 + 1).min(next_at);
+        let since = Timestamp(self.state.changed_at.0 + 1).min(next_at);
         self.set_status(ClusterStatus::Stale);
-        self.publish(since, &Ends::new(), observer)
+        self.publish_all(since);
     }
 
-    /// Returns whether the current transaction touches a lock or an ephemeral znode.
-    fn apply_changes(
-        &mut self,
-        timeline: &Timeline,
-        ends: &mut Ends,
-        observer: &mut impl Observer,
-    ) -> bool {
-        let state = timeline.directory.state_at(self.position);
-        let mut touches_lock = false;
+    fn read_changes(&mut self) -> (Urgency, Ends) {
+        let is_busy = self.state.revisions_since_tick >= WHOLE_REVISIONS_PER_TICK;
+        let mut urgency = Urgency::NextTick;
+        let mut ends = Ends::new();
 
-        for change in timeline.directory.changes_at(self.position) {
-            let path = change.path;
-            touches_lock = touches_lock
-                || change.ephemeral_owner.is_some()
-                || self.revision.is_part_of_lock(path);
-            self.work += 1;
+        while let Some(change) = self.playback.next_change() {
+            // A deferred znode was in no lock, and recognising a new lock would have applied it.
+            let is_in_lock = !self.deferred.contains_key(&change.path)
+                && self.state.revision.is_part_of_lock(&change.path);
+            if is_in_lock && is_busy {
+                urgency = urgency.max(Urgency::KnownLock);
+            } else if is_in_lock || change.ephemeral_owner.is_some() {
+                urgency = Urgency::WithWholeTree;
+            }
 
-            let event = match change.kind {
-                Effect::Created => Some(EventKind::Created),
-                Effect::DataSet => Some(EventKind::DataChanged),
-                Effect::AclSet => None,
-                Effect::Deleted(cause) => {
-                    self.tree.remove(path);
-                    ends.extend(
-                        contender_end(cause, change.session).map(|end| (path.clone(), end)),
-                    );
-                    Some(EventKind::Deleted)
-                }
-            };
+            if let Effect::Deleted(cause) = change.kind {
+                ends.extend(
+                    contender_end(cause, change.session).map(|end| (change.path.clone(), end)),
+                );
+            }
+            if self.timeline.is_in_journal(change.position) {
+                (self.observer)(ReplayEvent::Change(Box::new(change), self.state.changed_at));
+            }
+        }
+        (urgency, ends)
+    }
 
-            let changes_parent = matches!(event, Some(EventKind::Created | EventKind::Deleted));
-            let parent = path.parent().filter(|_| changes_parent);
-            for znode in parent
-                .iter()
-                .chain([path])
-                .filter_map(|path| state.get(path))
+    /// Returns the urgency, which it may raise.
+    fn read_versions(&mut self, mut urgency: Urgency) -> Urgency {
+        // A new znode comes right after its parent.
+        let mut was_empty = false;
+
+        while let Some((path, version)) = self.playback.next_version() {
+            let stat = version.map(|version| version.stat());
+            let is_first_child = was_empty && stat.is_some_and(|stat| stat.version == 0);
+            was_empty = stat.is_some_and(|stat| stat.num_children == 1);
+
+            // A queue that is nearly always empty would not be recognised at the ticks.
+            if urgency == Urgency::NextTick
+                && is_first_child
+                && is_sequential(&path)
+                && !self.state.revision.is_part_of_queue(&path)
             {
-                self.tree.put(znode.path, to_record(&znode));
+                urgency = Urgency::WithWholeTree;
             }
 
-            if let Some(event) = event {
-                observer.change(event, path, change.zxid, self.changed_at);
+            if urgency == Urgency::KnownLock {
+                self.deferred.remove(&path);
+                if self.apply(&path, version) {
+                    continue;
+                }
+                urgency = Urgency::WithWholeTree;
+            }
+
+            if version.is_none() && self.tree.get(&path).is_none() {
+                self.deferred.remove(&path);
+            } else {
+                self.deferred.insert(path, version);
             }
         }
-
-        touches_lock
+        urgency
     }
 
-    fn tick_until<O: Observer>(
-        &mut self,
-        timeline: &Timeline,
-        until: Timestamp,
-        observer: &mut O,
-    ) -> Result<(), O::Error> {
-        while self.is_live() && self.ticked_at.millis_until(until) >= timeline.tick_ms {
-            let idle_ms = self.changed_at.millis_until(self.ticked_at);
-            let pause_ms = timeline.tick_ms.max(idle_ms / IDLE_TICK_DIVISOR);
-            let at = Timestamp(self.ticked_at.0.saturating_add_unsigned(pause_ms));
-            self.tick(at.min(until), observer)?;
+    /// Returns false if the parent is missing.
+    fn apply(&mut self, path: &ZnodePath, version: Option<Version>) -> bool {
+        self.work += ZNODE_WORK;
+        let Some(version) = version else {
+            self.tree.remove(path);
+            return true;
+        };
+
+        let record = to_record(&version, &mut self.data);
+        self.tree.put_like(path, record, &self.timeline.similar) != PutResult::Orphan
+    }
+
+    fn apply_deferred(&mut self) {
+        // Parents come first.
+        let mut versions = Vec::from_iter(std::mem::take(&mut self.deferred));
+        versions.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+
+        for (path, version) in versions {
+            self.apply(&path, version);
         }
-
-        Ok(())
     }
 
-    fn tick<O: Observer>(&mut self, at: Timestamp, observer: &mut O) -> Result<(), O::Error> {
-        let no_ends = Ends::new();
-        self.ticked_at = at;
-        self.publish(at, &no_ends, observer)?;
+    fn tick_until(&mut self, until: Timestamp) {
+        let tick_ms = self.timeline.tick_ms;
 
-        if let Some(revision) = self.revision.tick(at) {
-            self.revision = Arc::new(revision);
-            self.work += REVISION_WORK;
-            observer.revision(&self.revision, &no_ends)?;
+        while self.is_live() && self.state.ticked_at.millis_until(until) >= tick_ms {
+            let idle_ms = self.state.changed_at.millis_until(self.state.ticked_at);
+            let pause_ms = tick_ms.max(idle_ms / IDLE_TICK_DIVISOR);
+            let at = Timestamp(self.state.ticked_at.0.saturating_add_unsigned(pause_ms));
+            self.tick(at.min(until));
         }
-        observer.tick(&self.revision)
     }
 
-    fn publish<O: Observer>(
-        &mut self,
-        at: Timestamp,
-        ends: &Ends,
-        observer: &mut O,
-    ) -> Result<(), O::Error> {
-        let revision = self.revision.next(self.tree.clone(), self.info.clone(), at);
-        self.revision = Arc::new(revision);
+    fn tick(&mut self, at: Timestamp) {
+        self.publish_all(at);
+        if let Some(revision) = self.state.revision.tick(at) {
+            self.set_revision(revision, Ends::new());
+        }
+        self.state.ticked_at = at;
+        self.state.revisions_since_tick = 0;
+
+        // The next revision inherits them only if they are computed by then, and the monitor runs on another thread.
+        views::deadlocks(&self.state.revision);
+        (self.observer)(ReplayEvent::Tick);
+    }
+
+    fn publish_all(&mut self, at: Timestamp) {
+        self.apply_deferred();
+        self.publish(at, Ends::new());
+    }
+
+    fn publish(&mut self, at: Timestamp, ends: Ends) {
+        let revision = self
+            .state
+            .revision
+            .next(self.tree.clone(), self.state.info.clone(), at);
+        self.set_revision(revision, ends);
+    }
+
+    fn set_revision(&mut self, revision: Revision, ends: Ends) {
+        self.state.revision = Arc::new(revision);
+        self.state.revisions_since_tick += 1;
         self.work += REVISION_WORK;
-        observer.revision(&self.revision, ends)
+        (self.observer)(ReplayEvent::Revision(self.state.revision.clone(), ends));
     }
 }
 
-impl Checkpoints {
-    /// About 3,000 revisions, which take a tenth of a second. The files of the tests are small, and must have checkpoints too.
-    const MIN_WORK_BETWEEN: u64 = if cfg!(test) { 300 } else { 30_000 };
-    const MAX_STATES: usize = 512;
-
-    pub(super) fn new(empty: Arc<Revision>, first: &Replay) -> Self {
-        Self {
-            empty,
-            states: vec![first.clone()],
-            work_between: Self::MIN_WORK_BETWEEN,
-        }
-    }
-
-    /// Keeps the state if a checkpoint is due. When there are too many, every other one is dropped.
-    pub(super) fn offer(&mut self, replay: &Replay) {
-        let last_work = self.states.last().map_or(0, |last| last.work);
-        if replay.work - last_work < self.work_between {
-            return;
-        }
-
-        self.states.push(replay.clone());
-        if self.states.len() > Self::MAX_STATES {
-            self.states = std::mem::take(&mut self.states)
-                .into_iter()
-                .step_by(2)
-                .collect();
-            self.work_between *= 2;
-        }
-    }
-
-    /// The last state at or before a position.
-    pub(super) fn before(&self, timeline: &Timeline, position: Position) -> Replay {
-        let count = self
-            .states
-            .partition_point(|state| state.position <= position);
-
-        self.states[..count].last().cloned().unwrap_or_else(|| {
-            let Ok(replay) = Replay::start(timeline, &self.empty, position, &mut ());
-            replay
-        })
-    }
-}
-
-/// A damaged log can have any time, and sums of times must not overflow.
-fn time_of(directory: &DataDirectory, position: Position) -> Timestamp {
-    /// In the year 4199.
-    const MAX_MS: i64 = 1 << 46;
-
-    Timestamp(directory.step(position).time.0.clamp(0, MAX_MS))
-}
-
-fn whole_tree(state: State<'_>) -> Tree {
-    let mut tree = Tree::default();
-    for znode in state.walk() {
-        tree.put(znode.path, to_record(&znode));
-    }
-    tree
-}
-
-pub(super) fn to_record(znode: &Znode<'_>) -> Record {
-    Record {
-        stat: znode.stat,
-        data: Arc::from(&znode.data[..znode.data.len().min(Tree::DATA_BYTES)]),
-        is_null: znode.is_null,
-        ..Record::default()
-    }
+fn is_sequential(path: &ZnodePath) -> bool {
+    let digits = path.as_str().as_bytes().last_chunk::<10>();
+    digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_digit))
 }
 
 /// `None` for a persistent znode, which has no owner to compare the session with.

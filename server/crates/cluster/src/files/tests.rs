@@ -5,13 +5,14 @@ use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::views;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::files::Certainty;
-use zooscope_replay::DirectoryListing;
+use zooscope_replay::{DirectoryListing, LoadOptions};
 
 use super::*;
 use crate::{Cluster, Options, Services};
@@ -32,13 +33,10 @@ fn open(name: &str, server: &str) -> Fixture {
     let top = folder.path().join(name);
     let truth = std::fs::read(top.join("truth.json")).unwrap();
     let listing = DirectoryListing::find(&[top.join(server)]).unwrap();
-    let directory = Arc::new(DataDirectory::load(&listing, |_, _| {}).unwrap());
-    let files = Files {
-        from: directory.first(),
-        until: directory.last(),
-        now: None,
-        directory,
-    };
+    let directory = DataDirectory::load(&listing, &LoadOptions::default(), &mut |_, _| {
+        ControlFlow::Continue(())
+    });
+    let files = Files::new(Arc::new(directory.unwrap()));
 
     let clock = Clock::new(Timestamp::default);
     let services = Services {
@@ -52,6 +50,21 @@ fn open(name: &str, server: &str) -> Fixture {
     let options = Options {
         data_dir: folder.path().to_owned(),
         ..Options::for_tests()
+    };
+
+    // As in `zooscope open`, the end comes first, and the whole replay shares its znodes.
+    let end = Files {
+        from: files.until,
+        ..files.clone()
+    };
+    let end_options = Options {
+        data_dir: folder.path().join("end"),
+        ..Options::for_tests()
+    };
+    let end = Cluster::open_files(end_options, &services, end, |_, _| {}).unwrap();
+    let files = Files {
+        similar: end.mirror().current().tree.clone(),
+        ..files
     };
 
     Fixture {
@@ -132,11 +145,15 @@ async fn each_hold_has_its_client_and_its_end() {
 
 #[test]
 fn revisions_have_the_whole_tree() {
-    for (name, server) in [("incident-3.8", "server"), ("ensemble-3.9", "server-1")] {
+    for (name, server) in [
+        ("incident-3.8", "server"),
+        ("ensemble-3.9", "server-1"),
+        ("fuzzy-3.9", "server"),
+    ] {
         let fixture = open(name, server);
         let files = fixture.cluster.files().unwrap();
 
-        for position in (files.from().0..=files.until().0)
+        for position in (files.first().0..=files.until().0)
             .rev()
             .step_by(11)
             .map(Position)
@@ -150,20 +167,22 @@ fn revisions_have_the_whole_tree() {
             let state = files.directory().state_at(position);
             assert_eq!(
                 revision.tree.len(),
-                state.walk().count() as u64,
+                state.versions().count() as u64,
                 "{name} at {position:?}"
             );
 
-            for znode in state.walk() {
-                let shown = revision
-                    .tree
-                    .get(znode.path)
-                    .map(|shown| shown.record().clone());
+            let bytes = state
+                .versions()
+                .map(|(_, version)| u64::from(version.data.length));
+            assert_eq!(revision.tree.root().subtree_bytes(), bytes.sum::<u64>());
+
+            let mut data = files.directory().data_reader();
+            for (path, version) in state.versions() {
+                let shown = revision.tree.get(&path).map(|shown| shown.record().clone());
                 assert_eq!(
                     shown,
-                    Some(to_record(&znode)),
-                    "{} at {position:?}",
-                    znode.path
+                    Some(to_record(&version, &mut data)),
+                    "{path} at {position:?}"
                 );
             }
         }

@@ -13,8 +13,10 @@ use zooscope_model::{
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::{
-    Bytes, ClusterInfo, ClusterStatus, Node, RevisionId, Stat, Timestamp, ZnodePath, Zxid,
+    Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, RevisionId, Stat, Timestamp, ZnodePath,
+    Zxid,
 };
 
 use super::{EarlierValues, Journal, Reader};
@@ -341,6 +343,17 @@ impl Mirror {
         });
     }
 
+    /// Shows how far the next stage of a data directory is.
+    pub fn report_opening(&self, opening: Opening) {
+        self.publish(|newest| {
+            let info = ClusterInfo {
+                opening: Some(Box::new(opening)),
+                ..newest.info.clone()
+            };
+            (info != newest.info).then(|| newest.next(newest.tree.clone(), info, newest.at))
+        });
+    }
+
     /// Sends each new revision to a recorder. A slow recorder misses revisions.
     pub(crate) fn record_to(&self, recorder: SyncSender<Arc<Revision>>) {
         self.state.recorder.set(recorder).ok();
@@ -374,6 +387,14 @@ impl ChangeReceiver {
 }
 
 impl Writer {
+    /// Makes this the mirror of a data directory, without a tree so far.
+    pub(crate) fn expect_files(&mut self, stage: Option<OpeningStage>) {
+        self.info.status = ClusterStatus::Scanning;
+        self.info.capabilities = Capabilities::DATA_DIRECTORY;
+        self.info.opening = stage.map(|stage| Box::new(stage.into()));
+        self.publish();
+    }
+
     /// Publishes the last revision of a data directory. No tree follows it.
     pub(crate) fn finish(self, files: Arc<FilesReader>, revision: Revision) {
         self.mirror.state.files.set(files).ok();

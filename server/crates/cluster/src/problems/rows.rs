@@ -38,17 +38,17 @@ struct Moment {
 }
 
 impl Problems {
-    /// Unless the mirror `is_live`, causes may be missing or outdated. `records` has the newest first.
+    /// Unless the mirror `is_complete`, causes may be missing or outdated. `records` has the newest first.
     pub fn present(
         causes: Vec<Cause>,
-        is_live: bool,
+        is_complete: bool,
         records: Vec<Arc<IncidentRecord>>,
         now: Timestamp,
     ) -> Self {
         Self {
             causes,
             records,
-            is_complete: is_live,
+            is_complete,
             moment: Moment {
                 time: now,
                 is_past: false,

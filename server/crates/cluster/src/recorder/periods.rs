@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::Type;
 use rusqlite::{Connection, ErrorCode};
+use zooscope_host::resources::free_bytes;
 use zooscope_host::storage::{FORMAT, database_format, open_read_only};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::gap::GapCause;
@@ -320,8 +321,4 @@ pub(super) fn folder_bytes(folder: &Path) -> u64 {
     entries
         .filter_map(|entry| Some(entry.metadata().ok()?.len()))
         .sum()
-}
-
-fn free_bytes(folder: &Path) -> u64 {
-    rustix::fs::statvfs(folder).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
 }

@@ -62,6 +62,8 @@ pub(crate) struct RecordingThread {
     /// The addresses of clients that own ephemeral znodes.
     clients: HashMap<SessionId, String>,
     missed_contenders: MissedContenders,
+    /// Whether the steps of clients become events.
+    pub(crate) writes_journal: bool,
 }
 
 /// The file that is being written, with the state that it describes.
@@ -119,6 +121,7 @@ impl RecordingThread {
             ticks: 0,
             clients: HashMap::new(),
             missed_contenders: MissedContenders::new(now.time),
+            writes_journal: true,
         }
     }
 
@@ -168,7 +171,7 @@ impl RecordingThread {
 
         let previous = std::mem::replace(&mut self.newest, revision);
         let changes = self.count_waits(&previous);
-        if let Some(changes) = &changes {
+        if let Some(changes) = changes.as_ref().filter(|_| self.writes_journal) {
             let end_of = |path: &ZnodePath| ends?.get(path).copied();
             for (lock, note) in changes.lock_notes_with_ends(&previous, &self.newest, end_of) {
                 self.mirror.journal().record(Some(lock), note);

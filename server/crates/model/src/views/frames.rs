@@ -24,10 +24,10 @@ impl Query for View {
     fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Content {
         match self {
             // Omit the revision number, or every revision would cause a delta.
-            Self::Status => Content::Status(ClusterInfo {
+            Self::Status => Content::Status(Box::new(ClusterInfo {
                 revision: RevisionId::default(),
                 ..StatusQuery.answer(revision, reader)
-            }),
+            })),
             Self::Overview => Content::Overview(Box::new(OverviewQuery.answer(revision, reader))),
             Self::Locks { query, sort, limit } => {
                 let query = LocksQuery {

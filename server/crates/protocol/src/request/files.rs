@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Request;
 use crate::fact::Statement;
-use crate::files::{ChangePage, FilesNote, FilesSummary, Total, TotalsBy};
+use crate::files::{ChangePage, Deletion, FilesActivity, FilesNote, FilesSummary, Total, TotalsBy};
 use crate::redact::{Reader, Redact, already_restricted, nothing_to_redact};
+use crate::startup::StartCheck;
 use crate::{SessionId, ZnodePath, Zxid};
 
 /// The period, the gaps and the damage of the files.
@@ -72,8 +73,44 @@ impl Request for TotalsRequest {
     type Answer = Vec<Total>;
 }
 
+/// The deleted subtrees, the growth and the busiest sessions.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ActivityRequest {}
+
+impl Request for ActivityRequest {
+    const PATH: &str = "/clusters/{cluster}/files/activity";
+    type Answer = FilesActivity;
+}
+
+/// The last deletion of each matching path, the best matches first. Znodes that went with a matching ancestor are part of its row.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DeletionsRequest {
+    /// A part of the path, in any case.
+    pub q: String,
+    /// The maximum number of rows, 1 to 10,000. By default 20.
+    pub limit: Option<u32>,
+}
+
+impl Request for DeletionsRequest {
+    const PATH: &str = "/clusters/{cluster}/files/deletions";
+    type Answer = Vec<Deletion>;
+}
+
+/// Whether ZooKeeper would start from the files of each server.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct StartChecksRequest {}
+
+impl Request for StartChecksRequest {
+    const PATH: &str = "/clusters/{cluster}/files/start";
+    type Answer = Vec<StartCheck>;
+}
+
 nothing_to_redact!(FilesSummary);
-already_restricted!(Total);
+already_restricted!(Deletion, FilesActivity, Total);
 
 impl Redact for FilesSentences {
     fn redact(&mut self, reader: &dyn Reader) {

@@ -2,9 +2,11 @@
 
 use super::{Wording, counted};
 use crate::files::{
-    Certainty, ChangeKind, ClockStep, Damage, DamageKind, FilesNote, UncertainRange,
+    Certainty, ChangeKind, ClockStep, Damage, DamageKind, FilesNote, OpeningStage, UncertainRange,
     UncommittedRange,
 };
+use crate::size::format_size;
+use crate::startup::{StartCheck, StartObstacle};
 
 impl Certainty {
     /// For a badge, or after a moment.
@@ -25,9 +27,22 @@ impl Certainty {
             Self::Exact => "The tree is as clients saw it.",
             Self::TimeOccursTwice => "The leader's clock went back, so only a zxid is unambiguous.",
             Self::NotConfirmed => "The last changes were logged, but perhaps never committed.",
-            Self::Fuzzy => "The snapshot was written during changes, so the tree has later ones.",
+            Self::Fuzzy => {
+                "The tree may have later changes, from the time in which the snapshot was written."
+            }
             Self::WrongDigest => "The tree differs from ZooKeeper's digest, so it may be wrong.",
             Self::Gap => "Transactions are missing, so the tree is unknown.",
+        }
+    }
+}
+
+impl OpeningStage {
+    /// For a progress bar.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::NewestFiles => "Reading the newest files",
+            Self::OlderFiles => "Reading the older files",
+            Self::Timelines => "Computing timelines",
         }
     }
 }
@@ -66,6 +81,18 @@ impl Wording for FilesNote {
                 counted(*logs, "log"),
                 counted(*snapshots, "snapshot"),
             ),
+            Self::SizeOnDisk {
+                log_bytes,
+                snapshot_bytes,
+            } => format!(
+                "Size on disk: {} of logs and {} of snapshots.",
+                format_size(*log_bytes),
+                format_size(*snapshot_bytes)
+            ),
+            Self::PartlyRead => "The files outside this period have not been read.".into(),
+            Self::Repeated { count } => {
+                format!("And {} of this kind.", counted(*count, "more warning"))
+            }
             Self::NoDigestChecked => "No digest could be checked.".into(),
             Self::DigestsMatch { checked } => {
                 format!("The tree matches {}.", counted(*checked, "logged digest"))
@@ -129,5 +156,38 @@ impl Wording for ClockStep {
             "The leader's clock went back from {} to {} at zxid {:#x}.",
             self.from, self.to, self.zxid.0
         )
+    }
+}
+
+impl StartCheck {
+    /// The whole answer for a terminal.
+    pub fn paragraphs(&self) -> Vec<String> {
+        let entries = self.obstacles.iter().flat_map(StartObstacle::entries);
+        let details = entries.map(|(title, text)| format!("{title}: {text}"));
+        [
+            self.headline.to_string(),
+            format!("Folder: {}", self.folder),
+        ]
+        .into_iter()
+        .chain(details)
+        .collect()
+    }
+}
+
+impl StartObstacle {
+    /// The cause and the cures, each with its title.
+    pub fn entries(&self) -> Vec<(String, String)> {
+        let mut entries = vec![(format!("Cause, in {}", self.file), self.cause.to_string())];
+        let mut title = "Cure";
+
+        if let Some(cure) = &self.member_cure {
+            entries.push((
+                "Cure, if the other servers have a leader".to_owned(),
+                cure.to_string(),
+            ));
+            title = "Cure, if this is the only server";
+        }
+        entries.push((title.to_owned(), self.cure.to_string()));
+        entries
     }
 }

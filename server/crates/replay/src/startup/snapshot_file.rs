@@ -7,7 +7,7 @@ use std::hash::BuildHasher as _;
 use std::io::{self, BufRead as _, BufReader, Read};
 use std::os::unix::fs::FileExt as _;
 
-use adler2::Adler32;
+use simd_adler32::Adler32;
 use zooscope_protocol::Zxid;
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartCure};
@@ -224,7 +224,7 @@ impl Input {
 
     fn digest(&mut self) -> Result<LastBlocks, Failure> {
         let _zxid = self.i64()?;
-        let checksum = self.checksum.checksum();
+        let checksum = self.checksum.finish();
         if self.i32()? >= DIGEST_VERSION {
             return self.i64().map(|_| LastBlocks::Readable);
         }
@@ -242,7 +242,7 @@ impl Input {
     }
 
     fn seal(&mut self) -> Result<(), Failure> {
-        let expected = i64::from(self.checksum.checksum());
+        let expected = i64::from(self.checksum.finish());
         if self.i64()? != expected {
             return Err(Failure::Damaged);
         }
@@ -283,7 +283,7 @@ impl Input {
 
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), Failure> {
         self.source.read_exact(bytes)?;
-        self.checksum.write_slice(bytes);
+        self.checksum.write(bytes);
         Ok(())
     }
 
@@ -295,7 +295,7 @@ impl Input {
             }
 
             let length = ready.len().min(remaining as usize);
-            self.checksum.write_slice(&ready[..length]);
+            self.checksum.write(&ready[..length]);
             self.source.consume(length);
             remaining -= length as u64;
         }

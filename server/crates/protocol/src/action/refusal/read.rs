@@ -39,6 +39,7 @@ reasons!(
         RecordingUnreadable => Internal,
         TreeNotRecorded => BadRequest,
         NotDataDirectory => NotFound,
+        FilesNotReadYet => NotLive,
         ZxidOutsideFiles { zxid: Zxid } => BeforeHistory,
         MomentInGap => BeforeHistory,
         ServersNotRecorded => BeforeHistory,

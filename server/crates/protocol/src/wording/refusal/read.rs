@@ -64,6 +64,9 @@ impl Wording for ReadRefusal {
             Self::TreeNotRecorded => {
                 "the earlier znodes of a running cluster are not recorded; open its data directory with `zooscope open`"
             }
+            Self::FilesNotReadYet => {
+                "this part of the files is still being read; try again in a moment"
+            }
             Self::NotDataDirectory => {
                 "this is a running cluster; open its data directory with `zooscope open`"
             }

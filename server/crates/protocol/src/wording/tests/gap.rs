@@ -9,6 +9,7 @@ fn gap_causes() {
         GapCause::ConsoleNotRunning,
         GapCause::Disconnected,
         GapCause::FilesNotExact,
+        GapCause::NotComputedYet,
         GapCause::DiskTooSlow { revisions: 12 },
         GapCause::WriteFailed {
             error: Verbatim::new("disk I/O error"),

@@ -164,6 +164,7 @@ fn read_refusals() {
         RecordingUnreadable,
         TreeNotRecorded,
         NotDataDirectory,
+        FilesNotReadYet,
         ZxidOutsideFiles {
             zxid: crate::Zxid(0x15e),
         },

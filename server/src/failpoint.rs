@@ -1,4 +1,4 @@
-//! Failpoints let tests stop the console at a certain point of an action. Release builds have none.
+//! Failpoints let tests stop the console at a certain point. Release builds have none.
 //!
 //! With `ZOOSCOPE_FAILPOINTS=DIR`, the console stops at the failpoint that the file `DIR/arm` names, creates the file `DIR/reached`,
 //! and continues when `arm` is deleted. `committed 3` stops when the failpoint is reached for the third time, and `committed panic`
@@ -6,10 +6,10 @@
 
 #[cfg(not(debug_assertions))]
 #[expect(clippy::unused_async, reason = "the debug version waits")]
-pub(super) async fn reach(_name: &'static str) {}
+pub(crate) async fn reach(_name: &'static str) {}
 
 #[cfg(debug_assertions)]
-pub(super) async fn reach(name: &'static str) {
+pub(crate) async fn reach(name: &'static str) {
     if let Some(arm) = armed::stop_at(name) {
         armed::wait(&arm).await;
     }

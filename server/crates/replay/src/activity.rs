@@ -1,0 +1,242 @@
+//! Sums up all changes for an overview: when they happened, what was deleted, what grew, and who wrote most.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+use foldhash::fast::RandomState;
+use zooscope_protocol::files::{Deletion, FilesActivity, Growth, Total};
+use zooscope_protocol::{SessionId, ZnodePath};
+
+use crate::query::{DeletionFinder, prefix};
+use crate::znode::ancestors;
+use crate::{
+    Change, ChangeFilter, DataDirectory, DeleteCause, Effect, Position, StepKind, SubtreeDeletion,
+    Sum,
+};
+
+const BARS: u64 = 96;
+const MAX_ROWS: usize = 50;
+/// Sessions are dropped from the list of writers when it is longer, after this many steps.
+const WRITER_BATCH: usize = 10_000;
+/// Deeper changes count for their ancestor at this depth.
+const GROWTH_DEPTH: usize = 2;
+
+#[derive(Default)]
+struct DirectoryGrowth {
+    znodes: i64,
+    bytes: i64,
+    /// The bars in which the number of znodes has changed, the newest first.
+    znodes_by_bar: Vec<(usize, i64)>,
+}
+
+impl DataDirectory {
+    /// Reads all changes up to `until` once, and counts those that are `visible`. Sessions have no names yet.
+    pub fn activity(
+        &self,
+        until: Position,
+        mut visible: impl FnMut(&ZnodePath) -> bool,
+    ) -> FilesActivity {
+        let from = self.summary.first.time;
+        let period_ms = from.millis_until(self.step(until).time);
+        let bar_ms = period_ms / BARS + 1;
+
+        let mut bars = vec![0; (period_ms / bar_ms) as usize + 1];
+        let mut directories = HashMap::<String, DirectoryGrowth, RandomState>::default();
+        let mut writers = HashMap::<SessionId, Sum, RandomState>::default();
+        let mut finder = DeletionFinder::default();
+        let mut omitted = 0;
+        let mut pruned_at = until;
+
+        let filter = ChangeFilter {
+            until: Some(until),
+            ..ChangeFilter::default()
+        };
+        for change in self.changes(&filter).filter(|change| visible(&change.path)) {
+            let bar = ((from.millis_until(change.time) / bar_ms) as usize).min(bars.len() - 1);
+            bars[bar] += 1;
+            writers.entry(change.session).or_default().add(&change);
+            if writers.len() > WRITER_BATCH && change.position.0 + WRITER_BATCH < pruned_at.0 {
+                self.drop_small_writers(&mut writers, change.position, pruned_at);
+                pruned_at = change.position;
+            }
+
+            let directory = directory_of(change.path.as_str());
+            match directories.get_mut(directory) {
+                Some(growth) => growth.add(&change, bar),
+                None => directories
+                    .entry(directory.to_owned())
+                    .or_default()
+                    .add(&change, bar),
+            }
+            // Short-lived directories must not fill the memory.
+            if change.kind == Effect::Created
+                && directories
+                    .get(change.path.as_str())
+                    .is_some_and(DirectoryGrowth::is_zero)
+            {
+                directories.remove(change.path.as_str());
+            }
+
+            if finder.visit(&change)
+                && change.had_children
+                && change.kind == Effect::Deleted(DeleteCause::Client)
+            {
+                finder.follow(&change);
+            }
+            if finder.complete.len() >= 4 * MAX_ROWS {
+                omitted += keep_largest(&mut finder.complete);
+            }
+        }
+
+        let mut deletions = finder.finish();
+        omitted += keep_largest(&mut deletions);
+
+        FilesActivity {
+            from,
+            bar_ms,
+            deletion_count: (deletions.len() + omitted) as u64,
+            deletions: deletions
+                .into_iter()
+                .map(|deletion| self.describe(deletion))
+                .collect(),
+            growth: largest_growth(directories, bars.len()),
+            writers: busiest(&writers),
+            bars,
+        }
+    }
+
+    /// Drops the sessions that began in a range, so that their sums are complete, unless they are among the busiest.
+    fn drop_small_writers(
+        &self,
+        writers: &mut HashMap<SessionId, Sum, RandomState>,
+        from: Position,
+        until: Position,
+    ) {
+        let starts = self
+            .steps(from, until)
+            .filter(|step| matches!(step.kind, StepKind::SessionCreated { .. }));
+        let mut complete: Vec<_> = starts
+            .filter_map(|step| writers.remove_entry(&step.session))
+            .collect();
+
+        complete.sort_by_key(|(session, sum)| (Reverse(sum.changes()), *session));
+        writers.extend(complete.into_iter().take(MAX_ROWS));
+    }
+
+    /// The form that the API sends, without the client's name.
+    pub fn describe(&self, deletion: SubtreeDeletion) -> Deletion {
+        Deletion {
+            path: deletion.path,
+            session: deletion.session,
+            client: None,
+            before: self.step(deletion.before).moment(),
+            certainty: self.certainty(deletion.before),
+            first_time: self.step(Position(deletion.before.0 + 1)).time,
+            last: self.step(deletion.last).moment(),
+            znodes: deletion.znodes,
+        }
+    }
+}
+
+impl DirectoryGrowth {
+    fn add(&mut self, change: &Change, bar: usize) {
+        self.bytes += change.bytes_grown();
+
+        let znodes = match change.kind {
+            Effect::Created => 1,
+            Effect::Deleted(_) => -1,
+            Effect::DataSet | Effect::AclSet => return,
+        };
+        self.znodes += znodes;
+        match self.znodes_by_bar.last_mut() {
+            Some((last, sum)) if *last == bar => *sum += znodes,
+            _ => self.znodes_by_bar.push((bar, znodes)),
+        }
+    }
+
+    fn is_zero(&self) -> bool {
+        self.znodes == 0 && self.bytes == 0
+    }
+
+    /// About the growth of a snapshot, in which a znode has 76 bytes besides its path and data.
+    fn weight(&self) -> i64 {
+        self.bytes + 100 * self.znodes
+    }
+
+    fn trend(&self, bars: usize) -> Vec<i64> {
+        let until = |end| {
+            self.znodes_by_bar
+                .iter()
+                .filter(|(bar, _)| *bar < end)
+                .map(|(_, znodes)| znodes)
+                .sum()
+        };
+        (0..=bars).map(until).collect()
+    }
+}
+
+impl From<Sum> for Total {
+    fn from(sum: Sum) -> Self {
+        Self {
+            writes: sum.changes(),
+            path: sum.path,
+            session: sum.session,
+            client: None,
+            error: None,
+            created: sum.creates,
+            deleted: sum.deletes,
+            bytes: sum.bytes_written,
+        }
+    }
+}
+
+/// The parent, so that the items of a queue near the root make one row.
+fn directory_of(path: &str) -> &str {
+    let parent = ancestors(path).next().filter(|parent| *parent != "/");
+    prefix(parent.unwrap_or(path), GROWTH_DEPTH)
+}
+
+/// Returns the number of dropped subtrees. An empty directory is none.
+fn keep_largest(deletions: &mut Vec<SubtreeDeletion>) -> usize {
+    deletions.retain(|deletion| deletion.znodes > 1);
+    deletions.sort_by_key(|deletion| Reverse((deletion.znodes, deletion.last)));
+    deletions.drain(deletions.len().min(MAX_ROWS)..).count()
+}
+
+fn largest_growth(
+    directories: HashMap<String, DirectoryGrowth, RandomState>,
+    bars: usize,
+) -> Vec<Growth> {
+    let mut grown: Vec<_> = directories
+        .into_iter()
+        .filter(|(_, growth)| growth.weight() > 0)
+        .collect();
+    grown.sort_by(|a, b| (b.1.weight(), &a.0).cmp(&(a.1.weight(), &b.0)));
+
+    let rows = grown
+        .into_iter()
+        .take(MAX_ROWS)
+        .filter_map(|(path, growth)| {
+            Some(Growth {
+                path: path.parse().ok()?,
+                znodes: growth.znodes,
+                bytes: growth.bytes,
+                trend: growth.trend(bars),
+            })
+        });
+    rows.collect()
+}
+
+fn busiest(writers: &HashMap<SessionId, Sum, RandomState>) -> Vec<Total> {
+    let mut sessions: Vec<_> = writers
+        .iter()
+        .map(|(session, sum)| (Reverse(sum.changes()), *session))
+        .collect();
+    sessions.sort_unstable();
+
+    let row = |(_, session)| Total {
+        session: Some(session),
+        ..writers[&session].clone().into()
+    };
+    sessions.into_iter().take(MAX_ROWS).map(row).collect()
+}

@@ -1,0 +1,274 @@
+//! Finds the few files that one moment needs, from their names and the first record of each log.
+
+use std::ops::ControlFlow;
+
+use zooscope_protocol::files::{Certainty, LogMoment};
+use zooscope_protocol::{Timestamp, Zxid};
+
+use crate::stream::{counter, epoch};
+use crate::{
+    DataDirectory, DirectoryListing, Entry, LoadError, LoadOptions, LogFile, Position,
+    TransactionStream,
+};
+
+/// For how long after a moment the logs are searched for a clock that goes back. For a moment that is given as a time, all are.
+const CLOCK_LOOKAHEAD_MS: u64 = 10_000;
+
+/// A moment in the files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Moment {
+    End,
+    Zxid(Zxid),
+    Time(Timestamp),
+}
+
+/// The times of the logs, without a replay.
+#[derive(Debug)]
+pub struct Outline<'a> {
+    listing: &'a DirectoryListing,
+    /// The first transaction of each log, in the order of zxids.
+    starts: Vec<LogMoment>,
+}
+
+impl<'a> Outline<'a> {
+    /// Reads the start of each log.
+    pub fn of(listing: &'a DirectoryListing) -> Self {
+        let start = |log: &LogFile| moments(&listing.only_log(log), Zxid(0)).next();
+        let mut starts: Vec<_> = listing.logs().iter().filter_map(start).collect();
+        starts.sort_by_key(|start| start.zxid);
+
+        Self { listing, starts }
+    }
+
+    /// The first transaction.
+    pub fn start(&self) -> Option<LogMoment> {
+        self.starts.first().copied()
+    }
+
+    /// The last transaction, with the highest time. It reads the newest log, or all if the clock went back between two.
+    pub fn end(&self) -> Option<LogMoment> {
+        let start = if self.is_clock_steady() {
+            self.starts.last()
+        } else {
+            self.starts.first()
+        };
+        moments(self.listing, start?.zxid).reduce(|earlier, later| LogMoment {
+            time: earlier.time.max(later.time),
+            ..later
+        })
+    }
+
+    /// The part of the files with a moment, and `margin` transactions on both sides of it.
+    pub fn select(&self, moment: Moment, margin: u32, options: LoadOptions) -> LoadOptions {
+        let zxid = match moment {
+            Moment::End => {
+                let snapshot = self.listing.snapshots().last().map(|file| file.zxid);
+                self.end().map(|end| end.zxid).max(snapshot)
+            }
+            Moment::Zxid(zxid) => Some(zxid),
+            Moment::Time(time) => self.zxid_at(time),
+        };
+        let Some(zxid) = zxid.filter(|_| self.is_clock_steady()) else {
+            return options;
+        };
+
+        let until = match moment {
+            Moment::End => options.until,
+            _ => Zxid(self.last_with_time_of(zxid).0.saturating_add(margin.into())),
+        };
+        LoadOptions {
+            since: self.snapshot_before(zxid, margin),
+            until,
+            ..options
+        }
+    }
+
+    /// The zxids from which and up to which a list of a period must read. One more log on each side shows gaps and doubts.
+    pub fn logs_of(&self, first: LogMoment, last: LogMoment) -> (Zxid, Zxid) {
+        let starts = if self.is_clock_steady() {
+            &self.starts[..]
+        } else {
+            &[]
+        };
+        let mut earlier = starts
+            .iter()
+            .filter(|start| start.zxid < first.zxid || start.time < first.time);
+
+        let mut later = starts
+            .iter()
+            .filter(|start| start.zxid > last.zxid || start.time > last.time);
+        let end = later.next().and_then(|next| {
+            later.find(|start| next.time.millis_until(start.time) > CLOCK_LOOKAHEAD_MS)
+        });
+
+        (
+            earlier.nth_back(1).map_or(Zxid(0), |start| start.zxid),
+            end.map_or(Zxid(i64::MAX), |start| start.zxid),
+        )
+    }
+
+    /// The name of the last snapshot that is at least `distance` transactions earlier. 0 if that is the oldest one.
+    fn snapshot_before(&self, mut zxid: Zxid, mut distance: u32) -> Zxid {
+        for file in self.listing.snapshots().iter().skip(1).rev() {
+            if file.zxid > zxid {
+                continue;
+            }
+
+            let earlier = if epoch(file.zxid) == epoch(zxid) {
+                counter(file.zxid)
+            } else {
+                0
+            };
+            distance = distance.saturating_sub(counter(zxid) - earlier);
+            zxid = file.zxid;
+            if distance == 0 {
+                return zxid;
+            }
+        }
+        Zxid(0)
+    }
+
+    fn is_clock_steady(&self) -> bool {
+        self.starts.is_sorted_by_key(|start| start.time)
+    }
+
+    fn zxid_at(&self, time: Timestamp) -> Option<Zxid> {
+        let start = self
+            .starts
+            .iter()
+            .rfind(|start| start.time <= time)
+            .or(self.starts.first())?;
+        let earlier = moments(self.listing, start.zxid).take_while(|moment| moment.time <= time);
+        Some(earlier.last().unwrap_or(*start).zxid)
+    }
+
+    /// A later transaction only if the clock went back.
+    fn last_with_time_of(&self, zxid: Zxid) -> Zxid {
+        let mut later = moments(self.listing, Zxid(zxid.0.saturating_add(1)));
+        let Some(next) = later.next() else {
+            return zxid;
+        };
+
+        let near =
+            later.take_while(|moment| next.time.millis_until(moment.time) < CLOCK_LOOKAHEAD_MS);
+        near.filter(|moment| moment.time < next.time)
+            .last()
+            .map_or(zxid, |moment| moment.zxid)
+    }
+}
+
+impl DataDirectory {
+    /// Like [`Self::load`], for the result of [`Outline::select`]. It goes back to earlier snapshots if they can make the moment more certain.
+    ///
+    /// # Errors
+    /// Those of [`Self::load`].
+    pub fn load_moment(
+        listing: &DirectoryListing,
+        moment: Moment,
+        mut options: LoadOptions,
+        progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
+    ) -> Result<Self, LoadError> {
+        let Moment::Time(time) = moment else {
+            return Self::load_from_best_snapshot(listing, moment, options, progress);
+        };
+
+        // The clock can have passed this time in any log. Reading the times is much faster than a replay.
+        let mut is_ambiguous = false;
+        let directory = std::thread::scope(|scope| {
+            scope.spawn(|| is_ambiguous = occurs_twice(listing, time));
+            Self::load_from_best_snapshot(listing, moment, options.clone(), progress)
+        })?;
+        if !is_ambiguous || !directory.summary.is_partial {
+            return Ok(directory);
+        }
+
+        drop(directory);
+        (options.since, options.until) = (Zxid(0), Zxid(i64::MAX));
+        Self::load(listing, &options, progress)
+    }
+
+    fn load_from_best_snapshot(
+        listing: &DirectoryListing,
+        moment: Moment,
+        mut options: LoadOptions,
+        progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
+    ) -> Result<Self, LoadError> {
+        let mut has_tried_another = false;
+
+        loop {
+            // Only the earlier transactions show whether an epoch has lost its end.
+            while options.since > Zxid(0) && ends_epoch(listing, options.since) {
+                options.since = previous_snapshot(listing, options.since);
+            }
+
+            let result = Self::load(listing, &options, progress);
+            let may_improve = match &result {
+                Ok(directory) => directory.depends_on_start(moment, has_tried_another),
+                Err(error) => matches!(error, LoadError::Empty | LoadError::Damaged(_)),
+            };
+            if !may_improve || options.since == Zxid(0) {
+                return result;
+            }
+
+            options.since = previous_snapshot(listing, options.since);
+            has_tried_another = true;
+        }
+    }
+
+    /// The last step at or before a moment. `None` before the first.
+    pub fn at(&self, moment: Moment) -> Option<Position> {
+        match moment {
+            Moment::End => Some(self.last()),
+            Moment::Zxid(zxid) => self.at_zxid(zxid),
+            Moment::Time(time) => self.at_time(time),
+        }
+    }
+
+    fn depends_on_start(&self, moment: Moment, has_tried_another: bool) -> bool {
+        let position = self.at(moment);
+        let Some((position, snapshot)) =
+            position.zip(position.and_then(|at| self.index.replacement(at)))
+        else {
+            return true;
+        };
+
+        match self.certainty(position) {
+            Certainty::Fuzzy => snapshot == self.first_with_tree,
+            // The server's character set can make all digests differ.
+            Certainty::WrongDigest => !has_tried_another,
+            _ => false,
+        }
+    }
+}
+
+fn previous_snapshot(listing: &DirectoryListing, zxid: Zxid) -> Zxid {
+    let earlier = listing.snapshots().iter().rfind(|file| file.zxid < zxid);
+    earlier.map_or(Zxid(0), |file| file.zxid)
+}
+
+fn ends_epoch(listing: &DirectoryListing, zxid: Zxid) -> bool {
+    let next = moments(listing, Zxid(zxid.0.saturating_add(1))).next();
+    next.is_some_and(|next| epoch(next.zxid) != epoch(zxid))
+}
+
+fn occurs_twice(listing: &DirectoryListing, time: Timestamp) -> bool {
+    let mut times = moments(listing, Zxid(0)).map(|moment| moment.time);
+    let next = times.find(|other| *other > time);
+    next.is_some_and(|next| times.any(|later| later < next))
+}
+
+/// With the times as they were logged.
+fn moments(listing: &DirectoryListing, from: Zxid) -> impl Iterator<Item = LogMoment> + use<> {
+    let mut stream = TransactionStream::open(listing, from);
+
+    std::iter::from_fn(move || {
+        loop {
+            if let Entry::Transaction(transaction) = stream.next_entry()? {
+                return Some(LogMoment {
+                    zxid: transaction.zxid,
+                    time: transaction.time,
+                });
+            }
+        }
+    })
+}

@@ -1,0 +1,137 @@
+//! A temporary file that grows at its end, and is read at any offset.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread::{self, JoinHandle};
+
+/// The files of the tests are small, and must reach the disk too.
+const WRITE_BUFFER_BYTES: usize = if cfg!(debug_assertions) {
+    32 * 1024
+} else {
+    2 * 1024 * 1024
+};
+const PAGE_BYTES: u64 = 16 * 1024;
+const CACHED_PAGES: usize = 64;
+
+/// The file has no name, so nothing is left after a crash. The first error is kept for [`Self::check`].
+#[derive(Debug)]
+pub(crate) struct Spool {
+    file: Arc<File>,
+    /// Writes the end of `written`, and returns its buffer. That is a quarter of the time of a replay.
+    writer: Mutex<Option<JoinHandle<io::Result<Vec<u8>>>>>,
+    written: u64,
+    unwritten: Vec<u8>,
+    failure: OnceLock<io::ErrorKind>,
+}
+
+/// Saves system calls for many small reads that are close to each other.
+#[derive(Debug)]
+pub(crate) struct PageCache<'a> {
+    spool: &'a Spool,
+    /// With the offset of each.
+    pages: Vec<(u64, Vec<u8>)>,
+    uncached: Vec<u8>,
+}
+
+impl Spool {
+    pub(crate) fn create(folder: &Path) -> io::Result<Self> {
+        Ok(Self {
+            file: Arc::new(tempfile::tempfile_in(folder)?),
+            writer: Mutex::default(),
+            written: 0,
+            unwritten: Vec::new(),
+            failure: OnceLock::new(),
+        })
+    }
+
+    /// Returns the offset of the bytes.
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> u64 {
+        let offset = self.len();
+        self.unwritten.extend_from_slice(bytes);
+
+        if self.unwritten.len() >= WRITE_BUFFER_BYTES {
+            self.start_writing();
+        }
+        offset
+    }
+
+    fn start_writing(&mut self) {
+        let mut buffer = self.finish_writing().unwrap_or_default();
+        buffer.clear();
+        std::mem::swap(&mut buffer, &mut self.unwritten);
+
+        let file = self.file.clone();
+        let offset = self.written;
+        self.written += buffer.len() as u64;
+
+        match thread::Builder::new()
+            .spawn(move || file.write_all_at(&buffer, offset).map(|()| buffer))
+        {
+            Ok(writer) => self.writer = Mutex::new(Some(writer)),
+            Err(error) => self.fail(error.kind()),
+        }
+    }
+
+    /// After it, [`Self::check`] also knows the result of the last write.
+    pub(crate) fn finish_writing(&self) -> Option<Vec<u8>> {
+        let mut writer = self.writer.lock().ok()?;
+        let result = writer.take()?.join().ok()?;
+        result.inspect_err(|error| self.fail(error.kind())).ok()
+    }
+
+    pub(crate) fn len(&self) -> u64 {
+        self.written + self.unwritten.len() as u64
+    }
+
+    /// Replaces the contents of `bytes`. There are fewer than `length` at the end, and none after an error.
+    pub(crate) fn read(&self, offset: u64, length: u64, bytes: &mut Vec<u8>) {
+        self.finish_writing();
+        let end = offset.saturating_add(length).min(self.len());
+
+        *bytes = vec![0; end.min(self.written).saturating_sub(offset) as usize];
+        if let Err(error) = self.file.read_exact_at(bytes, offset) {
+            self.fail(error.kind());
+            return bytes.clear();
+        }
+
+        let [start, end] = [offset, end].map(|offset| offset.saturating_sub(self.written) as usize);
+        bytes.extend_from_slice(self.unwritten.get(start..end).unwrap_or_default());
+    }
+
+    pub(crate) fn fail(&self, kind: io::ErrorKind) {
+        self.failure.set(kind).ok();
+    }
+
+    pub(crate) fn check(&self) -> Result<(), io::ErrorKind> {
+        self.failure.get().map_or(Ok(()), |kind| Err(*kind))
+    }
+}
+
+impl<'a> PageCache<'a> {
+    pub(crate) fn new(spool: &'a Spool) -> Self {
+        Self {
+            spool,
+            pages: vec![(u64::MAX, Vec::new()); CACHED_PAGES],
+            uncached: Vec::new(),
+        }
+    }
+
+    pub(crate) fn read(&mut self, offset: u64, length: u64) -> &[u8] {
+        let start = offset % PAGE_BYTES;
+        if length == 0 || start + length > PAGE_BYTES {
+            self.spool.read(offset, length, &mut self.uncached);
+            return &self.uncached;
+        }
+
+        let (cached, page) = &mut self.pages[(offset / PAGE_BYTES) as usize % CACHED_PAGES];
+        if *cached != offset - start {
+            *cached = offset - start;
+            self.spool.read(*cached, PAGE_BYTES, page);
+        }
+        page.get(start as usize..(start + length) as usize)
+            .unwrap_or_default()
+    }
+}

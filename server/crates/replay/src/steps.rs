@@ -1,0 +1,308 @@
+//! The timeline of a replay. The transactions are on the disk, and their certainty is in memory, because later ones can change it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use zooscope_protocol::files::{Certainty, LogMoment, UncertainRange};
+use zooscope_protocol::{SessionId, Timestamp, Zxid};
+
+use crate::table::{Cursor, Position, Table};
+use crate::znode::{CompactSession, CompactTime, CompactZxid};
+
+/// A transaction, a snapshot, or a hole in the logs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    #[serde(with = "CompactZxid")]
+    pub zxid: Zxid,
+    /// The highest time so far.
+    #[serde(with = "CompactTime")]
+    pub time: Timestamp,
+    /// The leader's clock, which can go back.
+    #[serde(with = "CompactTime")]
+    pub logged_time: Timestamp,
+    /// 0 for ZooKeeper itself.
+    #[serde(with = "CompactSession")]
+    pub session: SessionId,
+    pub kind: StepKind,
+    /// Of the tree after this step.
+    #[serde(skip)]
+    pub certainty: Certainty,
+}
+
+/// What happened in a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StepKind {
+    /// A snapshot was loaded, or the server started empty. No changes are listed.
+    TreeReplaced,
+    /// Stands for missing transactions.
+    Hole,
+    Write,
+    /// A write or multi that changed nothing, with ZooKeeper's error code.
+    Failed {
+        code: i32,
+    },
+    SessionCreated {
+        timeout_ms: i32,
+    },
+    SessionClosed,
+    SessionExpired,
+}
+
+/// Zxids and times never go back.
+#[derive(Debug)]
+pub(crate) struct Steps {
+    pub(crate) table: Table,
+    /// Each applies from its step to the next entry.
+    certainties: BTreeMap<usize, Certainty>,
+    /// Those of snapshots and holes, which have none of their own.
+    estimated_times: BTreeMap<usize, Timestamp>,
+    last_time: Option<Timestamp>,
+    /// The last transaction whose time is before that of an earlier step.
+    last_behind: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(crate) struct StepReader<'a> {
+    steps: &'a Steps,
+    cursor: Cursor<'a>,
+}
+
+impl Step {
+    /// Stands for one that cannot be read from the index.
+    const LOST: Self = Self {
+        zxid: Zxid(0),
+        time: Timestamp(0),
+        logged_time: Timestamp(0),
+        session: SessionId(0),
+        kind: StepKind::Hole,
+        certainty: Certainty::Gap,
+    };
+
+    pub fn moment(&self) -> LogMoment {
+        LogMoment {
+            zxid: self.zxid,
+            time: self.time,
+        }
+    }
+
+    fn is_transaction(&self) -> bool {
+        !matches!(self.kind, StepKind::TreeReplaced | StepKind::Hole)
+    }
+}
+
+/// Whether the tree is the result of all transactions so far.
+pub(crate) fn is_reliable(certainty: Certainty) -> bool {
+    matches!(
+        certainty,
+        Certainty::Exact | Certainty::TimeOccursTwice | Certainty::NotConfirmed
+    )
+}
+
+impl StepReader<'_> {
+    pub(crate) fn get(&mut self, index: usize) -> Step {
+        let Some((_, mut step)) = self.cursor.get::<Step>(index) else {
+            return Step::LOST;
+        };
+
+        step.certainty = self.steps.certainty(index);
+        if !step.is_transaction()
+            && let Some(time) = self.steps.estimated_times.get(&index)
+        {
+            step.time = *time;
+            step.logged_time = *time;
+        }
+        step
+    }
+}
+
+impl Steps {
+    pub(crate) fn create(folder: &Path) -> io::Result<Self> {
+        Ok(Self {
+            table: Table::create(folder)?,
+            certainties: BTreeMap::new(),
+            estimated_times: BTreeMap::new(),
+            last_time: None,
+            last_behind: None,
+        })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    pub(crate) fn last_time(&self) -> Option<Timestamp> {
+        self.last_time
+    }
+
+    pub(crate) fn reader(&self) -> StepReader<'_> {
+        StepReader {
+            steps: self,
+            cursor: self.table.cursor(),
+        }
+    }
+
+    pub(crate) fn get(&self, index: usize) -> Step {
+        self.reader().get(index)
+    }
+
+    pub(crate) fn certainty(&self, index: usize) -> Certainty {
+        let run = self.certainties.range(..=index).next_back();
+        run.map_or(Certainty::Gap, |(_, certainty)| *certainty)
+    }
+
+    /// The number of steps at the start that are earlier.
+    pub(crate) fn partition_point(&self, is_earlier: impl Fn(&Step) -> bool) -> usize {
+        let mut reader = self.reader();
+        let mut range = 0..self.len();
+
+        while !range.is_empty() {
+            let middle = range.start.midpoint(range.end);
+            if is_earlier(&reader.get(middle)) {
+                range.start = middle + 1;
+            } else {
+                range.end = middle;
+            }
+        }
+        range.start
+    }
+
+    pub(crate) fn push(&mut self, step: Step) {
+        let index = self.len();
+        if self
+            .certainties
+            .last_key_value()
+            .is_none_or(|(_, last)| *last != step.certainty)
+        {
+            self.certainties.insert(index, step.certainty);
+        }
+
+        if !step.is_transaction() {
+            self.estimated_times.insert(index, step.time);
+        } else if step.logged_time < step.time {
+            self.last_behind = Some(index);
+        }
+
+        self.last_time = Some(step.time);
+        self.table.push(Position(index), &step);
+    }
+
+    /// Raises the time of the last step, which must be a snapshot.
+    pub(crate) fn postpone_last(&mut self, to: Timestamp) {
+        if let Some(time) = self.estimated_times.values_mut().next_back() {
+            *time = to.max(*time);
+            self.last_time = Some(*time);
+        }
+    }
+
+    /// Changes those certainties in a range that `replaces` accepts.
+    pub(crate) fn mark(
+        &mut self,
+        steps: Range<usize>,
+        new: Certainty,
+        replaces: impl Fn(Certainty) -> bool,
+    ) {
+        if steps.is_empty() || steps.end > self.len() {
+            return;
+        }
+
+        for edge in [steps.start, steps.end] {
+            if edge < self.len() {
+                self.certainties.insert(edge, self.certainty(edge));
+            }
+        }
+
+        // Equal neighbours are merged.
+        let mut previous = steps
+            .start
+            .checked_sub(1)
+            .map(|index| self.certainty(index));
+        let repeats = self
+            .certainties
+            .extract_if(steps.start..=steps.end, |index, certainty| {
+                if *index < steps.end && replaces(*certainty) {
+                    *certainty = new;
+                }
+                previous.replace(*certainty) == Some(*certainty)
+            });
+        repeats.for_each(drop);
+    }
+
+    /// Starts each hole just after the step before it, and keeps an empty first snapshot out of 1970.
+    pub(crate) fn settle_times(&mut self) {
+        let followed = self.estimated_times.range(..self.len().saturating_sub(1));
+        let indices: Vec<_> = followed.map(|(index, _)| *index).rev().collect();
+
+        for index in indices {
+            let step = self.get(index);
+            let next = self.get(index + 1).time;
+
+            if step.time == Timestamp(0) {
+                self.estimated_times.insert(index, next);
+            } else if step.kind == StepKind::Hole {
+                self.estimated_times
+                    .insert(index, Timestamp(step.time.0.saturating_add(1)).min(next));
+            }
+        }
+    }
+
+    /// Marks the steps after the clock went back, and the earlier ones whose times it passed again.
+    pub(crate) fn mark_repeated_times(&mut self) {
+        let Some(last_behind) = self.last_behind else {
+            return;
+        };
+
+        let mut repeated: Vec<Range<usize>> = Vec::new();
+        let mut lowest_later = Timestamp(i64::MAX);
+        let mut next_time = Timestamp(i64::MIN);
+        let mut reader = self.reader();
+
+        for index in (0..=last_behind).rev() {
+            let step = reader.get(index);
+            let is_behind = step.logged_time < step.time;
+            if is_behind || lowest_later < next_time {
+                let adjacent = repeated.pop_if(|later| later.start == index + 1);
+                repeated.push(index..adjacent.map_or(index + 1, |later| later.end));
+            }
+
+            if is_behind {
+                lowest_later = lowest_later.min(step.logged_time);
+            }
+            next_time = step.time;
+        }
+
+        for steps in repeated {
+            self.mark(steps, Certainty::TimeOccursTwice, |old| {
+                old == Certainty::Exact
+            });
+        }
+    }
+
+    pub(crate) fn uncertain_ranges(&self) -> Vec<UncertainRange> {
+        let ends = self.certainties.keys().copied().skip(1).chain([self.len()]);
+
+        let ranges = self
+            .certainties
+            .iter()
+            .zip(ends)
+            .filter_map(|((&start, &certainty), end)| {
+                let (from, until) = match certainty {
+                    Certainty::Exact => return None,
+                    Certainty::Gap => (start.saturating_sub(1), end.min(self.len() - 1)),
+                    _ => (start, end - 1),
+                };
+                Some(UncertainRange {
+                    certainty,
+                    from: self.get(from).moment(),
+                    until: self.get(until).moment(),
+                })
+            });
+        ranges.collect()
+    }
+}

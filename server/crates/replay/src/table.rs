@@ -1,0 +1,186 @@
+//! Rows on the disk in the order of their positions. Memory has only the start of each block.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::spool::Spool;
+
+const BLOCK_BYTES: u64 = 8 * 1024;
+/// The length of the row, and the distance of its position from that of the block.
+const HEADER_BYTES: usize = 6;
+
+/// The state after one step of a history. Positions are consecutive numbers from 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
+pub struct Position(pub usize);
+
+#[derive(Debug)]
+pub(crate) struct Table {
+    pub(crate) spool: Spool,
+    blocks: Vec<Block>,
+    rows: usize,
+    encoded: Vec<u8>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Block {
+    offset: u64,
+    first_row: usize,
+    first_position: Position,
+}
+
+/// Keeps the last block that it has read.
+#[derive(Debug)]
+pub(crate) struct Cursor<'a> {
+    table: &'a Table,
+    bytes: Vec<u8>,
+    first_row: usize,
+    rows: Vec<(Position, Range<usize>)>,
+}
+
+impl Table {
+    pub(crate) fn create(folder: &Path) -> io::Result<Self> {
+        Ok(Self {
+            spool: Spool::create(folder)?,
+            blocks: Vec::new(),
+            rows: 0,
+            encoded: Vec::new(),
+        })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.rows
+    }
+
+    /// Returns the number of the row's block.
+    pub(crate) fn push(&mut self, position: Position, row: &impl Serialize) -> usize {
+        let offset = self.spool.len();
+        let open = self
+            .blocks
+            .last()
+            .filter(|block| offset - block.offset < BLOCK_BYTES);
+        let distance =
+            open.and_then(|block| u16::try_from(position.0 - block.first_position.0).ok());
+        if distance.is_none() {
+            self.blocks.push(Block {
+                offset,
+                first_row: self.rows,
+                first_position: position,
+            });
+        }
+
+        self.encoded.resize(HEADER_BYTES, 0);
+        if postcard::to_io(row, &mut self.encoded).is_err() {
+            self.spool.fail(io::ErrorKind::InvalidData);
+        }
+        let length = (self.encoded.len() - HEADER_BYTES) as u32;
+        self.encoded[..4].copy_from_slice(&length.to_le_bytes());
+        self.encoded[4..HEADER_BYTES].copy_from_slice(&distance.unwrap_or(0).to_le_bytes());
+
+        self.spool.append(&self.encoded);
+        self.rows += 1;
+        self.blocks.len() - 1
+    }
+
+    /// The number of blocks that have rows up to a position.
+    pub(crate) fn blocks_until(&self, position: Position) -> usize {
+        self.blocks
+            .partition_point(|block| block.first_position <= position)
+    }
+
+    pub(crate) fn rows_of_block(&self, block: usize) -> Range<usize> {
+        let start = |block: usize| {
+            self.blocks
+                .get(block)
+                .map_or(self.rows, |block| block.first_row)
+        };
+        start(block)..start(block + 1)
+    }
+
+    pub(crate) fn cursor(&self) -> Cursor<'_> {
+        Cursor {
+            table: self,
+            bytes: Vec::new(),
+            first_row: 0,
+            rows: Vec::new(),
+        }
+    }
+}
+
+impl Cursor<'_> {
+    /// `None` after the last row, and after an error. `T` may have only the first fields of the row.
+    pub(crate) fn get<'a, T: Deserialize<'a>>(&'a mut self, row: usize) -> Option<(Position, T)> {
+        let (position, range) = self.locate(row)?;
+
+        let decoded = self
+            .bytes
+            .get(range)
+            .and_then(|bytes| postcard::from_bytes(bytes).ok());
+        if decoded.is_none() {
+            self.table.spool.fail(io::ErrorKind::InvalidData);
+        }
+        Some((position, decoded?))
+    }
+
+    pub(crate) fn position(&mut self, row: usize) -> Option<Position> {
+        Some(self.locate(row)?.0)
+    }
+
+    /// The number of rows up to and including a position.
+    pub(crate) fn rows_until(&mut self, position: Position) -> usize {
+        let Some(block) = self.table.blocks_until(position).checked_sub(1) else {
+            return 0;
+        };
+
+        self.locate(self.table.blocks[block].first_row);
+        self.first_row + self.rows.partition_point(|(other, _)| *other <= position)
+    }
+
+    /// The rows from one position to another. Both are included.
+    pub(crate) fn rows_between(&mut self, from: Position, until: Position) -> Range<usize> {
+        let start = from
+            .0
+            .checked_sub(1)
+            .map_or(0, |before| self.rows_until(Position(before)));
+        start..self.rows_until(until)
+    }
+
+    fn locate(&mut self, row: usize) -> Option<(Position, Range<usize>)> {
+        if row.wrapping_sub(self.first_row) >= self.rows.len() && row < self.table.rows {
+            self.read_block(
+                self.table
+                    .blocks
+                    .partition_point(|block| block.first_row <= row)
+                    - 1,
+            );
+        }
+        self.rows.get(row - self.first_row).cloned()
+    }
+
+    fn read_block(&mut self, number: usize) {
+        let Table { spool, blocks, .. } = self.table;
+        let block = blocks[number];
+        let end = blocks
+            .get(number + 1)
+            .map_or(spool.len(), |next| next.offset);
+        spool.read(block.offset, end - block.offset, &mut self.bytes);
+
+        self.first_row = block.first_row;
+        self.rows.clear();
+
+        let mut offset = 0;
+        while let Some(&[ref length @ .., low, high]) = self
+            .bytes
+            .get(offset..)
+            .and_then(<[u8]>::first_chunk::<HEADER_BYTES>)
+        {
+            let position =
+                Position(block.first_position.0 + usize::from(u16::from_le_bytes([low, high])));
+            let start = offset + HEADER_BYTES;
+            offset = start + u32::from_le_bytes(*length) as usize;
+            self.rows.push((position, start..offset));
+        }
+    }
+}
