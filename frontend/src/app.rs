@@ -7,6 +7,7 @@ mod global_search;
 mod invitations;
 mod navigation;
 mod nearby_changes;
+mod opening;
 mod outage;
 mod shortcuts;
 mod time_bar;
@@ -15,6 +16,7 @@ mod user_menu;
 
 use leptos::prelude::*;
 use zooscope_protocol::Capabilities;
+use zooscope_protocol::files::OpeningStage;
 use zooscope_protocol::request::ClusterSettingsRequest;
 
 use crate::api::ClusterSummary;
@@ -129,6 +131,7 @@ fn App() -> impl IntoView {
             <div class="banners">
                 {when(shows_outage, OutageBanner)}
                 <RollbackBanner/>
+                {opening::opening_banner()}
                 <CertaintyBanner/>
                 <FirstLookBanner/>
                 <FreezeBanner freeze_dialog_state/>
@@ -141,6 +144,7 @@ fn App() -> impl IntoView {
         {dynamic(freeze_view)}
         {open_review()}
         {when(move || shortcuts_open.get(), move || shortcuts::shortcuts_dialog(shortcuts_open))}
+        {opening::moment_progress()}
         <ToastList/>
         {hatch_pattern()}
     }
@@ -232,8 +236,13 @@ fn main_content(
         page.is_available(capabilities)
     };
 
+    let cluster = expect_context::<ClusterState>();
+    let awaits_files =
+        Memo::new(move |_| cluster.opening_stage() == Some(OpeningStage::NewestFiles));
+
     dynamic(move || match (unknown_cluster.get(), page.get()) {
         (Some(message), _) => cluster_not_found(message),
+        (None, Some(_)) if awaits_files.get() => opening::first_tree_progress(),
         (None, Some((_, page))) if !is_available(&page) => empty_state(
             Icon::SERVERS,
             "Not available for files",

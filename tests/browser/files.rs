@@ -1,8 +1,8 @@
 //! The console on the files of a data directory.
 
 use harness::browser::Browser;
-use harness::console::FILES_CLUSTER;
-use harness::{Console, data_directory};
+use harness::console::{FILES_CLUSTER, binary};
+use harness::{Console, data_directory, long_data_directory};
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 
@@ -111,4 +111,66 @@ async fn follow_deletion(browser: &Browser, pages: &str) {
     browser
         .wait_for_texts(CHANGES, &["deleted", "limits"])
         .await;
+}
+
+#[tokio::test]
+async fn old_deletion_appears_and_is_downloaded() {
+    const OPENING: &str = "[data-testid=opening]";
+    const DELETIONS: &str = "[data-testid=deletions]";
+    const DOWNLOAD: &str = "window.download ??= fetch(document.querySelector('[data-testid=deletions] [download]').href)
+            .then((response) => new Response(response.body.pipeThrough(new DecompressionStream('gzip'))).text())
+            .then((text) => { window.downloaded = text; });
+        return window.downloaded?.includes('gold') ?? false";
+
+    let server = long_data_directory().await;
+    let data = server.directory().join("data");
+    std::fs::write(
+        data.join("version-2/log.ffff"),
+        "no header of a transaction log",
+    )
+    .unwrap();
+
+    let console = Console::begin_opening(&binary(), &[&data], "", Some("files-shown")).await;
+    let browser = Browser::start().await;
+    console.wait_for_failpoint().await;
+
+    open(
+        &browser,
+        &console.url(&format!("/c/{FILES_CLUSTER}/overview")),
+    )
+    .await;
+    browser
+        .wait_for_texts(OPENING, &["still missing", "Reading the older files"])
+        .await;
+    browser
+        .wait_for_texts(
+            "[data-testid=start-verdict]",
+            &["cannot start", "log.ffff", "Cure"],
+        )
+        .await;
+    browser
+        .wait_for_text(DELETIONS, "None in the logs that were read")
+        .await;
+    check_appearance(&browser, "files-opening").await;
+
+    console.disarm_failpoint();
+    browser
+        .wait_for_texts(DELETIONS, &["tenants", "Export as it was"])
+        .await;
+    browser
+        .wait_for_script(
+            &format!("return document.querySelector('{OPENING}')"),
+            Value::Null,
+        )
+        .await;
+    assert!(!browser.text("main").await.contains("No problems found"));
+    browser.wait_for_script(DOWNLOAD, json!(true)).await;
+
+    browser.fill("finder", "acme").await;
+    browser.wait_for_text("#found-0", "Deleted").await;
+    browser.click_selector("#found-0").await;
+    browser
+        .wait_for_text(&format!("[data-testid=search-page] {DELETIONS}"), "acme")
+        .await;
+    browser.close().await;
 }

@@ -72,6 +72,7 @@ impl SearchResult {
 
     fn kind(&self) -> &'static str {
         match &self.command {
+            Command::Open(Page::Search) if self.is_path => "Deleted",
             Command::Open(page) if page.name() == self.label => "Page",
             Command::Open(page) => page.name(),
             _ => "Command",
@@ -153,6 +154,13 @@ impl Finder {
         self.close();
 
         match result.command {
+            Command::Open(Page::Search) if result.is_path => {
+                self.router.navigate(
+                    route
+                        .link(Page::Search)
+                        .with("q", &format!("path:{}", result.label)),
+                );
+            }
             Command::Open(Page::Search) if result.label == ALL_RESULTS => {
                 self.router
                     .navigate(route.link(Page::Search).with("q", query.trim()));
@@ -300,6 +308,13 @@ fn follow_results(
 
         let found = znodes.found.read();
         results.extend(found.items.iter().map(SearchResult::of_znode));
+        znodes.deleted.value(|deleted| {
+            results.extend(
+                deleted
+                    .iter()
+                    .map(|deletion| SearchResult::of_path(|_| Page::Search, &deletion.path)),
+            );
+        });
         if !found.items.is_empty() {
             results.push(SearchResult::of_page(Page::Search, ALL_RESULTS.to_owned()));
         }

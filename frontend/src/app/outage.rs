@@ -107,6 +107,7 @@ pub(crate) fn RollbackBanner() -> impl IntoView {
 
 #[component]
 pub(crate) fn CertaintyBanner() -> impl IntoView {
+    let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
 
     dynamic(move || {
@@ -114,7 +115,10 @@ pub(crate) fn CertaintyBanner() -> impl IntoView {
             return None;
         };
 
-        (certainty != Certainty::Exact).then(|| {
+        // Nearly all files end like this. The top bar and the Overview say so.
+        let is_usual_end = certainty == Certainty::NotConfirmed && !router.is_rewound();
+
+        (certainty != Certainty::Exact && !is_usual_end).then(|| {
             view! {
                 <section class="page-banner" aria-label="Certainty" data-testid="certainty">
                     {icon(Icon::WARN)}

@@ -11,7 +11,7 @@ use crate::components::{
 };
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, Rewind, Stream, Theme, capabilities, shows_files};
+use crate::state::{ClusterState, Rewind, Stream, Theme, capabilities};
 use crate::text;
 
 /// Smaller differences between the clocks are not shown.
@@ -34,7 +34,7 @@ pub(crate) fn TopBar(
         }
 
         // The files of a data directory need no such note.
-        (!capabilities().actions && !shows_files()).then_some(notice::KEEPER_ACTIONS)
+        (capabilities().servers && !capabilities().actions).then_some(notice::KEEPER_ACTIONS)
     });
 
     let read_only_chip = |reason: &'static str| view! { <span class="chip live-only" title=reason>"read-only"</span> };

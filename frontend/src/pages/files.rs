@@ -1,12 +1,20 @@
 //! The sections that only the files of a data directory have: their summary, and the changes in their logs.
 
+pub(super) mod activity;
+pub(super) mod deletions;
+pub(super) mod start;
+
 use leptos::prelude::*;
 use zooscope_protocol::files::{ChangeKind, LoggedChange};
-use zooscope_protocol::request::{FilesSentences, FilesSentencesRequest, LoggedChangesRequest};
+use zooscope_protocol::request::{
+    ExportRequest, FilesSentences, FilesSentencesRequest, LoggedChangesRequest,
+};
 use zooscope_protocol::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
+use crate::api;
 use crate::components::{
-    button, data_diff, date_and_time, dynamic, footnote, path_text, section, skeleton, when,
+    button, data_diff, date_and_time, dynamic, footnote, path_text, section, show_more, skeleton,
+    when,
 };
 use crate::format::{format_size, truncated_text};
 use crate::router::{MOMENT, Page, Router};
@@ -15,7 +23,7 @@ use crate::state::{Load, use_request};
 const PAGE_SIZE: u32 = 50;
 
 /// The period, the result of the digest check, gaps and damage.
-pub(super) fn files_summary() -> AnyView {
+fn files_summary() -> AnyView {
     let summary = use_request(|| Some(FilesSentencesRequest {}));
 
     let sentences = move || {
@@ -30,9 +38,22 @@ pub(super) fn files_summary() -> AnyView {
         })
     };
 
-    let content =
-        view! { <div class="files-summary" data-testid="files-summary">{dynamic(sentences)}</div> };
-    section("Files", (), content)
+    let content = view! { <div class="files-summary">{dynamic(sentences)}</div> };
+    panel("Files", "files-summary", String::new(), content.into_any())
+}
+
+/// Downloads a subtree with its ACLs, as it was after a transaction.
+fn export_link(label: &'static str, path: ZnodePath, zxid: Zxid) -> AnyView {
+    let request = ExportRequest {
+        path,
+        acl: Some(true),
+        at: None,
+        zxid: Some(zxid),
+    };
+    let url = api::link(&expect_context::<Router>().cluster(), &request);
+
+    view! { <a class="button small" href=url download="" data-testid="export-past">{label}</a> }
+        .into_any()
 }
 
 #[derive(Clone, Copy)]
@@ -47,7 +68,14 @@ pub(super) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
 
     // A row names the party that the page is not about.
     let other_party: fn(Router, &LoggedChange) -> AnyView = match subject {
-        ChangesOf::Znode(_) => session_link,
+        ChangesOf::Znode(_) => |router, change| {
+            session_link(
+                router,
+                change.session,
+                change.client.as_deref(),
+                change.time,
+            )
+        },
         ChangesOf::Session(_) => znode_link,
     };
     let (path, session) = match subject {
@@ -119,19 +147,66 @@ fn znode_link(router: Router, change: &LoggedChange) -> AnyView {
 }
 
 /// Empty if no session made the change.
-fn session_link(router: Router, change: &LoggedChange) -> AnyView {
-    if change.session == SessionId(0) {
+fn session_link(
+    router: Router,
+    session: SessionId,
+    client: Option<&str>,
+    at: Timestamp,
+) -> AnyView {
+    if session == SessionId(0) {
         return ().into_any();
     }
 
-    let session = change.session.to_string();
-    let label = match &change.client {
+    let label = match client {
         Some(client) => format!("{client} ({session})"),
-        None => session.clone(),
+        None => session.to_string(),
     };
 
-    let page = Page::Session(session);
-    moment_link(router, page, change.time, "link mono", label.into_any())
+    let page = Page::Session(session.to_string());
+    moment_link(router, page, at, "link mono", label.into_any())
+}
+
+/// Each heading has a class and a title. Rows beyond the first few appear on request.
+fn short_table<T: Send + 'static>(
+    label: &'static str,
+    headings: &'static [(&'static str, &'static str)],
+    items: Vec<T>,
+    row: impl Fn(&T) -> AnyView + Send + 'static,
+) -> AnyView {
+    const FIRST_ROWS: usize = 5;
+
+    let shows_all = RwSignal::new(false);
+    let rest = items.len().saturating_sub(FIRST_ROWS);
+    let rows = dynamic(move || {
+        let count = if shows_all.get() {
+            usize::MAX
+        } else {
+            FIRST_ROWS
+        };
+        items.iter().take(count).map(&row).collect_view()
+    });
+    let headings = headings
+        .iter()
+        .map(|(class, title)| view! { <th scope="col" class=*class>{*title}</th> });
+
+    view! {
+        <table class="summary o-files" aria-label=label>
+            <thead><tr>{headings.collect_view()}</tr></thead>
+            <tbody>{rows}</tbody>
+        </table>
+        {when(move || rest > 0 && !shows_all.get(), move || view! { <p>{show_more(rest, shows_all, true)}</p> })}
+    }
+    .into_any()
+}
+
+fn panel(title: &'static str, testid: &'static str, note: String, content: AnyView) -> AnyView {
+    view! {
+        <section class="panel files-panel" aria-label=title data-testid=testid>
+            <header class="panel-head"><h2>{title}</h2> <span class="quiet">{note}</span></header>
+            {content}
+        </section>
+    }
+    .into_any()
 }
 
 fn change_row(router: Router, change: &LoggedChange, other_party: AnyView) -> AnyView {

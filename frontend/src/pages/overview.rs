@@ -13,7 +13,8 @@ use crate::pages::charts::depth_strip;
 use crate::pages::contention::{Heading, contention_section};
 use crate::pages::demo_hints::demo_hints;
 use crate::pages::ensemble::health_panel;
-use crate::pages::files::files_summary;
+use crate::pages::files::activity::activity_panels;
+use crate::pages::files::start::start_verdicts;
 use crate::pages::first_steps::first_steps;
 use crate::pages::problem::problem_banner;
 use crate::pages::programs::program_section;
@@ -42,7 +43,6 @@ pub(crate) fn Overview() -> impl IntoView {
         }
 
         view! {
-            {is_files.then(files_summary)}
             {blind_spots()}
             {when(leads_with_programs, program_section)}
             {first_steps(summary)}
@@ -67,7 +67,9 @@ pub(crate) fn Overview() -> impl IntoView {
             </header>
             <div class="body">
                 {demo_hints()}
+                {is_files.then(start_verdicts)}
                 {problem_banner()}
+                {is_files.then(activity_panels)}
                 {dynamic(body)}
                 {events::recent_events("Latest events", ZnodePath::root(), 10)}
             </div>
@@ -77,13 +79,14 @@ pub(crate) fn Overview() -> impl IntoView {
 
 fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
     let problems = expect_context::<OpenProblems>();
-    let has_evidence = expect_context::<ClusterState>().has_evidence.get();
+    let cluster = expect_context::<ClusterState>();
 
     // A deadlock becomes a problem only when it is confirmed.
-    let no_problems =
-        problems.current(|list| list.open == 0 && !list.incomplete) == Some(true) && !has_deadlocks;
+    let no_problems = problems.current(|list| list.open == 0 && !list.incomplete) == Some(true)
+        && !has_deadlocks
+        && !cluster.has_start_problem();
 
-    let verdict = if has_evidence {
+    let verdict = if cluster.has_evidence.get() {
         no_problems.then_some(("pill ok", Icon::CHECK, "No problems found"))
     } else {
         Some(("pill warn", Icon::WARN, "Current problems are unknown"))

@@ -9,6 +9,7 @@ use crate::components::{
     FilterField, Icon, ListHandle, ListState, absence_state, dynamic, error_state, footnote,
     keyed_rows, latest, loading_state_of, option_control, skeleton, text_of, when,
 };
+use crate::pages::files::start::start_verdicts;
 use crate::pages::problem::parts::{
     ProblemMemo, blocked_count, main_action, problem_age, problem_culprit, problem_name,
     problem_subject, state_pill,
@@ -121,10 +122,13 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
     });
 
     let note = Memo::new(move |_| list_note(cluster, list));
+    let has_caveat =
+        Memo::new(move |_| cluster.has_start_problem() || cluster.opening_stage().is_some());
 
-    dynamic(move || match (error.get(), state.get()) {
+    let rows = dynamic(move || match (error.get(), state.get()) {
         (Some(error), _) => error_state("Could not load the problems", error),
         (None, ListState::Loading) => skeleton(8),
+        (None, ListState::Empty) if has_caveat.get() => note.get().map(footnote).into_any(),
         (None, ListState::Empty) => {
             absence_state(Icon::CHECK, "No problems found", text::NO_PROBLEMS_BODY)
         }
@@ -141,8 +145,9 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
             {when(move || cluster.unavailable.get(), || loading_state_of(|| None, 0))}
         }
         .into_any(),
-    })
-    .into_any()
+    });
+
+    view! { {when(move || cluster.has_start_problem(), start_verdicts)} {rows} }.into_any()
 }
 
 /// Says that no problem is open, or that the list may be outdated. Reactive.
@@ -154,8 +159,16 @@ fn list_note(cluster: ClusterState, list: ViewHandle) -> Option<&'static str> {
         });
     }
 
+    if cluster.opening_stage().is_some() {
+        return Some("More problems may appear while the files are read.");
+    }
+
     let has_none = list.read_current(|list: &ProblemList| list.open == 0 && !list.incomplete)?;
-    has_none.then_some("No open problems.")
+    has_none.then_some(if cluster.has_start_problem() {
+        "No open problems of locks or queues."
+    } else {
+        "No open problems."
+    })
 }
 
 fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {

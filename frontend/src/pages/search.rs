@@ -7,10 +7,11 @@ use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
 use crate::components::{
-    FilterField, Icon, Lines, ListHandle, ListKind, absence_state, age, button, dynamic,
-    focus_next_row, path_text, skeleton, slice_rows, virtual_rows, when,
+    FilterField, Icon, Lines, ListHandle, ListKind, absence_note, absence_state, age, button,
+    dynamic, focus_next_row, path_text, skeleton, slice_rows, virtual_rows, when,
 };
 use crate::format::format_size;
+use crate::pages::files::deletions::found_deletions;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
 use crate::pages::selection::{SelectableRows, ZnodeSelection};
 use crate::router::{Page, Router};
@@ -112,6 +113,9 @@ pub(crate) fn Search() -> impl IntoView {
     let list = move || match state.get() {
         State::NoQuery => terms(),
         State::Searching => skeleton(12),
+        State::NoMatch if search.deleted.value(Vec::is_empty) == Some(false) => {
+            absence_note("No znode of this moment matches.")
+        }
         State::NoMatch => {
             let searched = found.with_untracked(text::search_progress);
             view! { {absence_state(Icon::SEARCH, "No results", searched)} {terms()} }.into_any()
@@ -163,6 +167,7 @@ pub(crate) fn Search() -> impl IntoView {
                 {when(has_large_znodes, move || all_data_button(search, truncated))}
             </header>
             {dynamic(error)}
+            {found_deletions(search.deleted)}
             {dynamic(list)}
             {selection.bar()}
             {dynamic(move || has_large_znodes().then(|| large_znodes_note(truncated.get())))}

@@ -1,7 +1,7 @@
 //! The cluster of the current page.
 
 use leptos::prelude::*;
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::files::{Certainty, OpeningStage};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
 
 use crate::connection_status::ConnectionStatus;
@@ -80,6 +80,17 @@ impl ClusterState {
             .or_else(|| self.permissions.disabled_reason(path, permission))
     }
 
+    /// Whether ZooKeeper would not start from the shown files, or would lose transactions. Reactive.
+    pub(crate) fn has_start_problem(self) -> bool {
+        let files = self.info.read().as_ref().and_then(|info| info.files);
+        files.is_some_and(|files| files.has_start_problem)
+    }
+
+    /// `None` unless the console is still reading a data directory. Reactive.
+    pub(crate) fn opening_stage(self) -> Option<OpeningStage> {
+        Some(self.info.read().as_ref()?.opening.as_ref()?.stage)
+    }
+
     pub(crate) fn is_stale(self) -> bool {
         !self.has_evidence.get() && !self.unavailable.get()
     }
@@ -141,7 +152,8 @@ fn connection_status(
     }
 
     let files = info.and_then(|info| info.files);
-    if files.is_some() || stream.clock.files().is_some() {
+    let is_opening = info.is_some_and(|info| info.opening.is_some());
+    if files.is_some() || is_opening || stream.clock.files().is_some() {
         return ConnectionStatus::Files(files.map(|files| files.certainty));
     }
 

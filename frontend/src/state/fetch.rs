@@ -15,6 +15,7 @@ use zooscope_protocol::request::Request;
 use crate::api::{self, ApiError};
 use crate::browser::scoped_interval;
 use crate::router::Router;
+use crate::state::Stream;
 
 /// The state of a [`Fetch`] for its current key.
 pub(crate) enum Load<'a, T> {
@@ -76,7 +77,12 @@ where
             .is_ok_and(|mut current| std::mem::replace(&mut *current, next) != *current)
     };
 
+    let stream = use_context::<Stream>();
     let start = move || -> Option<Loading> {
+        if let Some(stream) = stream {
+            stream.files_replaced.track();
+        }
+
         let key = requested_key.lock().ok()?.clone()?;
         let response = fetch(key);
         Some(Box::pin(

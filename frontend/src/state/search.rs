@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::request::SearchRequest;
+use zooscope_protocol::files::Deletion;
+use zooscope_protocol::request::{DeletionsRequest, SearchRequest};
 use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{RefusalCode, Timestamp, ZnodePath};
 
 use crate::api::{self, ApiError};
 use crate::browser::sleep;
 use crate::router::Router;
-use crate::state::{Load, Stream, use_fetch};
+use crate::state::{Fetch, Load, Stream, capabilities, use_fetch};
 
 const TYPING_DELAY: Duration = Duration::from_millis(200);
 const BUSY_DELAY: Duration = Duration::from_millis(300);
@@ -23,6 +24,8 @@ pub(crate) struct ZnodeSearch {
     limit: usize,
     /// The merged results of all pages so far.
     pub(crate) found: RwSignal<SearchPage>,
+    /// Only a data directory knows them.
+    pub(crate) deleted: Fetch<Vec<Deletion>>,
     /// Whether the search has paused before its end. Stays true while it continues.
     pub(crate) can_continue: RwSignal<bool>,
     /// Whether the data of large znodes is searched completely.
@@ -105,11 +108,14 @@ impl ZnodeSearch {
     /// Searches the cluster of the page, and pauses after `limit` matches.
     pub(crate) fn follow(text: impl Fn() -> String + Send + Sync + 'static, limit: usize) -> Self {
         let router = expect_context::<Router>();
+        let query = Memo::new(move |_| Query {
+            cluster: router.cluster(),
+            text: text(),
+        });
+
         let search = Self {
-            query: Memo::new(move |_| Query {
-                cluster: router.cluster(),
-                text: text(),
-            }),
+            query,
+            deleted: follow_deletions(query, limit),
             at: expect_context::<Stream>().clock.tree_moment,
             limit,
             found: RwSignal::default(),
@@ -148,7 +154,7 @@ impl ZnodeSearch {
 
     /// Reactive.
     pub(crate) fn is_running(self) -> bool {
-        self.request.with(Option::is_some)
+        self.request.with(Option::is_some) || self.deleted.is_running()
     }
 
     /// Searches again, with all data of large znodes or only its beginning.
@@ -205,6 +211,32 @@ impl ZnodeSearch {
 
         self.request.set(next_request);
     }
+}
+
+/// Deleted znodes are found only by their path.
+fn follow_deletions(query: Memo<Query>, limit: usize) -> Fetch<Vec<Deletion>> {
+    let key = move || {
+        let Query { cluster, text } = query.get();
+        let path = text
+            .trim()
+            .trim_start_matches("name:")
+            .trim_start_matches("path:")
+            .trim_matches('"')
+            .trim_end_matches(['*', '/']);
+        (capabilities().changes && !path.is_empty()).then(|| (cluster, path.to_owned()))
+    };
+
+    use_fetch(key, move |(cluster, q)| async move {
+        sleep(TYPING_DELAY).await;
+        api::read(
+            &cluster,
+            &DeletionsRequest {
+                q,
+                limit: Some(limit as u32),
+            },
+        )
+        .await
+    })
 }
 
 fn append(found: &mut SearchPage, page: SearchPage) {

@@ -48,6 +48,8 @@ pub(crate) enum ConnectionState {
 
 #[derive(Clone, Copy)]
 pub(crate) struct Stream {
+    /// Fires when the console has read more of a data directory.
+    pub(crate) files_replaced: Trigger,
     inner: StoredValue<StreamInner, LocalStorage>,
     pub(crate) connection: RwSignal<ConnectionState>,
     pub(crate) server: RwSignal<Option<ServerInfo>>,
@@ -122,6 +124,7 @@ impl Stream {
             connection: RwSignal::new(ConnectionState::Connecting),
             server: RwSignal::new(None),
             heartbeat: RwSignal::new(Heartbeat::received(Vec::new())),
+            files_replaced: Trigger::new(),
             permissions_version: RwSignal::new(0),
             connection_losses: RwSignal::new(0),
             outdated_views: RwSignal::new(0),
@@ -425,6 +428,10 @@ impl Stream {
                 demo,
             }) => {
                 self.clock.synchronize(at);
+                if self.capabilities.get_untracked().changes {
+                    self.files_replaced.notify();
+                }
+
                 let server = Some(ServerInfo {
                     version,
                     clusters,

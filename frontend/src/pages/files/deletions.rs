@@ -1,0 +1,83 @@
+//! Deleted znodes, with who deleted them and an export of what was lost.
+
+use leptos::prelude::*;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::files::{Certainty, Deletion};
+
+use super::{export_link, moment_link, panel, session_link, short_table};
+use crate::components::{date_and_time, dynamic, footnote, path_text};
+use crate::format::format_number;
+use crate::router::{Page, Router};
+use crate::state::{Fetch, Load};
+
+const HEADINGS: &[(&str, &str)] = &[
+    ("o-path", "Path"),
+    ("o-when", "Deleted"),
+    ("o-count right", "Znodes"),
+    ("o-export right", "Export"),
+];
+
+/// The result of a search. Empty if it has found nothing.
+pub(crate) fn found_deletions(found: Fetch<Vec<Deletion>>) -> AnyView {
+    dynamic(move || {
+        found.with(|load| match load {
+            Load::Failed(error) => Some(footnote(error.message())),
+            Load::Ready(found) if !found.is_empty() => Some(panel(
+                "Deleted znodes",
+                "deletions",
+                "The best and newest matches".to_owned(),
+                deletion_table(found),
+            )),
+            Load::Pending | Load::Ready(_) => None,
+        })
+    })
+    .into_any()
+}
+
+pub(super) fn deletion_table(deletions: &[Deletion]) -> AnyView {
+    short_table("Deletions", HEADINGS, deletions.to_vec(), deletion_row)
+}
+
+fn deletion_row(deletion: &Deletion) -> AnyView {
+    let router = expect_context::<Router>();
+    let Deletion {
+        path,
+        session,
+        client,
+        before,
+        certainty,
+        last,
+        znodes,
+        first_time,
+    } = deletion.clone();
+
+    // A time stands for the last transaction of its millisecond.
+    let intact_at = Timestamp(first_time.0 - 1);
+    let page = Page::Tree(Some(path.to_string()));
+    let link = moment_link(
+        router,
+        page,
+        intact_at,
+        "link",
+        path_text(path.as_str()).into_any(),
+    );
+
+    let export = (certainty != Certainty::Gap)
+        .then(|| export_link("Export as it was", path.clone(), before.zxid));
+    let doubt = (certainty != Certainty::Exact).then(
+        || view! { <div class="quiet" title=certainty.explanation()>{certainty.label()}</div> },
+    );
+
+    view! {
+        <tr data-path=path.to_string()>
+            <td class="o-path mono">{link}</td>
+            <td class="o-when" data-label="Deleted">
+                <div>{date_and_time(last.time)}</div>
+                {session_link(router, session, client.as_deref(), last.time)}
+            </td>
+            <td class="right num strong" data-label="Znodes">{format_number(znodes)}</td>
+            <td class="o-export right">{export} {doubt}</td>
+        </tr>
+    }
+    .into_any()
+}

@@ -1,0 +1,61 @@
+//! Whether ZooKeeper starts from the files, with the cause and the cure if not.
+
+use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::request::StartChecksRequest;
+use zooscope_protocol::startup::{StartCheck, StartObstacle, StartVerdict};
+
+use super::export_link;
+use crate::components::{Icon, dynamic, footnote, icon, prose};
+use crate::state::{Load, use_request};
+
+/// One panel for each server.
+pub(crate) fn start_verdicts() -> AnyView {
+    let checks = use_request(|| Some(StartChecksRequest {}));
+
+    dynamic(move || {
+        checks.with(|load| match load {
+            Load::Pending => Vec::new(),
+            Load::Failed(error) => vec![footnote(error.message())],
+            Load::Ready(checks) => checks.iter().map(verdict_panel).collect(),
+        })
+    })
+    .into_any()
+}
+
+fn verdict_panel(check: &StartCheck) -> AnyView {
+    let (level, symbol) = match check.verdict {
+        StartVerdict::Starts => ("ok", Icon::CHECK),
+        StartVerdict::StartsWithLoss => ("warn", Icon::WARN),
+        StartVerdict::DoesNotStart => ("critical", Icon::CRITICAL),
+        StartVerdict::Unknown => ("info", Icon::INFO),
+    };
+
+    let last_good = check
+        .obstacles
+        .iter()
+        .filter_map(|obstacle| obstacle.last_good)
+        .min();
+    let export =
+        last_good.map(|zxid| export_link("Export the last good tree", ZnodePath::root(), zxid));
+
+    view! {
+        <section class=format!("panel start-verdict is-{level}") data-testid="start-verdict">
+            <header>
+                <span class=format!("mark {level}")>{icon(symbol)}</span>
+                <div class="grow">
+                    <h2>{prose(&check.headline.to_string())}</h2>
+                    <p class="soft mono">{check.folder.clone()}</p>
+                </div>
+                {export}
+            </header>
+            {check.obstacles.iter().map(obstacle_row).collect_view()}
+        </section>
+    }
+    .into_any()
+}
+
+fn obstacle_row(obstacle: &StartObstacle) -> AnyView {
+    let entry = |(title, text): (String, String)| view! { <div><dt class="soft">{title}</dt> <dd>{prose(&text)}</dd></div> };
+    view! { <dl>{obstacle.entries().into_iter().map(entry).collect_view()}</dl> }.into_any()
+}
