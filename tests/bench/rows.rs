@@ -3,6 +3,7 @@
 mod busy_pages;
 mod change;
 mod files;
+mod large_files;
 mod screens;
 mod stream;
 mod tree;
@@ -16,7 +17,7 @@ use harness::wait;
 use crate::table::Row;
 
 /// In the order in which they are measured.
-pub(crate) const ROWS: [&str; 18] = [
+pub(crate) const ROWS: [&str; 19] = [
     "screens",
     "busy",
     "caches",
@@ -29,6 +30,7 @@ pub(crate) const ROWS: [&str; 18] = [
     "change",
     "undo",
     "files",
+    "open",
     "scan",
     "rescan",
     "search",
@@ -89,6 +91,9 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
     }
     if is_selected("files") {
         add(files::rows().await?);
+    }
+    if is_selected("open") {
+        add(large_files::rows().await?);
     }
 
     if ["scan", "rescan", "search", "compare", "impact", "memory"]

@@ -8,9 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, stream};
-use harness::Console;
-use harness::console::{FILES_CLUSTER, binary};
-use harness::random::Random;
+use harness::console::binary;
 use harness::scale::seeded_zookeeper::{self, server_options};
 use harness::transaction_log::toolkit_command;
 use harness::wait::env_count;
@@ -18,10 +16,7 @@ use harness::zookeeper::{
     EPHEMERAL_SEQUENTIAL, PERSISTENT, PERSISTENT_SEQUENTIAL, PrivateZooKeeper, create_sequential,
     put,
 };
-use serde_json::Value;
 use zookeeper_client::Client;
-use zooscope_protocol::Timestamp;
-use zooscope_protocol::files::FilesSummary;
 
 use super::tree::duration_row;
 use super::{NO_MEMORY_REPORT, format_count, format_mebibytes, format_seconds};
@@ -32,7 +27,6 @@ const SESSIONS: usize = 4;
 const ROUNDS_IN_FLIGHT: usize = 400;
 /// The number of locks, and of queues and services.
 const DIRECTORIES: usize = 100;
-const MOMENTS: usize = 20;
 const DELETED: &str = "/deleted";
 
 /// The cost of a process from its start to its exit.
@@ -61,8 +55,6 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let listed = measure(log(&["--data"]), &output, transactions)?;
     let replayed = measure(log(&["--deletion", DELETED]), &output, 1)?;
 
-    let (opened, slowest_moment) = measure_console(&data, transactions).await;
-
     // The last step, because it adds a snapshot.
     let start = Instant::now();
     zookeeper.restart().await?;
@@ -90,16 +82,6 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             started,
             0.5,
             format_seconds,
-        ),
-        Row::new(
-            format!("the slowest of {MOMENTS} random moments in them, with locks, queues and tree"),
-            format!(
-                "{} (`zooscope open` started in {})",
-                format_seconds(slowest_moment),
-                format_seconds(opened)
-            ),
-            "under 1 s",
-            slowest_moment < Duration::from_secs(1),
         ),
     ])
 }
@@ -188,40 +170,10 @@ fn measure(mut command: Command, output: &Path, min_lines: usize) -> Result<Usag
 }
 
 /// `None` once the process has exited.
-fn read_peak_kib(pid: u32) -> Option<u64> {
+pub(super) fn read_peak_kib(pid: u32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix("VmHWM:"))?;
     line.trim().trim_end_matches(" kB").parse().ok()
-}
-
-/// Returns the time until the console listens, and that of the slowest moment.
-async fn measure_console(data: &Path, transactions: usize) -> (Duration, Duration) {
-    let start = Instant::now();
-    let console = Console::open_files(&[data]).await;
-    let opened = start.elapsed();
-
-    let cluster = format!("/clusters/{FILES_CLUSTER}");
-    let summary: FilesSummary = console.get_json(&format!("{cluster}/files")).await;
-    assert!(
-        summary.digests_checked >= transactions as u64,
-        "{summary:?}"
-    );
-    assert_eq!(summary.digests_wrong, 0);
-
-    let mut random = Random::seeded("files");
-    let period_ms = summary.first.time.millis_until(summary.last.time) as usize;
-    let mut slowest = Duration::ZERO;
-    for _ in 0..MOMENTS {
-        let at = Timestamp(summary.last.time.0 - random.pick(0..period_ms) as i64);
-
-        let start = Instant::now();
-        for view in ["locks?", "queues?", "children?path=/&"] {
-            let _: Value = console.get_json(&format!("{cluster}/{view}at={at}")).await;
-        }
-        slowest = slowest.max(start.elapsed());
-    }
-
-    (opened, slowest)
 }
