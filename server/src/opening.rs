@@ -206,7 +206,7 @@ impl Stages<'_> {
     }
 }
 
-/// The console goes on if its output is closed. Names of files can have control characters.
+/// Ignores a closed standard output, and replaces the control characters that file names can have.
 fn print_lines(lines: impl IntoIterator<Item = impl ToString>) {
     for line in lines {
         writeln!(

@@ -54,7 +54,7 @@ pub struct StartObstacle {
 
 fact!(
     #[code(StartHeadlineCode)]
-    /// The verdict on a start, or the reason why there is none.
+    /// Whether ZooKeeper starts, or why the check cannot tell.
     pub enum StartHeadline {
         Starts {
             last: Zxid,

@@ -196,7 +196,7 @@ fn directory_of(path: &str) -> &str {
     prefix(parent.unwrap_or(path), GROWTH_DEPTH)
 }
 
-/// Returns the number of dropped subtrees. An empty directory is none.
+/// Returns the number of dropped subtrees. Empty directories don't count.
 fn keep_largest(deletions: &mut Vec<SubtreeDeletion>) -> usize {
     deletions.retain(|deletion| deletion.znodes > 1);
     deletions.sort_by_key(|deletion| Reverse((deletion.znodes, deletion.last)));

@@ -59,7 +59,7 @@ pub(crate) struct Index {
     sessions: Table,
     /// The positions at which a snapshot has replaced the tree.
     replacements: Vec<Position>,
-    /// Earlier values of `newest`, from which a reader goes on.
+    /// Periodic copies of `newest`. A reader starts at the last one before its position.
     baselines: Table,
     baseline_due: usize,
     newest: Baseline,
