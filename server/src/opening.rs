@@ -5,14 +5,14 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Services};
 use zooscope_host::error_chain;
+use zooscope_model::Declarations;
 use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::startup::StartCheck;
-use zooscope_replay::{
-    DataDirectory, DirectoryListing, LoadError, Moment, Outline, Position, check_start,
-};
+use zooscope_replay::{DataDirectory, DirectoryListing, LoadError, Moment, Outline, check_start};
 
 use crate::app::App;
 use crate::clusters::ClusterManager;
@@ -20,6 +20,7 @@ use crate::{failpoint, open};
 
 /// The timelines of this fraction at the end are shown before the rest. Problems depend on all that came before, so it is computed twice.
 const PREVIEW_DIVISOR: usize = 40;
+const RECENT: usize = Files::RECENT_TRANSACTIONS as usize;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Why a stage has failed.
@@ -37,8 +38,13 @@ struct Stages<'a> {
     services: Services,
     listing: &'a DirectoryListing,
     start_checks: Arc<[StartCheck]>,
-    shown: Cluster,
-    count: usize,
+    shown: Mutex<Cluster>,
+}
+
+/// A cluster that is not shown yet.
+struct Stage {
+    cluster: Cluster,
+    declarations: Arc<Declarations>,
 }
 
 /// Blocks until all is read. It fails only if nothing can be shown: later errors appear on the pages.
@@ -56,21 +62,15 @@ pub(crate) fn read_files(
         services,
         listing,
         start_checks: Arc::default(),
-        shown,
-        count: 0,
+        shown: Mutex::new(shown),
     };
 
     let Some(error) = stages.run().err().filter(|_| !app.stop.is_cancelled()) else {
         return Ok(());
     };
-    let mirror = stages.shown.mirror();
-    let Some(opening) = mirror
-        .current()
-        .info
-        .opening
-        .clone()
-        .filter(|_| stages.count > 0)
-    else {
+    let shown = stages.shown.into_inner();
+    let mirror = shown.mirror();
+    let Some(opening) = shown.files().and(mirror.current().info.opening.clone()) else {
         return Err(error);
     };
 
@@ -85,32 +85,18 @@ pub(crate) fn read_files(
 
 impl Stages<'_> {
     fn run(&mut self) -> Result<(), OpeningError> {
-        let recent = Files::RECENT_TRANSACTIONS as usize;
-
         let mut directory = self.load_newest()?;
-        let mut is_complete = self.show(&directory, recent, |_, _| {})?;
+        self.show(self.compute(&directory, RECENT, |_, _| {})?);
 
         if directory.summary().is_partial {
-            let mut progress = self.reporter(OpeningStage::OlderFiles);
             directory = Arc::new(DataDirectory::load(
                 self.listing,
                 &open::select_all(),
-                &mut progress,
+                &mut self.reporter(OpeningStage::OlderFiles),
             )?);
         }
-
-        let preview = directory.last().0 / PREVIEW_DIVISOR;
-        if !is_complete && preview > 2 * recent {
-            is_complete = self.show(&directory, preview, |_, _| {})?;
-        }
-        if !is_complete {
-            // Until the next cluster is shown, the pages lack what they lacked before.
-            let opening = self.shown.mirror().current().info.opening.clone();
-            let mut progress =
-                self.reporter(opening.map_or(OpeningStage::Timelines, |opening| opening.stage));
-            self.show(&directory, usize::MAX, |done, total| {
-                _ = progress(done, total);
-            })?;
+        if self.shown.lock().mirror().current().info.opening.is_some() {
+            self.show(self.compute_all(&directory)?);
         }
 
         print_lines(directory.summary().notes());
@@ -120,27 +106,52 @@ impl Stages<'_> {
 
     fn load_newest(&mut self) -> Result<Arc<DataDirectory>, LoadError> {
         let listing = self.listing;
-        let mut progress = self.reporter(OpeningStage::NewestFiles);
+        let mut checks = Vec::new();
 
         let directory = std::thread::scope(|scope| {
-            scope.spawn(|| self.start_checks = check_start(listing).into());
+            scope.spawn(|| checks = check_start(listing));
 
             let options = open::select_moment(&Outline::of(listing), Moment::End);
-            DataDirectory::load_moment(listing, Moment::End, options, &mut progress)
+            DataDirectory::load_moment(
+                listing,
+                Moment::End,
+                options,
+                &mut self.reporter(OpeningStage::NewestFiles),
+            )
         });
 
-        print_lines(self.start_checks.iter().flat_map(StartCheck::paragraphs));
+        print_lines(checks.iter().flat_map(StartCheck::paragraphs));
+        self.start_checks = checks.into();
         directory.map(Arc::new)
     }
 
-    /// Computes the timelines of the last transactions, and shows the result. Returns whether nothing is missing.
-    fn show(
-        &mut self,
+    /// Shows the newest timelines meanwhile.
+    fn compute_all(&self, directory: &Arc<DataDirectory>) -> Result<Stage, OpenFilesError> {
+        std::thread::scope(|scope| {
+            let all = scope.spawn(|| {
+                let mut progress = self.reporter(OpeningStage::Timelines);
+                self.compute(directory, usize::MAX, |done, total| {
+                    _ = progress(done, total);
+                })
+            });
+
+            let preview = directory.last().0 / PREVIEW_DIVISOR;
+            if preview > RECENT {
+                self.show(self.compute(directory, preview, |_, _| {})?);
+            }
+            all.join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    }
+
+    /// With the timelines of the last transactions.
+    fn compute(
+        &self,
         directory: &Arc<DataDirectory>,
         transactions: usize,
         progress: impl FnMut(u64, u64),
-    ) -> Result<bool, OpenFilesError> {
-        let from = Position(directory.last().0.saturating_sub(transactions));
+    ) -> Result<Stage, OpenFilesError> {
+        let from = directory.go_back(directory.last(), transactions);
         let next_stage = if directory.summary().is_partial {
             Some(OpeningStage::OlderFiles)
         } else {
@@ -150,7 +161,7 @@ impl Stages<'_> {
             from,
             next_stage,
             start_checks: self.start_checks.clone(),
-            similar: self.shown.mirror().current().tree.clone(),
+            similar: self.shown.lock().mirror().current().tree.clone(),
             ..Files::new(directory.clone())
         };
 
@@ -164,22 +175,28 @@ impl Stages<'_> {
             .app
             .config
             .cluster_options(&config, declarations.clone());
-        options.data_dir.push(format!("stage-{}", self.count));
+        options.data_dir.push(format!("last-{transactions}"));
 
-        self.shown = Cluster::open_files(options, &self.services, files, progress)?;
-        self.count += 1;
+        let cluster = Cluster::open_files(options, &self.services, files, progress)?;
+        Ok(Stage {
+            cluster,
+            declarations,
+        })
+    }
+
+    fn show(&self, stage: Stage) {
+        *self.shown.lock() = stage.cluster.clone();
+
         Handle::current().block_on(async {
             self.clusters
-                .replace_files_cluster(self.shown.clone(), &declarations)
+                .replace_files_cluster(stage.cluster, &stage.declarations)
                 .await;
             failpoint::reach("files-shown").await;
         });
-        Ok(next_stage.is_none())
     }
 
     /// The returned function takes the finished and the total work, and breaks if the console stops.
-    fn reporter(&self, stage: OpeningStage) -> impl FnMut(u64, u64) -> ControlFlow<()> + use<> {
-        let mirror = self.shown.mirror().clone();
+    fn reporter(&self, stage: OpeningStage) -> impl FnMut(u64, u64) -> ControlFlow<()> {
         let stop = self.app.stop.clone();
         let started = Instant::now();
         let mut reported = started;
@@ -190,6 +207,14 @@ impl Stages<'_> {
                 let share = done as f64 / total.max(1) as f64;
                 let seconds_left = started.elapsed().as_secs_f64() * (1.0 - share) / share;
 
+                // The stage also says what the shown cluster lacks, so it changes only with that.
+                let mirror = self.shown.lock().mirror().clone();
+                let stage = mirror
+                    .current()
+                    .info
+                    .opening
+                    .as_ref()
+                    .map_or(stage, |shown| shown.stage);
                 mirror.report_opening(Opening {
                     percent: (share * 100.0) as u8,
                     seconds_left: (share > 0.2).then_some(seconds_left.ceil() as u32),

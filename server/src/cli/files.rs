@@ -127,7 +127,7 @@ fn load(
 
     let from = match lookback {
         Lookback::None => until,
-        Lookback::Recent => Position(until.0.saturating_sub(Files::RECENT_TRANSACTIONS as usize)),
+        Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
         Lookback::All => directory.first(),
     };
     let now = match moment {

@@ -89,6 +89,17 @@ impl DataDirectory {
         self.steps.get(position.min(self.last()).0)
     }
 
+    /// The earliest position from which at most `count` steps and `count` changes lead to `until`. One multi can have thousands.
+    pub fn go_back(&self, until: Position, count: usize) -> Position {
+        let mut changes = self.index.changes.cursor();
+        let excluded = changes
+            .rows_until(until)
+            .checked_sub(count.saturating_add(1));
+        let by_changes = excluded.and_then(|row| changes.position(row));
+
+        Position(until.0.saturating_sub(count)).max(by_changes.unwrap_or_default())
+    }
+
     /// Both ends are included.
     pub fn steps(&self, from: Position, until: Position) -> impl Iterator<Item = Step> {
         let mut reader = self.steps.reader();

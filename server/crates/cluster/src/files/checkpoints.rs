@@ -85,13 +85,11 @@ impl Checkpoints {
             return with_tree(state, tree);
         }
 
-        let start = Position(
-            position
-                .0
-                .saturating_sub(Files::RECENT_TRANSACTIONS as usize),
-        )
-        .max(timeline.first)
-        .min(position);
+        let start = timeline
+            .directory
+            .go_back(position, Files::RECENT_TRANSACTIONS as usize)
+            .max(timeline.first)
+            .min(position);
         ReplayState::first(
             timeline,
             &self.empty,
