@@ -26,7 +26,13 @@ impl Ensemble {
             return health;
         }
         if total == 1 && count(|role| role == ServerRole::Standalone) == 1 {
-            return format!("{health}: 1 standalone server");
+            let is_split = self.checks.iter().any(|check| {
+                check.topic == CheckTopic::OneEnsemble && check.result == CheckResult::Failed
+            });
+            return match is_split {
+                true => format!("{health}: one address leads to separate servers"),
+                false => format!("{health}: 1 standalone server"),
+            };
         }
 
         let noun = if total == 1 { "server" } else { "servers" };
