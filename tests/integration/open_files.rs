@@ -2,6 +2,7 @@
 
 use std::io::Read as _;
 use std::path::Path;
+use std::process::Output;
 
 use flate2::read::GzDecoder;
 use harness::console::{FILES_CLUSTER, NO_ZOOKEEPER, binary, run_command};
@@ -308,6 +309,7 @@ async fn long_logs_are_read_from_their_end() {
     assert_eq!(growth, [("/counter", 1, 5)]);
 
     assert_small_disk_is_announced(&data);
+    assert_small_memory_is_announced(&data);
 
     // A command about the end never sees this.
     std::fs::write(data.join("version-2/log.1"), "ZK").unwrap();
@@ -325,16 +327,38 @@ async fn long_logs_are_read_from_their_end() {
     }
 }
 
-fn assert_small_disk_is_announced(data: &Path) {
-    let script = r#"mount -t tmpfs -o size=64k tmpfs "$TMPDIR" && exec "$0" ls --from "$1""#;
+/// Runs `zooscope ls` after a shell command, whose mounts no other process sees.
+fn list_with_mounts(mount: &str, data: &Path) -> Output {
+    let script = format!(r#"{mount} && exec "$0" ls --from "$1""#);
     let folder = tempfile::tempdir().unwrap();
 
     let mut command = harness::command("unshare");
     command
-        .args(["--map-root-user", "--mount", "sh", "-c", script])
+        .args(["--map-root-user", "--mount", "sh", "-c", &script])
         .arg(binary())
         .arg(data);
-    let output = command.env("TMPDIR", folder.path()).output().unwrap();
+    command.env("TMPDIR", folder.path()).output().unwrap()
+}
+
+fn assert_small_memory_is_announced(data: &Path) {
+    for (limit, is_short) in [("1024", true), ("1073741824", false), ("max", false)] {
+        let mount = format!(
+            "mount -t tmpfs tmpfs /sys/fs/cgroup && echo {limit} > /sys/fs/cgroup/memory.max"
+        );
+        let output = list_with_mounts(&mount, data);
+
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{errors}");
+        assert_eq!(
+            errors.contains("of memory, and only"),
+            is_short,
+            "{limit}: {errors}"
+        );
+    }
+}
+
+fn assert_small_disk_is_announced(data: &Path) {
+    let output = list_with_mounts(r#"mount -t tmpfs -o size=64k tmpfs "$TMPDIR""#, data);
 
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{errors}");
