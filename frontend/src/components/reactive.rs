@@ -19,6 +19,14 @@ pub(crate) fn when<V: IntoView + 'static>(
     condition: impl Fn() -> bool + Send + Sync + 'static,
     content: impl Fn() -> V + Send + 'static,
 ) -> Dynamic {
+    conditional(Box::new(condition), Box::new(move || content().into_any()))
+}
+
+/// Not generic, to keep the program small.
+fn conditional(
+    condition: Box<dyn Fn() -> bool + Send + Sync>,
+    content: Box<dyn Fn() -> AnyView + Send>,
+) -> Dynamic {
     let is_shown = Memo::new(move |_| condition());
     dynamic(move || is_shown.get().then(|| untrack(&content)))
 }

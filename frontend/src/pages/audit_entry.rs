@@ -64,10 +64,12 @@ fn has_outcome(action: &AuditAction) -> bool {
 }
 
 fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
-    let stored_plan = action.lines.iter().find_map(|line| line.plan.clone());
+    // Decoding from a `Value` would add a second decoder of plans to the program.
+    let stored_plan = action.lines.iter().find_map(|line| line.plan.as_ref());
+    let stored_plan = stored_plan.and_then(|plan| serde_json::to_string_pretty(plan).ok());
     let parsed_plan = stored_plan
-        .clone()
-        .and_then(|plan| serde_json::from_value::<Plan>(plan).ok());
+        .as_deref()
+        .and_then(|json| serde_json::from_str::<Plan>(json).ok());
     let is_final = parsed_plan.as_ref().is_some_and(Plan::rules_out_undo);
 
     let plan = stored_plan.map(|json| plan_section(&json, parsed_plan.as_ref()));
@@ -88,13 +90,10 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
 }
 
 /// Shows the JSON of a plan that another version has written.
-fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
+fn plan_section(json: &str, parsed: Option<&Plan>) -> AnyView {
     let content = match parsed {
         Some(plan) => plan_details(plan).into_any(),
-        None => {
-            let json = serde_json::to_string_pretty(json).unwrap_or_default();
-            view! { <pre class="data" tabindex="0">{data_text(&json)}</pre> }.into_any()
-        }
+        None => view! { <pre class="data" tabindex="0">{data_text(json)}</pre> }.into_any(),
     };
 
     section("Plan", (), content)

@@ -6,6 +6,7 @@ use zooscope_protocol::request::CompareRequest;
 use zooscope_protocol::{ActionKind, Permission};
 
 use crate::api::ComparedTrees;
+use crate::browser::use_effect;
 use crate::components::{
     Icon, PathField, absence_state, button, comparison_view, dynamic, empty_state, error_state,
     guarded_button, section, skeleton,
@@ -151,7 +152,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
     } = fields;
 
     // Also after the browser's Back button.
-    Effect::new(move || fields.fill_from_url(router));
+    use_effect(move || fields.fill_from_url(router));
 
     let is_file = Memo::new(move |_| *from.read() == FILE);
     let missing = move || match is_file.get() {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
+use crate::browser::use_effect;
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, absence_note, absence_state, age, button,
     dynamic, focus_next_row, path_text, skeleton, slice_rows, virtual_rows, when,
@@ -92,7 +93,7 @@ pub(crate) fn Search() -> impl IntoView {
     // Another query would hide selected rows.
     let selection = ZnodeSelection::new();
     let query = Memo::new(move |_| router.query("q"));
-    Effect::new(move || {
+    use_effect(move || {
         query.track();
         selection.clear();
     });

@@ -17,6 +17,7 @@ use self::directories::{Listing, OpenDirectories};
 use self::menu::{menu_button, menu_dialog};
 use self::row::{focus_row, tree_row};
 use self::table::children_table;
+use crate::browser::use_effect;
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, Point, dynamic, empty_state, icon,
     loading_state_of, popup_menu_at, virtual_rows,
@@ -148,7 +149,7 @@ pub(crate) fn Tree() -> impl IntoView {
     provide_context(tree.selection);
 
     directories.open("/");
-    Effect::new(move || {
+    use_effect(move || {
         let listing = listing.get();
         untrack(|| directories.set_listing(listing));
     });
@@ -352,7 +353,7 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
         ..
     } = tree;
 
-    Effect::new(move || {
+    use_effect(move || {
         let path = selected.get();
         if let Some(path) = &path {
             untrack(|| directories.reveal(path));
@@ -360,7 +361,7 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
         focus.set(path);
     });
 
-    Effect::new(move || {
+    use_effect(move || {
         let Some(path) = focus.get() else { return };
         let Some(index) = rows.read().position(&path) else {
             return;
@@ -383,7 +384,7 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
         directories, rows, ..
     } = tree;
 
-    Effect::new(move || {
+    use_effect(move || {
         // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
         let is_expected = |path: &String| directories.expects(path);
         if tree.focus.read().as_ref().is_some_and(is_expected) {

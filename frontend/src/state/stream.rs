@@ -28,6 +28,7 @@ use zooscope_protocol::{
 };
 
 use crate::api;
+use crate::browser::use_effect;
 use crate::connection_status::reconnect_delay_ms;
 use crate::router::{Router, site_url};
 use crate::state::{Clock, browser_time_ms};
@@ -664,7 +665,7 @@ pub(crate) fn use_cluster_view(
         Some((cluster, view, at))
     });
 
-    Effect::new(move || {
+    use_effect(move || {
         let next = wanted
             .get()
             .map(|(cluster, view, at)| stream.subscribe(&cluster, view, at));
@@ -678,7 +679,7 @@ pub(crate) fn use_cluster_view(
         }
     });
 
-    Effect::new(move || {
+    use_effect(move || {
         let requested = handle.requested_id.get();
         let shown = handle.shown_id.get_untracked();
 
@@ -717,7 +718,7 @@ fn report_outdated_moment(
     let shown_moment = StoredValue::new(None);
     let outdated_views = handle.stream.outdated_views;
 
-    Effect::new(move || {
+    use_effect(move || {
         // A new moment changes the requested subscription, too.
         let moment = untrack(&moment);
         if handle.shown_id.get() == handle.requested_id.get() {

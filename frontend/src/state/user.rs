@@ -7,6 +7,7 @@ use zooscope_protocol::api::UserBody;
 use zooscope_protocol::request::CurrentUserRequest;
 
 use crate::api;
+use crate::browser::use_effect;
 use crate::state::{Clock, ConnectionState, Stream, browser_time_ms, use_fetch};
 
 #[derive(Clone, Copy)]
@@ -38,7 +39,7 @@ impl CurrentUser {
             |_| api::read_console(&CurrentUserRequest {}),
         );
 
-        Effect::new(move || {
+        use_effect(move || {
             if let Some(session) = session.value(UserBody::clone) {
                 user.set_session(session);
             }

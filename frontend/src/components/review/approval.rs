@@ -4,6 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::operation::{Operation, OperationState};
 
 use super::form::ConfirmFields;
+use crate::browser::use_effect;
 use crate::components::{CopyButton, countdown, level_class, level_mark, prose};
 use crate::format::Level;
 use crate::router::{Page, Route};
@@ -31,7 +32,7 @@ pub(super) fn matching_approval(
         })
     });
 
-    Effect::new(move || {
+    use_effect(move || {
         let requests = own_requests.read();
         let is_usable = |request: &&Operation| request.state != OperationState::Rejected;
 

@@ -5,6 +5,7 @@ use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::bulk::{BulkAction, BulkRequest, QueueFilter, SelectedItems, Selection};
 use zooscope_protocol::{DeadLetterOrigin, Item, Permission};
 
+use crate::browser::use_effect;
 use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
 use crate::pages::queue::context::{ItemControl, QueueContext};
@@ -92,7 +93,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
 
     // Clear the selection when a job that was planned here has started.
     let reviews = expect_context::<Reviews>();
-    Effect::new(move || {
+    use_effect(move || {
         let is_new_job = |review: &Option<Review>| match review {
             Some(Review::Job(job)) => matches!(job.source, JobSource::New(_)),
             _ => false,
