@@ -1,6 +1,8 @@
 //! Applies transactions to the tree, and lists their changes.
 
 use std::collections::HashMap;
+use std::sync::mpsc;
+use std::{mem, thread};
 
 use foldhash::fast::RandomState;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
@@ -10,9 +12,13 @@ use crate::transaction::acl_entry;
 use crate::tree::{Content, Tree};
 use crate::znode::{AclId, Data, Version, is_unlogged, stored_owner};
 use crate::{
-    Acl, Damage, DeleteCause, Effect, Operation, Snapshot, SnapshotFile, StepKind, StoredStat,
-    Transaction,
+    Acl, Damage, DeleteCause, Effect, Operation, Snapshot, SnapshotFile, SnapshotZnode, StepKind,
+    StoredStat, Transaction,
 };
+
+/// The znodes of a snapshot go to the thread that builds the tree in batches.
+const BATCH_ZNODES: usize = 1_024;
+const MAX_QUEUED_BATCHES: usize = 16;
 
 /// How a transaction fits the tree, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +62,37 @@ pub(crate) fn step_kind(transaction: &Transaction<'_>) -> StepKind {
     }
 }
 
+/// Builds the tree on a second thread, because that takes as long as decoding the file.
+fn restore_tree(
+    file: &SnapshotFile,
+    mut to_content: impl FnMut(&SnapshotZnode<'_>) -> Content,
+) -> Result<(Snapshot, Tree), Damage> {
+    let mut tree = Tree::default();
+
+    let snapshot = thread::scope(|scope| {
+        let (sender, batches) = mpsc::sync_channel(MAX_QUEUED_BATCHES);
+        scope.spawn(|| {
+            for (content, path) in batches.into_iter().flatten() {
+                tree.restore(path, content);
+            }
+        });
+
+        let mut batch = Vec::new();
+        let snapshot = Snapshot::read(file, |znode| {
+            batch.push((to_content(&znode), znode.path));
+            if batch.len() == BATCH_ZNODES {
+                sender
+                    .send(mem::replace(&mut batch, Vec::with_capacity(BATCH_ZNODES)))
+                    .ok();
+            }
+        });
+        sender.send(batch).ok();
+        snapshot
+    })?;
+
+    Ok((snapshot, tree))
+}
+
 impl Applier {
     pub(crate) fn new(index: Index) -> Self {
         Self {
@@ -89,12 +126,11 @@ impl Applier {
         file: &SnapshotFile,
         mut progress: impl FnMut(u64),
     ) -> Result<SnapshotTree, Damage> {
-        let mut tree = Tree::default();
         let mut time = Timestamp(0);
         let mut acl_keys = Vec::new();
         let mut acl_ids = HashMap::<_, _, RandomState>::default();
 
-        let snapshot = Snapshot::read(file, |znode| {
+        let (snapshot, tree) = restore_tree(file, |znode| {
             progress(znode.stored_bytes());
             if !is_unlogged(znode.path.as_str())
                 && (file.zxid == Zxid(0) || znode.stat.mzxid <= file.zxid)
@@ -112,8 +148,7 @@ impl Applier {
                 stored: znode.stat,
                 children: 0,
             };
-            let content = Content::new(&znode.path, znode.data, version);
-            tree.restore(znode.path, content);
+            Content::new(&znode.path, znode.data, version)
         })?;
 
         Ok(SnapshotTree {

@@ -1,8 +1,10 @@
 //! The newest tree of a replay, without its data. It keeps ZooKeeper's digest, and passes each new version to the index.
 
 use std::collections::{BTreeSet, HashMap};
+use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
+use hashbrown::HashTable;
 use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 use crate::index::{Index, Slot};
@@ -10,7 +12,9 @@ use crate::znode::{AclId, Version, ancestors, is_unlogged};
 
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    slots: HashMap<ZnodePath, Slot, RandomState>,
+    /// With the hash of each path, so that the table grows without reading the paths.
+    slots: HashTable<(PathHash, Slot)>,
+    hasher: foldhash::quality::RandomState,
     nodes: Vec<Node>,
     free: Vec<Slot>,
     /// Only of znodes that have had some.
@@ -18,6 +22,9 @@ pub(crate) struct Tree {
     ephemerals: BTreeSet<(SessionId, Slot)>,
     digest: u64,
 }
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct PathHash(u32);
 
 #[derive(Debug)]
 struct Node {
@@ -34,6 +41,13 @@ pub(crate) struct Content {
     pub(crate) version: Version,
     /// Of the path and the data, so that a change of children does not need the data.
     crc: u32,
+}
+
+impl PathHash {
+    /// The table uses the lowest and the highest bits.
+    fn widen(self) -> u64 {
+        u64::from(self.0) << 32 | u64::from(self.0)
+    }
 }
 
 impl Content {
@@ -76,7 +90,7 @@ impl Tree {
     }
 
     pub(crate) fn get(&self, path: &str) -> Option<(Slot, Content)> {
-        let slot = *self.slots.get(path)?;
+        let slot = self.slot(path)?;
         Some((slot, self.nodes[slot as usize].content))
     }
 
@@ -130,7 +144,7 @@ impl Tree {
         let Some((parent_slot, mut parent)) = self.parent(path) else {
             return;
         };
-        let mut next = self.slots.get(path).copied();
+        let mut next = self.slot(path.as_str());
 
         parent.version.stored.pzxid = parent.version.stored.pzxid.max(zxid);
         if let Some(slot) = next {
@@ -146,7 +160,11 @@ impl Tree {
 
             let path = &self.nodes[slot as usize].path;
             index.add_version(slot, path, None);
-            self.slots.remove(path);
+
+            let hash = self.hash(path.as_str());
+            if let Ok(entry) = self.slots.find_entry(hash.widen(), |entry| entry.1 == slot) {
+                entry.remove();
+            }
             self.free.push(slot);
             next = pending.pop();
         }
@@ -155,7 +173,7 @@ impl Tree {
     /// Adds a znode of a snapshot, unless it exists or has no parent. [`Self::publish`] must follow.
     pub(crate) fn restore(&mut self, path: ZnodePath, content: Content) {
         let parent = self.parent(&path).map(|(slot, _)| slot);
-        if (parent.is_none() && !path.is_root()) || self.slots.contains_key(&path) {
+        if (parent.is_none() && !path.is_root()) || self.slot(path.as_str()).is_some() {
             return;
         }
 
@@ -178,13 +196,27 @@ impl Tree {
         }
     }
 
+    fn hash(&self, path: &str) -> PathHash {
+        PathHash(self.hasher.hash_one(path) as u32)
+    }
+
+    fn slot(&self, path: &str) -> Option<Slot> {
+        let hash = self.hash(path);
+        let found = self.slots.find(hash.widen(), |&(other, slot)| {
+            other == hash && self.nodes[slot as usize].path.as_str() == path
+        });
+        found.map(|(_, slot)| *slot)
+    }
+
     fn parent(&self, path: &ZnodePath) -> Option<(Slot, Content)> {
         self.get(ancestors(path.as_str()).next()?)
     }
 
     fn insert(&mut self, path: ZnodePath, parent: Option<Slot>) -> Slot {
         let slot = self.free.pop().unwrap_or(self.nodes.len() as Slot);
-        self.slots.insert(path.clone(), slot);
+        let hash = self.hash(path.as_str());
+        self.slots
+            .insert_unique(hash.widen(), (hash, slot), |(hash, _)| hash.widen());
 
         let mut node = Node {
             path,

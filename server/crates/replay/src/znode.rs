@@ -130,6 +130,6 @@ pub(crate) fn is_unlogged(path: &str) -> bool {
 
 /// From the parent to the root.
 pub(crate) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
-    let ends = path.trim_end_matches('/').rmatch_indices('/');
+    let ends = path.trim_end_matches('/').rmatch_indices(['/']);
     ends.map(|(end, _)| &path[..end.max(1)])
 }
