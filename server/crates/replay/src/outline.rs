@@ -7,7 +7,7 @@ use zooscope_protocol::{Timestamp, Zxid};
 
 use crate::stream::{counter, epoch};
 use crate::{
-    DataDirectory, DirectoryListing, Entry, LoadError, LoadOptions, LogFile, Position,
+    DataDirectory, DirectoryListing, Entry, LoadError, LoadOptions, LogFile, Position, Snapshot,
     TransactionStream,
 };
 
@@ -33,7 +33,7 @@ pub struct Outline<'a> {
 impl<'a> Outline<'a> {
     /// Reads the start of each log.
     pub fn of(listing: &'a DirectoryListing) -> Self {
-        let start = |log: &LogFile| moments(&listing.only_log(log), Zxid(0)).next();
+        let start = |log| start_of(listing, log);
         let mut starts: Vec<_> = listing.logs().iter().filter_map(start).collect();
         starts.sort_by_key(|start| start.zxid);
 
@@ -107,8 +107,10 @@ impl<'a> Outline<'a> {
         )
     }
 
-    /// The name of the last snapshot that is at least `distance` transactions earlier. 0 if that is the oldest one.
-    fn snapshot_before(&self, mut zxid: Zxid, mut distance: u32) -> Zxid {
+    /// The name of the last snapshot that is at least `distance` transactions earlier, and was complete by then. 0 if that is the
+    /// oldest one.
+    fn snapshot_before(&self, moment: Zxid, mut distance: u32) -> Zxid {
+        let mut zxid = moment;
         for file in self.listing.snapshots().iter().skip(1).rev() {
             if file.zxid > zxid {
                 continue;
@@ -121,7 +123,8 @@ impl<'a> Outline<'a> {
             };
             distance = distance.saturating_sub(counter(zxid) - earlier);
             zxid = file.zxid;
-            if distance == 0 {
+            if distance == 0 && Snapshot::peek_exact_from(file).is_none_or(|exact| exact <= moment)
+            {
                 return zxid;
             }
         }
@@ -246,7 +249,21 @@ fn previous_snapshot(listing: &DirectoryListing, zxid: Zxid) -> Zxid {
     earlier.map_or(Zxid(0), |file| file.zxid)
 }
 
+fn start_of(listing: &DirectoryListing, log: &LogFile) -> Option<LogMoment> {
+    moments(&listing.only_log(log), Zxid(0)).next()
+}
+
 fn ends_epoch(listing: &DirectoryListing, zxid: Zxid) -> bool {
+    // This saves reading a whole log for its last records.
+    let continues_epoch = |other: Zxid| other > zxid && epoch(other) == epoch(zxid);
+    let mut later = listing
+        .logs()
+        .iter()
+        .filter(|log| continues_epoch(log.zxid));
+    if later.any(|log| start_of(listing, log).is_some_and(|start| continues_epoch(start.zxid))) {
+        return false;
+    }
+
     let next = moments(listing, Zxid(zxid.0.saturating_add(1))).next();
     next.is_some_and(|next| epoch(next.zxid) != epoch(zxid))
 }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
+use std::os::unix::fs::FileExt as _;
 
 use flate2::bufread::MultiGzDecoder;
 use simd_adler32::Adler32;
@@ -28,6 +29,7 @@ const OPEN_ACL_ID: i64 = -1;
 const ZNODE_NUMBERS_BYTES: usize = 68;
 /// A checksum and the string `/`.
 const SEAL_BYTES: usize = 13;
+pub(crate) const END_OF_SEAL: &[u8] = b"\0\0\0\x01/";
 const DIGEST_BLOCK_BYTES: usize = 20 + SEAL_BYTES;
 const ZXID_BLOCK_BYTES: usize = 8 + SEAL_BYTES;
 
@@ -104,6 +106,26 @@ impl Snapshot {
         input
             .snapshot(file.zxid, visit)
             .map_err(|kind| Damage::new(&file.path, input.field_offset, kind))
+    }
+
+    /// Guesses [`Self::exact_from`] from the last block of the file, whose checksum is not verified. `None` if the file is packed, or
+    /// has no such block, as before ZooKeeper 3.6.
+    pub fn peek_exact_from(file: &SnapshotFile) -> Option<Zxid> {
+        let mut tail = [0; SEAL_BYTES + DIGEST_BLOCK_BYTES];
+        let offset = file.bytes.checked_sub(tail.len() as u64)?;
+        File::open(&file.path)
+            .ok()?
+            .read_exact_at(&mut tail, offset)
+            .ok()?;
+
+        // Both blocks follow a seal, and begin with a zxid.
+        let (_, block) = [ZXID_BLOCK_BYTES, DIGEST_BLOCK_BYTES]
+            .map(|length| tail.split_at(tail.len() - length))
+            .into_iter()
+            .find(|(before, block)| {
+                before.ends_with(END_OF_SEAL) && block.ends_with(END_OF_SEAL)
+            })?;
+        Some(file.zxid.max(Zxid(Jute(block).i64()?)))
     }
 }
 

@@ -339,6 +339,12 @@ fn each_setting_of_the_formats_is_read() {
             "{name}"
         );
 
+        assert_eq!(
+            Snapshot::peek_exact_from(listing.snapshots().last().unwrap()),
+            (name != "snappy").then_some(snapshot.exact_from),
+            "{name}"
+        );
+
         assert_eq!(znodes["/app"].0, b"hello");
         assert_eq!(znodes["/app/null"].0, b"");
         assert_eq!(snapshot.acls[&znodes["/app/é"].1][0].scheme, "digest");

@@ -17,12 +17,11 @@ use super::obstacle::{fact_path, raise_max_buffer};
 use crate::damage::DamageKind;
 use crate::data_file::SnapshotFile;
 use crate::jute::{Jute, NULL_LENGTH};
-use crate::snapshot::{GZIP_MAGIC, SNAPPY_MAGIC, unpack};
+use crate::snapshot::{END_OF_SEAL, GZIP_MAGIC, SNAPPY_MAGIC, unpack};
 use crate::transaction::DIGEST_VERSION;
 
 const READ_AHEAD_BYTES: usize = 128 * 1024;
 const MIN_PLAIN_BYTES: u64 = 10;
-const END_OF_SEAL: &[u8] = b"\0\0\0\x01/";
 const OPEN_ACL_ID: i64 = -1;
 const HEADER_BYTES: usize = 16;
 const SESSION_BYTES: usize = 12;
