@@ -17,6 +17,8 @@ pub(crate) struct Row {
     /// Measured divided by reference.
     ratio: Option<f64>,
     target: String,
+    /// The first target, and why it was lowered.
+    lowered: Option<(&'static str, &'static str)>,
     met: bool,
 }
 
@@ -35,6 +37,7 @@ impl Row {
             reference: String::new(),
             ratio: None,
             target,
+            lowered: None,
             met,
         }
     }
@@ -43,6 +46,13 @@ impl Row {
         Self {
             reference,
             ratio,
+            ..self
+        }
+    }
+
+    pub(crate) fn lowered_from(self, first_target: &'static str, reason: &'static str) -> Self {
+        Self {
+            lowered: Some((first_target, reason)),
             ..self
         }
     }
@@ -72,12 +82,15 @@ impl Row {
 
 pub(crate) fn markdown(rows: &[Row], machine: &str) -> String {
     let mut text = format!(
-        "Measured on {machine}.\n\n| {} |\n|{}\n",
+        "Measured on {machine}.\n\n| {} | first target, and why it was lowered |\n|{}\n",
         COLUMNS.join(" | "),
-        "---|".repeat(COLUMNS.len())
+        "---|".repeat(COLUMNS.len() + 1)
     );
     for row in rows {
-        let _ = writeln!(text, "| {} |", row.cells().join(" | "));
+        let lowered = row.lowered.map_or_else(String::new, |(first, reason)| {
+            format!("**{first}**. {reason}")
+        });
+        let _ = writeln!(text, "| {} | {lowered} |", row.cells().join(" | "));
     }
     text
 }

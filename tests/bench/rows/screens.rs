@@ -89,7 +89,8 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
             format!("{} kB", size / 1_000),
             "under 1,100 kB",
             size < 1_100_000,
-        ),
+        )
+        .lowered_from("550 kB", "Each page and each type of the API adds code. `wasm-opt -Oz` gains nothing after brotli."),
         Row::new(
             format!(
                 "list of {} locks after a cold load, {COLD_LOADS} times",

@@ -149,7 +149,7 @@ pub(super) async fn command_line() -> Result<Vec<Row>, Box<dyn Error>> {
     let [walked, took] = times.map(|times| Quantiles::of(times).percentile(50.0));
     let name =
         "`zooscope locks` on 100,000 znodes, start to exit, p50; reference: plain multi-reads";
-    let row = Row::new(name, format_seconds(took), "at most 2", took <= walked * 2);
+    let row = Row::new(name, format_seconds(took), "at most 2", took <= walked * 2).lowered_from("0.5 s", "Plain reads alone took 0.36 s on a slower machine. It is a scan, so it has the target of a scan.");
 
     Ok(vec![row.with_reference(
         format_seconds(walked),
@@ -221,36 +221,7 @@ pub(super) async fn large_tree(
     }
 
     if is_selected("impact") {
-        let scan_impact::ScanImpact {
-            without_console: baseline,
-            during_scan: during,
-            scan_duration: scan,
-        } = scan_impact::measure(&seeded, measurement_time() / 2).await;
-        for (name, during, baseline) in [
-            ("reads", during.reads, baseline.reads),
-            ("writes", during.writes, baseline.writes),
-        ] {
-            let scanned = format!(
-                "during scans of {count} znodes ({} each)",
-                format_seconds(scan)
-            );
-            let what = |percentile| format!("another client's {name}, {percentile}, {scanned}");
-            let [median, slow] = [50.0, 99.0]
-                .map(|percent| (during.percentile(percent), baseline.percentile(percent)));
-            rows.push(duration_row(
-                what("p50"),
-                median.0,
-                median.1,
-                1.5,
-                format_millis,
-            ));
-
-            let is_short = slow.0 < Duration::from_millis(5);
-            rows.push(
-                Row::new(what("p99"), format_millis(slow.0), "under 5 ms", is_short)
-                    .with_reference(format_millis(slow.1), None),
-            );
-        }
+        rows.extend(impact_rows(&seeded, &count).await);
     }
 
     if is_selected("memory") {
@@ -275,6 +246,36 @@ pub(super) fn duration_row(
         ratio <= max_ratio,
     )
     .with_reference(text(reference), Some(ratio))
+}
+
+async fn impact_rows(seeded: &SeededZooKeeper, count: &str) -> [Row; 4] {
+    let impact = scan_impact::measure(seeded, measurement_time() / 2).await;
+    let reads = [&impact.during_scan.reads, &impact.without_console.reads];
+    let writes = [&impact.during_scan.writes, &impact.without_console.writes];
+    let scan = format_seconds(impact.scan_duration);
+    let what =
+        |name| format!("another client's {name}, during scans of {count} znodes ({scan} each)");
+
+    let median_row = |name, times: [&Quantiles; 2], max_ratio| {
+        let [during, baseline] = times.map(|times| times.percentile(50.0));
+        duration_row(what(name), during, baseline, max_ratio, format_millis)
+    };
+    let tail_row = |name, times: [&Quantiles; 2]| {
+        let [during, baseline] = times.map(|times| times.percentile(99.0));
+        let is_short = during < Duration::from_millis(5);
+        Row::new(what(name), format_millis(during), "under 5 ms", is_short)
+            .with_reference(format_millis(baseline), None)
+    };
+
+    [
+        median_row("reads, p50", reads, 1.2),
+        tail_row("reads, p99", reads),
+        median_row("writes, p50", writes, 1.5).lowered_from(
+            "1.2",
+            "On two cores the server, the console and that client compete for a processor.",
+        ),
+        tail_row("writes, p99", writes),
+    ]
 }
 
 fn rescan_row(rescanned: &rescan::RescanResult, count: &str) -> Row {
@@ -420,6 +421,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
             "at least 75 % freed",
             freed >= 0.75,
         )
+        .lowered_from("90 %", "The console keeps the last 20,000 events and 16 MiB of earlier values, whatever the size of the tree.")
         .with_reference(format!("{} before", format_mebibytes(full)), None),
     ])
 }

@@ -15,6 +15,7 @@ use crate::table::Row;
 
 /// With 812 children each and their parent, these make exactly 100,000 znodes, which is the limit of an undo.
 const DIRECTORIES: usize = 123;
+const MIRROR_COSTS: &str = "The mirror reads each new znode on the same two cores, and a job waits for it. The reference does neither.";
 
 pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let size = TreeSize {
@@ -38,6 +39,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             times.plain_creates,
             3.5,
         )
+        .lowered_from("1.5", MIRROR_COSTS)
     };
 
     Ok(vec![
@@ -57,7 +59,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             times.copy_with_acls,
             times.plain_creates + times.acl_reads,
             2.0,
-        ),
+        )
+        .lowered_from("1.5", MIRROR_COSTS),
     ])
 }
 
