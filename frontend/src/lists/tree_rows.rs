@@ -140,7 +140,7 @@ impl TreeRows {
             }
         }
 
-        open_children.sort();
+        open_children.sort_unstable();
 
         let run = |first_row: usize, children: Range<usize>| Run {
             first_row,

@@ -46,7 +46,7 @@ pub fn build_diagram(
         deadlocked: deadlocked.map(Node::Session).collect(),
         ..Diagram::default()
     };
-    diagram.deadlocked.sort();
+    diagram.deadlocked.sort_unstable();
 
     let mut shown = BTreeSet::new();
 
@@ -165,7 +165,7 @@ impl<'a> Grouping<'a> {
         }
 
         for ((blockers, lock), mut waiters) in groups {
-            waiters.sort_by_key(|session| (self.waits[session][0].since, *session));
+            waiters.sort_unstable_by_key(|session| (self.waits[session][0].since, *session));
             if let Some(first) = blockers.first() {
                 self.add_group(&waiters, &Node::Group(*first, lock.to_owned()));
             }

@@ -83,7 +83,7 @@ fn depth_first<'a>(diagram: &'a Diagram, outgoing: &OutgoingEdges<'a>) -> Traver
 
     // Start a cycle at its smallest session, so that the layout is stable.
     let mut by_session: Vec<&Node> = diagram.nodes.iter().collect();
-    by_session.sort();
+    by_session.sort_unstable();
 
     let mut stack: Vec<(&Node, usize)> = Vec::new();
     let first = diagram

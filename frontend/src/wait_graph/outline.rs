@@ -11,7 +11,7 @@ const MAX_DEPTH: usize = 7;
 /// Gives each node a row of its own, in reading order.
 pub fn outline(layout: &Layout) -> Layout {
     let mut cells: Vec<Cell> = layout.cells.values().copied().collect();
-    cells.sort_by_key(|cell| (cell.row, cell.column));
+    cells.sort_unstable_by_key(|cell| (cell.row, cell.column));
 
     let mut outline = layout.clone();
     outline.rows = cells.len();
