@@ -1,8 +1,6 @@
 //! Applies transactions to the tree, and lists their changes.
 
 use std::collections::HashMap;
-use std::sync::mpsc;
-use std::{mem, thread};
 
 use foldhash::fast::RandomState;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
@@ -13,12 +11,8 @@ use crate::tree::{Content, Tree};
 use crate::znode::{AclId, Data, Version, is_unlogged, stored_owner};
 use crate::{
     Acl, Damage, DeleteCause, Effect, Operation, Snapshot, SnapshotFile, SnapshotZnode, StepKind,
-    StoredStat, Transaction,
+    StoredStat, Transaction, pipe,
 };
-
-/// The znodes of a snapshot go to the thread that builds the tree in batches.
-const BATCH_ZNODES: usize = 1_024;
-const MAX_QUEUED_BATCHES: usize = 16;
 
 /// How a transaction fits the tree, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,28 +63,11 @@ fn restore_tree(
 ) -> Result<(Snapshot, Tree), Damage> {
     let mut tree = Tree::default();
 
-    let snapshot = thread::scope(|scope| {
-        let (sender, batches) = mpsc::sync_channel(MAX_QUEUED_BATCHES);
-        scope.spawn(|| {
-            for (content, path) in batches.into_iter().flatten() {
-                tree.restore(path, content);
-            }
-        });
-
-        let mut batch = Vec::new();
-        let snapshot = Snapshot::read(file, |znode| {
-            batch.push((to_content(&znode), znode.path));
-            if batch.len() == BATCH_ZNODES {
-                sender
-                    .send(mem::replace(&mut batch, Vec::with_capacity(BATCH_ZNODES)))
-                    .ok();
-            }
-        });
-        sender.send(batch).ok();
-        snapshot
-    })?;
-
-    Ok((snapshot, tree))
+    let (snapshot, ()) = pipe(
+        |send| Snapshot::read(file, |znode| send((to_content(&znode), znode.path))),
+        |znodes| znodes.for_each(|(content, path)| tree.restore(path, content)),
+    );
+    Ok((snapshot?, tree))
 }
 
 impl Applier {

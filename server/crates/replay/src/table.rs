@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 use crate::spool::Spool;
@@ -40,6 +41,34 @@ pub(crate) struct Cursor<'a> {
     rows: Vec<(Position, Range<usize>)>,
 }
 
+/// Postcard's own buffers call `memcpy` for each number, which took a fifth of the time of a replay.
+struct RowBuffer<'a>(&'a mut Vec<u8>);
+
+impl Flavor for RowBuffer<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        const MAX_NUMBER_BYTES: usize = 10;
+
+        if bytes.len() <= MAX_NUMBER_BYTES {
+            return bytes.iter().try_for_each(|byte| self.try_push(*byte));
+        }
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
 impl Table {
     pub(crate) fn create(folder: &Path) -> io::Result<Self> {
         Ok(Self {
@@ -72,7 +101,7 @@ impl Table {
         }
 
         self.encoded.resize(HEADER_BYTES, 0);
-        if postcard::to_io(row, &mut self.encoded).is_err() {
+        if postcard::serialize_with_flavor(row, RowBuffer(&mut self.encoded)).is_err() {
             self.spool.fail(io::ErrorKind::InvalidData);
         }
         let length = (self.encoded.len() - HEADER_BYTES) as u32;

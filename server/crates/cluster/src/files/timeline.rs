@@ -7,7 +7,7 @@ use zooscope_model::{Record, Tree};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::files::{Certainty, FilesInfo, OpeningStage};
 use zooscope_protocol::startup::StartCheck;
-use zooscope_replay::{DataDirectory, DataReader, Position, Step, Version};
+use zooscope_replay::{DataDirectory, DataReader, Position, Step, Version, pipe};
 
 /// Ticks are a second apart, unless the files would have more than this.
 const MAX_TICKS: u64 = 50_000;
@@ -132,10 +132,13 @@ impl Timeline {
 
         let mut data = self.directory.data_reader();
         let versions = self.directory.state_at(position).versions();
-        Tree::from_records(
-            versions.map(|(path, version)| (path, to_record(&version, &mut data))),
-            similar,
-        )
+        let records = versions.map(|(path, version)| (path, to_record(&version, &mut data)));
+
+        let ((), tree) = pipe(
+            |send| records.for_each(send),
+            |records| Tree::from_records(records, similar),
+        );
+        tree
     }
 
     /// Makes the tree of a position from that of another, which is fastest if they are close.
