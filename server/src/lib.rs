@@ -26,6 +26,7 @@ mod testing;
 pub mod tree_file;
 pub mod uploads;
 
+use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,7 +126,8 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     ))
 }
 
-/// Runs the server until SIGINT or SIGTERM. Calls `ready` when it listens. With `files`, it shows them instead of a running cluster.
+/// Runs the server until SIGINT, SIGTERM or the end of its terminal. Calls `ready` when it listens.
+/// With `files`, it shows them instead of a running cluster.
 pub async fn run(
     config: Config,
     files: Option<DirectoryListing>,
@@ -231,8 +233,20 @@ async fn stop_on_signal(app: App) {
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
         () = drain => {}
+        () = terminal_closed() => {}
     }
     app.stop.cancel();
+}
+
+/// SIGHUP also asks for a reload. Only after a real hangup does the output stop being a terminal.
+async fn terminal_closed() {
+    let has_terminal = || std::io::stdout().is_terminal() || std::io::stderr().is_terminal();
+
+    let hangups = signal(SignalKind::hangup()).ok();
+    let Some(mut hangups) = hangups.filter(|_| has_terminal()) else {
+        return std::future::pending().await;
+    };
+    while hangups.recv().await.is_some() && has_terminal() {}
 }
 
 /// Waits for SIGINT or SIGTERM.
