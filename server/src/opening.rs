@@ -209,16 +209,20 @@ impl Stages<'_> {
 
                 // The stage also says what the shown cluster lacks, so it changes only with that.
                 let mirror = self.shown.lock().mirror().clone();
-                let stage = mirror
+                let shown = mirror
                     .current()
                     .info
                     .opening
                     .as_ref()
                     .map_or(stage, |shown| shown.stage);
                 mirror.report_opening(Opening {
-                    percent: (share * 100.0) as u8,
+                    percent: if shown == stage {
+                        (share * 100.0) as u8
+                    } else {
+                        99
+                    },
                     seconds_left: (share > 0.2).then_some(seconds_left.ceil() as u32),
-                    ..stage.into()
+                    ..shown.into()
                 });
             }
 
