@@ -261,8 +261,8 @@ impl Client {
         cluster: &str,
         source_cluster: Option<&str>,
     ) -> Result<Self, Failure> {
-        let data_dir =
-            tempfile::tempdir().context("cannot create a temporary folder; set TMPDIR")?;
+        let data_dir = tempfile::tempdir_in(zooscope::open::temporary_folder())
+            .context("cannot create a temporary folder; set TMPDIR")?;
         config.data_dir = data_dir.path().to_owned();
 
         let address = config.listen.address;
