@@ -155,7 +155,15 @@ async fn old_deletion_appears_and_is_downloaded() {
 
     console.disarm_failpoint();
     browser
-        .wait_for_texts(DELETIONS, &["tenants", "Export as it was"])
+        .wait_for_texts(
+            DELETIONS,
+            &[
+                "tenants",
+                "Export as it was",
+                "It had 1 more",
+                "Export that state",
+            ],
+        )
         .await;
     browser
         .wait_for_script(

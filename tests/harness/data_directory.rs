@@ -32,7 +32,7 @@ pub fn data_directory(name: &str) -> DataDirectory {
 }
 
 /// A killed server with too many transactions for the console to read at once. The first ones create and delete `/tenants` with
-/// `/tenants/acme/plan`, whose data is `gold`. All others set `/counter`.
+/// `/tenants/acme/plan`, whose data is `gold`. Another session has deleted one child before. All others set `/counter`.
 pub async fn long_data_directory() -> PrivateZooKeeper {
     let extra = vec!["snapCount=4000".to_owned(), "preAllocSize=64".to_owned()];
     let mut server = zookeeper::start(Options {
@@ -44,6 +44,14 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
 
     zookeeper::put(&client, "/tenants/acme/plan", b"gold").await;
     zookeeper::put(&client, "/counter", b"").await;
+
+    let other = zookeeper::client(&server.connect()).await;
+    zookeeper::put(&other, "/tenants/beta", b"").await;
+    other
+        .delete("/tenants/beta", None)
+        .await
+        .expect("a znode is deleted");
+
     for path in ["/tenants/acme/plan", "/tenants/acme", "/tenants"] {
         client.delete(path, None).await.expect("a znode is deleted");
     }

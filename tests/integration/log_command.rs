@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use harness::console::{binary, run_command};
-use harness::{data_directory, write_private_file};
+use harness::{data_directory, write_private_file, zookeeper};
 use serde_json::{Value, json};
 
 /// The sessions of `incident-3.8`, as its `truth.json` names them.
@@ -114,6 +114,7 @@ async fn reports_name_the_writer_and_the_deleter() {
         "{deletion}"
     );
     assert!(deletion.contains(&command), "{deletion}");
+    assert!(!deletion.contains("more znodes"), "{deletion}");
     assert_eq!(run(folder, "--deletion /shop/empty").await.0, Some(1));
 }
 
@@ -189,4 +190,59 @@ fn closed_pipe_is_no_error() {
         .stderr(Stdio::null())
         .status();
     assert!(status.unwrap().success());
+}
+
+#[tokio::test]
+async fn second_attempt_to_delete_offers_the_whole_subtree() {
+    let mut server = zookeeper::start(zookeeper::options()).await;
+    let first = zookeeper::client(&server.connect()).await;
+    let second = zookeeper::client(&server.connect()).await;
+
+    let children = ["/app/a", "/app/b", "/app/c"];
+    for path in children.into_iter().chain(["/app-twin/a"]) {
+        zookeeper::put(&first, path, b"").await;
+    }
+    for path in children {
+        first.delete(path, None).await.unwrap();
+    }
+    zookeeper::put(&second, "/app/new", b"").await;
+    first.delete("/app", None).await.unwrap_err();
+
+    // The twin has had only a lock's znode more.
+    first
+        .create("/app-twin/lock", b"", &zookeeper::EPHEMERAL)
+        .await
+        .unwrap();
+    first.delete("/app-twin/lock", None).await.unwrap();
+    for path in ["/app-twin/a", "/app-twin", "/app/new", "/app"] {
+        second.delete(path, None).await.unwrap();
+    }
+    server.kill9();
+
+    let folder = &server.directory().join("data");
+    assert_eq!(
+        rows(folder, "--deletion /app-twin").await[0]["peak"],
+        Value::Null
+    );
+    assert!(
+        text(folder, "--deletion /app")
+            .await
+            .contains("more znodes: +2.")
+    );
+
+    let peak = &rows(folder, "--deletion /app").await[0]["peak"];
+    let zxid = peak["zxid"].as_str().unwrap();
+    let (_, listing) = run_command(&[
+        "ls",
+        "/app",
+        "--from",
+        folder.to_str().unwrap(),
+        "--at",
+        zxid,
+    ])
+    .await;
+    assert!(
+        children.iter().all(|path| listing.contains(path)),
+        "{listing}"
+    );
 }

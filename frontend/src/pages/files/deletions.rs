@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::files::{Certainty, Deletion};
 
 use super::{export_link, moment_link, panel, session_link, short_table};
@@ -49,6 +50,7 @@ fn deletion_row(deletion: &Deletion) -> AnyView {
         last,
         znodes,
         first_time,
+        peak,
     } = deletion.clone();
 
     // A time stands for the last transaction of its millisecond.
@@ -68,6 +70,17 @@ fn deletion_row(deletion: &Deletion) -> AnyView {
         || view! { <div class="quiet" title=certainty.explanation()>{certainty.label()}</div> },
     );
 
+    let peak = peak.map(|peak| {
+        let earlier = format_duration(peak.until.millis_until(last.time));
+        let more = format!("It had {} more {earlier} earlier", format_number(peak.more_znodes));
+        view! {
+            <div class="o-peak quiet" title="The subtree shrank before this deletion, perhaps by a first attempt.">
+                {more}
+            </div>
+            {export_link("Export that state", path.clone(), peak.zxid)}
+        }
+    });
+
     view! {
         <tr data-path=path.to_string()>
             <td class="o-path mono">{link}</td>
@@ -76,7 +89,7 @@ fn deletion_row(deletion: &Deletion) -> AnyView {
                 {session_link(router, session, client.as_deref(), last.time)}
             </td>
             <td class="right num strong" data-label="Znodes">{format_number(znodes)}</td>
-            <td class="o-export right">{export} {doubt}</td>
+            <td class="o-export right">{export} {doubt} {peak}</td>
         </tr>
     }
     .into_any()

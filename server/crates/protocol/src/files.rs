@@ -389,7 +389,7 @@ pub struct Deletion {
     pub session: SessionId,
     /// The name that this session has written into a lock, if it is known.
     pub client: Option<String>,
-    /// The last transaction before the first of the deletes. An export at it has the whole subtree.
+    /// The last transaction before the first of the deletes. An export at it has all the znodes that they removed.
     pub before: LogMoment,
     /// Of the tree at `before`.
     pub certainty: Certainty,
@@ -399,6 +399,20 @@ pub struct Deletion {
     pub last: LogMoment,
     /// The number of deleted znodes.
     pub znodes: u64,
+    /// Set if the subtree shrank in the hour before `before`, for example by a first attempt to delete it.
+    pub peak: Option<SubtreePeak>,
+}
+
+/// The last moment at which a subtree had the most persistent znodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SubtreePeak {
+    /// The transaction to export.
+    pub zxid: Zxid,
+    /// The time of the delete that followed.
+    pub until: Timestamp,
+    /// How many more it had than when its deletion began.
+    pub more_znodes: u64,
 }
 
 /// An overview of all logged changes. Each list has at most 50 rows, the largest first.

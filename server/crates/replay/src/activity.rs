@@ -95,10 +95,7 @@ impl DataDirectory {
             from,
             bar_ms,
             deletion_count: (deletions.len() + omitted) as u64,
-            deletions: deletions
-                .into_iter()
-                .map(|deletion| self.describe(deletion))
-                .collect(),
+            deletions: self.describe(deletions, visible),
             growth: largest_growth(directories, bars.len()),
             writers: busiest(&writers),
             bars,
@@ -123,9 +120,15 @@ impl DataDirectory {
         writers.extend(complete.into_iter().take(MAX_ROWS));
     }
 
-    /// The form that the API sends, without the client's name.
-    pub fn describe(&self, deletion: SubtreeDeletion) -> Deletion {
-        Deletion {
+    /// The form that the API sends, without the clients' names. It reads the `visible` changes of the hour before the deletions.
+    pub fn describe(
+        &self,
+        deletions: Vec<SubtreeDeletion>,
+        visible: impl FnMut(&ZnodePath) -> bool,
+    ) -> Vec<Deletion> {
+        let peaks = self.peaks(&deletions, visible);
+
+        let describe = |(deletion, peak): (SubtreeDeletion, _)| Deletion {
             path: deletion.path,
             session: deletion.session,
             client: None,
@@ -134,7 +137,9 @@ impl DataDirectory {
             first_time: self.step(Position(deletion.before.0 + 1)).time,
             last: self.step(deletion.last).moment(),
             znodes: deletion.znodes,
-        }
+            peak,
+        };
+        deletions.into_iter().zip(peaks).map(describe).collect()
     }
 }
 

@@ -13,6 +13,7 @@ mod load;
 mod log;
 mod outline;
 mod path_index;
+mod peak;
 mod pipe;
 mod query;
 mod snapshot;

@@ -202,7 +202,7 @@ impl DataDirectory {
         changes.filter(move |change| session.is_none_or(|only| only == change.session))
     }
 
-    fn changes_where(
+    pub(crate) fn changes_where(
         &self,
         from: Position,
         until: Position,

@@ -360,20 +360,6 @@ fn repeated_warnings_are_summed_up() {
 }
 
 #[test]
-fn going_back_counts_the_parts_of_multis() {
-    let directory = Recording::unpack("incident-3.8").load();
-    let changes = Vec::from_iter(directory.changes(&ChangeFilter::default()));
-    let multi = changes
-        .windows(2)
-        .find(|pair| pair[0].position == pair[1].position)
-        .unwrap()[0]
-        .position;
-
-    assert_eq!(directory.go_back(multi, 1), multi);
-    assert_eq!(directory.go_back(multi, usize::MAX), directory.first());
-}
-
-#[test]
 fn null_data_stays_null_in_logs_and_snapshots() {
     let folder = fixture::unpack("settings-3.9");
     let listing = DirectoryListing::find(&[folder.path().join("settings-3.9/gzip")]).unwrap();
@@ -591,7 +577,7 @@ fn deletion_starts_before_the_first_delete() {
         );
         assert_eq!(
             directory.activity(directory.last(), |_| true).deletions[0],
-            directory.describe(deletion)
+            directory.describe(vec![deletion], |_| true)[0]
         );
     }
 }

@@ -78,10 +78,7 @@ impl Read for DeletionsRequest {
                 source.path_filter(),
             );
 
-            let mut deletions: Vec<_> = found
-                .into_iter()
-                .map(|deletion| directory.describe(deletion))
-                .collect();
+            let mut deletions = directory.describe(found, source.path_filter());
             ClientNames::new(&source.visible, files).add_to(&mut deletions);
             deletions
         })

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use serde::Serialize;
 use serde_json::json;
 use zooscope::open;
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::files::{Certainty, Deletion};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{
     ChangeFilter, DataDirectory, Detail, DirectoryListing, GroupBy, LoadOptions, Moment, Outline,
@@ -66,7 +66,7 @@ pub(super) fn print_deletion(
     let (directory, positions) = load(flags)?;
     let not_found = || {
         Failure::runtime(format!(
-            "the files have no deletion of {} in this period; try older logs, or those of another server",
+            "the files have no deletion of {} in this period; try older logs or those of another server, or list the deletes below it with `log PATH --kind deleted`",
             one_line(path.as_str())
         ))
     };
@@ -77,9 +77,18 @@ pub(super) fn print_deletion(
         .filter(|_| rules.0.can_see(path))
         .ok_or_else(not_found)?;
 
-    let before = directory.step(deletion.before).moment();
-    let last = directory.step(deletion.last).moment();
-    let certainty = directory.certainty(deletion.before);
+    let last_kind = directory.step(deletion.last).kind;
+    let deletion = directory
+        .describe(vec![deletion], |path| rules.0.can_see(path))
+        .pop()
+        .ok_or_else(not_found)?;
+    let Deletion {
+        before,
+        last,
+        certainty,
+        peak,
+        ..
+    } = deletion;
     let command = (certainty != Certainty::Gap).then(|| export_command(flags, path, before.zxid));
     // The number would include hidden znodes.
     let znodes = (!rules.0.hides_znodes()).then_some(deletion.znodes);
@@ -93,10 +102,11 @@ pub(super) fn print_deletion(
             "znodes": znodes,
             "certainty": certainty,
             "command": command,
+            "peak": peak,
         })]);
     }
 
-    let cause = match directory.step(deletion.last).kind {
+    let cause = match last_kind {
         StepKind::SessionExpired => format!("the expiry of session {}", deletion.session),
         StepKind::SessionClosed => format!("the close of session {}", deletion.session),
         _ if deletion.session == SessionId(0) => "ZooKeeper itself".to_owned(),
@@ -119,6 +129,13 @@ pub(super) fn print_deletion(
         None => lines.push(
             "To export it, add an older snapshot or another server's files with --from.".to_owned(),
         ),
+    }
+
+    if let Some(peak) = peak {
+        lines.extend([
+            format!("Until {}, it had more znodes: +{}. If an earlier attempt deleted them, export that moment instead:", peak.until, peak.more_znodes),
+            format!("  {}", export_command(flags, path, peak.zxid)),
+        ]);
     }
 
     let lines: Vec<String> = lines.iter().map(|line| one_line(line)).collect();
