@@ -297,10 +297,11 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         } => return actions::undo(audit_id, job, completeness, &flags).await,
     };
     let (flags, lookback) = match &view {
-        ViewCommand::Locks(flags)
-        | ViewCommand::Queues(flags)
-        | ViewCommand::Programs(flags)
-        | ViewCommand::Problems { flags, .. } => (flags, Lookback::Recent),
+        ViewCommand::Locks(flags) | ViewCommand::Queues(flags) | ViewCommand::Programs(flags) => {
+            (flags, Lookback::Recent)
+        }
+        // A queue stalls over minutes, and thresholds depend on the usual behaviour.
+        ViewCommand::Problems { flags, .. } => (flags, Lookback::All),
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
         ViewCommand::Get(znode) => (&znode.flags, Lookback::None),
         ViewCommand::Who(lock) => (&lock.flags, Lookback::Recent),
@@ -349,22 +350,28 @@ async fn show_files(
     flags.connection.check_no_server()?;
 
     let is_about_problems = matches!(view, ViewCommand::Problems { .. });
-    let (files, start_checks) =
-        tokio::join!(flags.files.load(flags.files.at.as_ref(), lookback), async {
-            if is_about_problems {
-                flags.files.check_start().await
-            } else {
-                Ok(Vec::new())
-            }
-        },);
+    let check_start = async {
+        if !is_about_problems {
+            return Ok(Vec::new());
+        }
+
+        // The verdict takes seconds, and the replay can take minutes.
+        let checks = flags.files.check_start().await?;
+        if !flags.json {
+            print(problems::describe_start(&checks))?;
+        }
+        Ok::<_, Failure>(checks)
+    };
+    let load = flags.files.load(flags.files.at.as_ref(), lookback);
+    let (files, start_checks) = tokio::join!(load, check_start);
     let start_checks = start_checks?;
 
     // Files in which nothing is intact have a verdict, too.
-    if files.is_err() && is_about_problems {
-        print(match flags.json {
-            true => format!("{}\n", serde_json::json!({ "start": start_checks })),
-            false => problems::describe_start(&start_checks),
-        })?;
+    if files.is_err() && is_about_problems && flags.json {
+        print(format!(
+            "{}\n",
+            serde_json::json!({ "start": start_checks })
+        ))?;
     }
 
     let mut files = files?;

@@ -1,19 +1,21 @@
 //! `zooscope open` shows recorded data directories, with the rules of a running console and without actions.
 
 use std::io::Read as _;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::Output;
 
 use flate2::read::GzDecoder;
 use harness::console::{FILES_CLUSTER, NO_ZOOKEEPER, binary, run_command};
 use harness::user::{USERS, users_config};
-use harness::{ApiClient, Console, Reply, data_directory, long_data_directory};
+use harness::{ApiClient, Console, Reply, data_directory, long_data_directory, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{CERTAINTY_HEADER, STATUS_HEADER, ZXID_HEADER};
 use zooscope_protocol::files::{
     Certainty, ChangeKind, ChangePage, FilesActivity, FilesSummary, LoggedChange, Total,
 };
 use zooscope_protocol::{Node, RefusalCode, Timestamp, Zxid};
+use zooscope_replay::{DataDirectory, DirectoryListing, LoadOptions};
 
 /// In `incident-3.8`, the last transaction before the recursive delete of `/shop/config`.
 const BEFORE_DELETE: Zxid = Zxid(0x15e);
@@ -250,6 +252,55 @@ async fn open_refuses_a_folder_without_zookeeper_files() {
     assert!(output.contains(path), "{output}");
 }
 
+#[test]
+fn closed_terminal_ends_the_console_and_removes_its_files() {
+    const TERMINAL: &str = "
+import os, pty, signal, sys
+signal.alarm(120)
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execv(sys.argv[1], sys.argv[1:])
+with open(terminal) as lines:
+    next(line for line in lines if 'There are no gaps' in line)
+    assert os.listdir(os.environ['TMPDIR'])
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))";
+
+    let files = data_directory("incident-3.8");
+    let folder = tempfile::tempdir().unwrap();
+
+    let mut command = harness::command("python3");
+    command.args(["-c", TERMINAL]).arg(binary());
+    command
+        .args(["open", "--listen", "127.0.0.1:0"])
+        .arg(files.path().join("server"));
+    let output = command.env("TMPDIR", folder.path()).output().unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+}
+
+#[tokio::test]
+async fn large_multis_shorten_the_lookback() {
+    let mut server = zookeeper::start(zookeeper::options()).await;
+    let client = zookeeper::client(&server.connect()).await;
+    for parts in [100, 100, 1, 1, 1] {
+        let mut multi = client.new_multi_writer();
+        for _ in 0..parts {
+            multi.add_set_data("/", b"", None).unwrap();
+        }
+        multi.commit().await.unwrap();
+    }
+    server.kill9();
+
+    let listing = DirectoryListing::find(&[server.directory().join("data")]).unwrap();
+    let mut progress = |_, _| ControlFlow::Continue(());
+    let directory = DataDirectory::load(&listing, &LoadOptions::default(), &mut progress).unwrap();
+
+    let last = directory.last();
+    let distances = [2, 10, usize::MAX].map(|count| last.0 - directory.go_back(last, count).0);
+    assert_eq!(distances, [2, 4, last.0]);
+}
+
 #[tokio::test]
 async fn long_logs_are_read_from_their_end() {
     let server = long_data_directory().await;
@@ -315,6 +366,8 @@ async fn long_logs_are_read_from_their_end() {
     std::fs::write(data.join("version-2/log.1"), "ZK").unwrap();
     for (command, is_read) in [
         (&["get", "/counter"][..], false),
+        (&["queues"], false),
+        (&["problems"], true),
         (&["log", "--sum", "path"], true),
     ] {
         let (code, output) =
@@ -322,6 +375,11 @@ async fn long_logs_are_read_from_their_end() {
         assert_eq!(
             (code, output.contains("log.1 is cut off")),
             (Some(0), is_read),
+            "{output}"
+        );
+        assert_eq!(
+            output.contains("problems can be missing"),
+            command == ["queues"],
             "{output}"
         );
     }

@@ -107,6 +107,7 @@ fn load(
     }
 
     warn_of_shortages(listing, &options);
+    let skips_files = options.since > open::select_all().since;
     let directory = open::load(listing, moment, options)?;
     for warning in directory.summary().warnings() {
         note!("Warning: {}", one_line(&warning.to_string()));
@@ -130,6 +131,13 @@ fn load(
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
         Lookback::All => directory.first(),
     };
+    if matches!(lookback, Lookback::Recent) && (skips_files || from > directory.first_with_tree()) {
+        note!(
+            "Only the transactions since {} were followed, so a hold can look longer than it is, and problems can be missing. `problems` and `history` replay all files.",
+            directory.step(from).time
+        );
+    }
+
     let now = match moment {
         replay::Moment::Time(time) => Some(time),
         replay::Moment::End | replay::Moment::Zxid(_) => None,

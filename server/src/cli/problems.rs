@@ -12,10 +12,10 @@ const LABEL_WIDTH: usize = 12;
 const MAX_NAMED_CLIENTS: usize = 5;
 const EXPLAIN_HINT: &str = "\nAdd --explain for the meaning and the cure of each problem.\n";
 
+/// The text that follows that of [`describe_start`].
 pub(super) fn describe(list: &ProblemList, start: &[StartCheck], explain: bool) -> String {
-    let verdicts = describe_start(start);
     if list.total == 0 && start.iter().any(StartCheck::is_problem) {
-        return verdicts;
+        return String::new();
     }
 
     if list.total == 0 {
@@ -24,7 +24,7 @@ pub(super) fn describe(list: &ProblemList, start: &[StartCheck], explain: bool) 
         } else {
             "No problems found."
         };
-        return format!("{verdicts}{text}\n");
+        return format!("{text}\n");
     }
 
     let describe = |problem| describe_problem(problem, explain);
@@ -32,7 +32,7 @@ pub(super) fn describe(list: &ProblemList, start: &[StartCheck], explain: bool) 
     let omitted = left_out(list.total.saturating_sub(list.items.len() as u32));
     let hint = if explain { "" } else { EXPLAIN_HINT };
 
-    format!("{verdicts}{}{omitted}{hint}", problems.join("\n"))
+    format!("{}{omitted}{hint}", problems.join("\n"))
 }
 
 /// The failure for `--fail-on`, if an open problem reaches the threshold or may be missing.

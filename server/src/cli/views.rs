@@ -130,7 +130,9 @@ pub(super) async fn render(
                 failure = problems::check(&list.parse()?, &start, *threshold);
             }
             format(list, as_json, |list| {
-                problems::describe(&list, &start, *explain)
+                // A command that reads the files itself has printed them already.
+                let verdicts = if client.is_direct() { &[][..] } else { &start };
+                problems::describe_start(verdicts) + &problems::describe(&list, &start, *explain)
             })?
         }
         ViewCommand::History { lock, since } => {

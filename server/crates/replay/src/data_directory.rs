@@ -89,15 +89,18 @@ impl DataDirectory {
         self.steps.get(position.min(self.last()).0)
     }
 
-    /// The earliest position from which at most `count` steps and `count` changes lead to `until`. One multi can have thousands.
+    /// The position `count` steps before `until`. It is later if those steps have many changes, as one multi can have thousands.
     pub fn go_back(&self, until: Position, count: usize) -> Position {
-        let mut changes = self.index.changes.cursor();
-        let excluded = changes
-            .rows_until(until)
-            .checked_sub(count.saturating_add(1));
-        let by_changes = excluded.and_then(|row| changes.position(row));
+        const CHANGES_PER_STEP: usize = 3;
 
-        Position(until.0.saturating_sub(count)).max(by_changes.unwrap_or_default())
+        let mut changes = self.index.changes.cursor();
+        let first_row = changes
+            .rows_until(until)
+            .checked_sub(count.saturating_mul(CHANGES_PER_STEP));
+        let first_step = first_row.and_then(|row| changes.position(row));
+        let by_changes = first_step.map_or(0, |step| step.0.saturating_sub(1));
+
+        Position(until.0.saturating_sub(count).max(by_changes)).min(until)
     }
 
     /// Both ends are included.
