@@ -39,6 +39,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let folder = directory(transactions).await?;
     let data = folder.join("data");
     let zookeeper = zookeeper_start(&data).await?;
+    // Right after their reference: the later steps can push these files out of the page cache.
+    let commands = command_rows(&folder, zookeeper).await?;
 
     let opened = open(&binary(), &data).await?;
     let name = format!(
@@ -87,7 +89,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     );
     rows.push(memory_row(name, longer.peak_bytes, opened.peak_bytes, 1.25));
 
-    rows.extend(command_rows(&folder, zookeeper).await?);
+    rows.extend(commands);
     Ok(rows)
 }
 
