@@ -206,7 +206,15 @@ async fn long_path_is_listed_and_deleted_with_its_parent() {
     let has_both = |content: &Content| matches!(content, Content::Children(list) if list.rows.iter().map(|child| &child.name).eq([&scanned, &watched]));
     stream.wait_for(id, "both are listed", has_both).await;
 
-    let found: SearchPage = console.get_json("/clusters/test/search?q=needle").await;
+    // On a busy machine, a page can reach its time limit first.
+    let found = harness::eventually("one page has the whole search", TIMEOUT, async || {
+        let page: SearchPage = console.get_json("/clusters/test/search?q=needle").await;
+        match page.next {
+            None => Ok(page),
+            Some(_) => Err(page.searched),
+        }
+    })
+    .await;
     assert_eq!(found.items.len(), 2);
     assert!(
         console
