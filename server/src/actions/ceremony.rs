@@ -8,6 +8,7 @@ use zooscope_protocol::{Action, ActionKind, Permission};
 
 use super::ActionContext;
 use super::operation::ReviewedPlan;
+use crate::access::policy::Policy;
 
 /// The parts that the plans of actions and jobs have in common.
 struct Outline<'a> {
@@ -102,7 +103,23 @@ impl ActionContext {
 
     /// Whether the policy grants the user this permission wherever the plan writes.
     fn is_allowed_instead(&self, plan: &ReviewedPlan, permission: Permission) -> bool {
-        let policy = self.app.authorizer.policy();
+        let policy = self.app.authorizer.configured_policy();
+        let decide = || self.allows_at_writes(&policy, plan, permission);
+
+        match plan {
+            ReviewedPlan::Action(..) => decide(),
+            ReviewedPlan::Job(job) => {
+                job.cached_decision(&policy, self.principal.role, permission, decide)
+            }
+        }
+    }
+
+    fn allows_at_writes(
+        &self,
+        policy: &Policy,
+        plan: &ReviewedPlan,
+        permission: Permission,
+    ) -> bool {
         let role = self.principal.role;
         // Protected znodes need a rule that names the permission.
         let is_protected = Outline::of(plan).warns(WarningCode::Protection);

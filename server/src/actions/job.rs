@@ -7,18 +7,20 @@ mod results;
 mod tree_job;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use zooscope_protocol::action::ExcludedZnode;
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::bulk::BulkPlan;
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::{Action, ZnodePath};
+use zooscope_protocol::{Action, Permission, Role, ZnodePath};
 
 pub(super) use self::region::Region;
 pub(super) use self::results::{JobResults, ResultSelection};
 pub(super) use self::tree_job::{Part, TreeJob};
 
-use crate::access::policy::Requirements;
+use crate::access::policy::{Policy, Requirements};
 use crate::access::{Need, Principal, Visibility};
 use crate::app::App;
 
@@ -37,6 +39,15 @@ pub(super) struct BulkJob {
     pub(super) planned_with: Visibility,
     /// The number of items that it keeps in memory, refused ones included.
     size: usize,
+    decisions: Mutex<Vec<PolicyDecision>>,
+}
+
+#[derive(Debug)]
+struct PolicyDecision {
+    policy: Arc<Policy>,
+    role: Role,
+    permission: Permission,
+    is_allowed: bool,
 }
 
 #[derive(Debug)]
@@ -74,6 +85,7 @@ impl BulkJob {
             requirements,
             regions,
             planned_with: Visibility::default(),
+            decisions: Mutex::default(),
         }
     }
 
@@ -95,6 +107,33 @@ impl BulkJob {
             JobWork::Items(items) => Box::new(items.iter().filter_map(|item| item.action.path())),
             JobWork::Tree(tree) => Box::new(tree.item_paths()),
         }
+    }
+
+    /// Calls `decide` once for each policy. It checks all paths, and each request for the progress needs the result.
+    pub(super) fn cached_decision(
+        &self,
+        policy: &Arc<Policy>,
+        role: Role,
+        permission: Permission,
+        decide: impl FnOnce() -> bool,
+    ) -> bool {
+        let mut decisions = self.decisions.lock();
+        decisions.retain(|known| Arc::ptr_eq(&known.policy, policy));
+
+        let matches =
+            |known: &&PolicyDecision| known.role == role && known.permission == permission;
+        if let Some(known) = decisions.iter().find(matches) {
+            return known.is_allowed;
+        }
+
+        let is_allowed = decide();
+        decisions.push(PolicyDecision {
+            policy: policy.clone(),
+            role,
+            permission,
+            is_allowed,
+        });
+        is_allowed
     }
 
     /// If the job has paths in two clusters, the reader gets only what the rules of both allow.
@@ -149,7 +188,7 @@ pub(super) fn to_u32(count: usize) -> u32 {
 pub(super) mod tests {
     use zooscope_protocol::action::{Confirmation, Prompt};
     use zooscope_protocol::bulk::{Batches, BulkAction};
-    use zooscope_protocol::{Role, Target, Zxid};
+    use zooscope_protocol::{Target, Zxid};
 
     use super::*;
 
@@ -188,7 +227,7 @@ pub(super) mod tests {
 
         let need = Need {
             cluster: "c".to_owned(),
-            permissions: [crate::access::Permission::Delete].into(),
+            permissions: [Permission::Delete].into(),
             paths: paths.collect(),
         };
         BulkJob::new(
@@ -203,6 +242,25 @@ pub(super) mod tests {
     pub(in crate::actions) fn hiding(pattern: &str) -> Visibility {
         let rule = format!("[[policy]]\npath = '{pattern}'\ndeny = {{ viewer = ['view'] }}");
         crate::config::policy::tests::policy(&rule).visibility(Role::Viewer, "c")
+    }
+
+    #[test]
+    fn decision_is_cached_by_policy_role_and_permission() {
+        let job = job("1", &["/q/a"]);
+        let [old, new] = [(); 2].map(|()| Arc::new(crate::config::policy::tests::policy("")));
+        assert!(job.cached_decision(&old, Role::Admin, Permission::Restore, || true));
+
+        for (policy, role, permission, is_cached) in [
+            (&old, Role::Operator, Permission::Restore, false),
+            (&old, Role::Admin, Permission::Replay, false),
+            (&old, Role::Admin, Permission::Restore, true),
+            (&new, Role::Admin, Permission::Restore, false),
+        ] {
+            assert_eq!(
+                job.cached_decision(policy, role, permission, || false),
+                is_cached
+            );
+        }
     }
 
     #[test]
