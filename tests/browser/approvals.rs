@@ -8,7 +8,7 @@ use zooscope_protocol::Action;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, short_pause, start_with_users,
+    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, start_with_users,
     wait_until_live,
 };
 
@@ -190,10 +190,8 @@ async fn changed_lock_cannot_be_approved() {
     eve.wait_until_enabled(APPROVE, false).await;
     eve.screenshot("approvals-changed").await;
 
-    // The browser logs the refusal of the old plan.
     ann.find(CHANGED).await;
-    short_pause().await;
-    ann.clear_console_errors().await;
+    ann.ignore_failed_requests("/plans");
     ann.close().await;
     eve.close().await;
 }
@@ -371,7 +369,7 @@ async fn job_that_starts_without_the_stream_is_followed() {
     bob.wait_for_attribute(PROGRESS, "data-state", "done").await;
 
     // The browser may log the closed connections.
-    bob.clear_console_errors().await;
+    bob.ignore_failed_requests("/api/");
     bob.close().await;
 }
 

@@ -70,7 +70,7 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
     browser.find_id("unencrypted").await;
 
     // A request for the replaced cluster may have been under way.
-    browser.clear_console_errors().await;
+    browser.ignore_failed_requests("/api/");
     browser
         .open(&console.url("/c/shop/tree?path=/shop/settings"))
         .await;
@@ -124,7 +124,6 @@ async fn change_and_remove(browser: &Browser) {
     check_appearance(browser, "cluster-removal").await;
     browser.click("cluster-remove-confirm").await;
     browser.find_id("default-cluster").await;
-    browser.clear_console_errors().await;
 }
 
 #[tokio::test]
@@ -134,7 +133,7 @@ async fn operator_gets_the_outage_instead_of_the_form() {
     browser.open(&console.url("/")).await;
     sign_in(&browser, "ann").await;
     browser.find_id("outage").await;
-    browser.clear_console_errors().await;
+    browser.ignore_failed_requests("/api/");
     assert_eq!(browser.location().await, "/c/test/overview");
 
     browser.open(&console.url("/c/test/clusters")).await;

@@ -191,8 +191,6 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
         .await;
     assert!(!browser.is_enabled(EXECUTE).await);
 
-    // The browser logs the refusal of the plan.
-    browser.clear_console_errors().await;
     close_plan(browser).await;
 
     browser

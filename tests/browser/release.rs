@@ -9,7 +9,7 @@ use zookeeper_client::{Acls, LockOptions, LockPrefix};
 use crate::FIXTURE;
 use crate::helpers::{
     CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, confirm_plan, open_screen,
-    plan_text, row_selector, short_pause, wait_for_focus,
+    plan_text, row_selector, wait_for_focus,
 };
 
 const LOCK: &str = "/release/lock";
@@ -166,9 +166,6 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
         .wait_for_attribute("[data-testid=plan-details]", "open", "true")
         .await;
 
-    // The browser logs the refusal of the old plan.
-    short_pause().await;
-    browser.clear_console_errors().await;
     kazoo.wait_for_state("cid", ObjectState::Holding).await;
 
     browser.click("plan-look-again").await;

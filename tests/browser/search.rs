@@ -108,6 +108,6 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     browser.wait_for_text(ERROR, "character 1").await;
 
     // The browser logs the refused request.
-    browser.clear_console_errors().await;
+    browser.ignore_failed_requests("/search");
     browser.close().await;
 }

@@ -186,7 +186,7 @@ async fn browser_keeps_no_secrets() {
     browser.find(SIGN_IN_FORM).await;
     assert_no_leak(&browser, &mut events, &mut log, &secrets, "gone back").await;
     assert_traffic_was_recorded(&events);
-    browser.clear_console_errors().await;
+    browser.ignore_failed_requests("/api/");
     browser.close().await;
 }
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::appearance::check_appearance;
 use crate::helpers::{
     OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, has_focus, open_as, open_screen,
-    row_selector, short_pause, sign_in, start_with_users, wait_until_live,
+    row_selector, sign_in, start_with_users, wait_until_live,
 };
 
 const ERROR: &str = "[data-testid=sign-in-said]";
@@ -83,10 +83,9 @@ pub(crate) async fn sign_in_returns_to_requested_url() {
     browser.click("person").await;
     browser.click("sign-out").await;
     browser.find(SIGN_IN_FORM).await;
-    browser.clear_console_errors().await;
     browser.open(&fixture.console.url(url)).await;
     browser.find(SIGN_IN_FORM).await;
-    browser.clear_console_errors().await;
+    browser.ignore_failed_requests("/api/");
     browser.close().await;
 }
 
@@ -272,7 +271,6 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     browser
         .wait_for_attribute(OUTCOME, "data-outcome", "done")
         .await;
-    short_pause().await;
     browser.clear_console_errors().await;
     open_screen(&browser, &fixture.console, "locks").await;
 
@@ -341,7 +339,7 @@ async fn user_ends_own_sessions_elsewhere() {
     first.click("sign-ins-button").await;
     first.click("end-other-sessions").await;
     second.find(SIGN_IN_FORM).await;
-    second.clear_console_errors().await;
+    second.ignore_failed_requests("/api/");
     second.close().await;
     wait_until_live(&first).await;
     first.close().await;

@@ -116,7 +116,7 @@ async fn url_restores_its_screen() {
         .await;
 
     // The browser logs an error for each refused stream of the unknown cluster.
-    browser.clear_console_errors().await;
+    browser.ignore_failed_requests("/api/");
     browser.close().await;
 }
 

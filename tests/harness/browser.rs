@@ -24,12 +24,19 @@ pub use performance::{Frames, Stopwatch};
 /// A desktop and a phone.
 pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];
 
+/// An open dialog plans again every few seconds. That is refused once its target has changed, also by the action itself.
+const REFUSED_PLANS: [&str; 2] = [
+    "/plans - Failed to load resource: the server responded with a status of 404",
+    "/plans - Failed to load resource: the server responded with a status of 409",
+];
+
 #[derive(Debug)]
 pub struct Browser {
     client: Client,
     session: String,
     driver: Driver,
     console_errors: Mutex<Vec<ConsoleLine>>,
+    ignored_failures: Mutex<Vec<&'static str>>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -44,6 +51,9 @@ pub struct BrowserOptions<'a> {
 pub struct ConsoleLine {
     /// `SEVERE`, `WARNING`, `INFO` or `DEBUG`.
     pub level: String,
+    /// `network` for a failed request or WebSocket.
+    #[serde(default)]
+    source: String,
     pub message: String,
 }
 
@@ -120,6 +130,7 @@ impl Browser {
             session,
             driver,
             console_errors: Mutex::default(),
+            ignored_failures: Mutex::new(REFUSED_PLANS.to_vec()),
         }
     }
 
@@ -336,7 +347,12 @@ impl Browser {
         lines
     }
 
-    /// Ignores errors that the test has caused on purpose. Panics still count.
+    /// Ignores failed requests whose message has this text, until the end of the test. For those that the page repeats or sends late.
+    pub fn ignore_failed_requests(&self, text: &'static str) {
+        self.ignored_failures.lock().push(text);
+    }
+
+    /// Ignores the errors so far, which the test has caused on purpose. No more of them may follow. Panics still count.
     pub async fn clear_console_errors(&self) {
         self.console_lines().await;
         self.console_errors
@@ -347,7 +363,12 @@ impl Browser {
     /// Fails if the page logged errors.
     pub async fn close(self) {
         self.console_lines().await;
-        let errors = self.console_errors.lock().clone();
+        let ignored = self.ignored_failures.lock().clone();
+        let mut errors = self.console_errors.lock().clone();
+        errors.retain(|line| {
+            line.source != "network" || !ignored.iter().any(|text| line.message.contains(text))
+        });
+
         let url = self.client.current_url().await;
         if !errors.is_empty() {
             self.fail(&format!("errors on the console at {url:?}: {errors:#?}"))
