@@ -101,13 +101,18 @@ fn load(
     let outline = Outline::of(listing);
     let moment = at.map_or(Ok(replay::Moment::End), |at| resolve(listing, &outline, at))?;
 
-    let mut options = open::select_moment(&outline, moment);
-    if matches!(lookback, Lookback::All) {
-        options.since = open::select_all().since;
-    }
+    let all = open::select_all();
+    let near = outline.select_only(moment, Files::RECENT_TRANSACTIONS, all.clone());
+    let options = match lookback {
+        Lookback::None | Lookback::Recent => near,
+        Lookback::All => LoadOptions {
+            until: near.until,
+            ..all
+        },
+    };
 
     warn_of_shortages(listing, &options);
-    let skips_files = options.since > open::select_all().since;
+    let skips_start = options.since.max(options.kept_from) > all.since;
     let directory = open::load(listing, moment, options)?;
     for warning in directory.summary().warnings() {
         note!("Warning: {}", one_line(&warning.to_string()));
@@ -131,10 +136,12 @@ fn load(
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
         Lookback::All => directory.first(),
     };
-    if matches!(lookback, Lookback::Recent) && (skips_files || from > directory.first_with_tree()) {
+    if matches!(lookback, Lookback::Recent) && (skips_start || from > directory.first_with_tree()) {
         note!(
             "Only the transactions since {} were followed, so a hold can look longer than it is, and problems can be missing. `problems` and `history` replay all files.",
-            directory.step(from).time
+            directory
+                .step(from.max(directory.first_with_tree()).min(until))
+                .time
         );
     }
 

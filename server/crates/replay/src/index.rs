@@ -50,6 +50,8 @@ type SessionRow = (i64, Option<i32>);
 #[derive(Debug)]
 pub(crate) struct Index {
     detail: Detail,
+    /// Changes and versions are discarded. Data is not, because a later tree can still have it.
+    pub(crate) is_paused: bool,
     pub(crate) changes: Table,
     pub(crate) versions: Table,
     paths: PathIndex,
@@ -109,6 +111,7 @@ impl Index {
     pub(crate) fn create(folder: &Path, detail: Detail) -> io::Result<Self> {
         Ok(Self {
             detail,
+            is_paused: false,
             changes: Table::create(folder)?,
             versions: Table::create(folder)?,
             paths: PathIndex::create(folder)?,
@@ -139,12 +142,28 @@ impl Index {
         self.add_baseline();
     }
 
+    /// Ends the pause with the whole tree of the current position, which it returns.
+    pub(crate) fn resume<'a>(
+        &mut self,
+        tree: impl Iterator<Item = (Slot, &'a ZnodePath, Version)>,
+    ) -> Position {
+        self.is_paused = false;
+        for (slot, path, version) in tree {
+            self.add_version(slot, path, Some(version));
+        }
+
+        self.add_baseline();
+        self.now
+    }
+
     pub(crate) fn add_change(&mut self, change: &ChangeRow<'_>) {
-        self.changes.push(self.now, change);
+        if !self.is_paused {
+            self.changes.push(self.now, change);
+        }
     }
 
     pub(crate) fn add_version(&mut self, slot: Slot, path: &ZnodePath, version: Option<Version>) {
-        if self.detail == Detail::Trees {
+        if self.detail == Detail::Trees && !self.is_paused {
             let row: VersionRow<'_> = (slot, path.as_str(), version);
             self.paths
                 .add(path.as_str(), self.versions.push(self.now, &row));
@@ -219,6 +238,10 @@ impl Index {
             .replacements
             .partition_point(|other| *other <= position);
         self.replacements[..count].last().copied()
+    }
+
+    pub(crate) fn first_replacement(&self) -> Option<Position> {
+        self.replacements.first().copied()
     }
 
     pub(crate) fn version(&self, path: &str, position: Position) -> Option<Version> {

@@ -28,6 +28,8 @@ pub struct LoadOptions {
     pub since: Zxid,
     /// Stops after it, as soon as no later digest or epoch can make it uncertain.
     pub until: Zxid,
+    /// The trees before it and the changes up to it are replayed and checked, but cannot be read afterwards.
+    pub kept_from: Zxid,
     pub detail: Detail,
     /// For the index, whose files have no names.
     pub folder: PathBuf,
@@ -38,6 +40,7 @@ impl Default for LoadOptions {
         Self {
             since: Zxid(0),
             until: Zxid(i64::MAX),
+            kept_from: Zxid(0),
             detail: Detail::Trees,
             folder: std::env::temp_dir(),
         }
@@ -86,6 +89,7 @@ struct Replay<'a> {
     /// Those that the replay has not passed yet.
     snapshots: &'a [SnapshotFile],
     first_with_tree: Option<Position>,
+    kept_from: Zxid,
     /// `Gap` or `WrongDigest`, until the next snapshot.
     defect: Option<Certainty>,
     /// The zxid at which the loaded snapshot stops being fuzzy.
@@ -133,7 +137,7 @@ impl DataDirectory {
 
         let mut replay =
             Replay::new(snapshots, options, progress).map_err(|error| IndexError(error.kind()))?;
-        replay.summary.is_partial = options.since > Zxid(0);
+        replay.summary.is_partial = options.since.max(options.kept_from) > Zxid(0);
 
         while let Some(entry) = stream.next_entry() {
             match entry {
@@ -189,13 +193,17 @@ impl<'a> Replay<'a> {
         options: &LoadOptions,
         progress: Progress<'a>,
     ) -> io::Result<Self> {
+        let mut index = Index::create(&options.folder, options.detail)?;
+        index.is_paused = options.kept_from > Zxid(0);
+
         Ok(Self {
-            applier: Applier::new(Index::create(&options.folder, options.detail)?),
+            applier: Applier::new(index),
             steps: Steps::create(&options.folder)?,
             progress,
             logged_time: Timestamp(i64::MIN),
             snapshots,
             first_with_tree: None,
+            kept_from: options.kept_from,
             defect: Some(Certainty::Gap),
             exact_from: Zxid(0),
             unproven_since: None,
@@ -448,6 +456,10 @@ impl<'a> Replay<'a> {
             None => Certainty::Exact,
         };
 
+        if zxid > self.kept_from {
+            self.resume_index();
+        }
+
         self.applier.index.advance(Position(self.steps.len()));
         self.steps.push(Step {
             zxid,
@@ -460,6 +472,14 @@ impl<'a> Replay<'a> {
         self.last_zxid = zxid;
         self.time_estimated = false;
         self.records_lost = false;
+    }
+
+    fn resume_index(&mut self) {
+        let Applier { tree, index, .. } = &mut self.applier;
+        if index.is_paused {
+            let position = index.resume(tree.versions());
+            self.first_with_tree = self.first_with_tree.map(|first| first.max(position));
+        }
     }
 
     fn mark(&mut self, steps: Range<usize>, certainty: Certainty) {
@@ -488,6 +508,7 @@ impl<'a> Replay<'a> {
         self.settle_unchecked_epoch();
         self.steps.settle_times();
         self.steps.mark_repeated_times();
+        self.resume_index();
         self.applier.index.finish();
 
         let Some(last) = self.steps.len().checked_sub(1) else {

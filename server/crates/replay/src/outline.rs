@@ -60,6 +60,14 @@ impl<'a> Outline<'a> {
 
     /// The part of the files with a moment, and `margin` transactions on both sides of it.
     pub fn select(&self, moment: Moment, margin: u32, options: LoadOptions) -> LoadOptions {
+        LoadOptions {
+            kept_from: options.kept_from,
+            ..self.select_only(moment, margin, options)
+        }
+    }
+
+    /// Like [`Self::select`], but the steps between the snapshot and the margin are not kept, which is faster.
+    pub fn select_only(&self, moment: Moment, margin: u32, options: LoadOptions) -> LoadOptions {
         let zxid = match moment {
             Moment::End => {
                 let snapshot = self.listing.snapshots().last().map(|file| file.zxid);
@@ -74,11 +82,19 @@ impl<'a> Outline<'a> {
 
         let until = match moment {
             Moment::End => options.until,
-            _ => Zxid(self.last_with_time_of(zxid).0.saturating_add(margin.into())),
+            _ => Zxid(zxid.0.saturating_add(margin.into())),
         };
+        // The length of the epoch before is not known.
+        let kept_from = if counter(zxid) > margin {
+            Zxid(zxid.0 - i64::from(margin))
+        } else {
+            options.kept_from
+        };
+
         LoadOptions {
             since: self.snapshot_before(zxid, margin),
             until,
+            kept_from,
             ..options
         }
     }
@@ -144,20 +160,6 @@ impl<'a> Outline<'a> {
         let earlier = moments(self.listing, start.zxid).take_while(|moment| moment.time <= time);
         Some(earlier.last().unwrap_or(*start).zxid)
     }
-
-    /// A later transaction only if the clock went back.
-    fn last_with_time_of(&self, zxid: Zxid) -> Zxid {
-        let mut later = moments(self.listing, Zxid(zxid.0.saturating_add(1)));
-        let Some(next) = later.next() else {
-            return zxid;
-        };
-
-        let near =
-            later.take_while(|moment| next.time.millis_until(moment.time) < CLOCK_LOOKAHEAD_MS);
-        near.filter(|moment| moment.time < next.time)
-            .last()
-            .map_or(zxid, |moment| moment.zxid)
-    }
 }
 
 impl DataDirectory {
@@ -171,23 +173,32 @@ impl DataDirectory {
         mut options: LoadOptions,
         progress: &mut dyn FnMut(u64, u64) -> ControlFlow<()>,
     ) -> Result<Self, LoadError> {
-        let Moment::Time(time) = moment else {
-            return Self::load_from_best_snapshot(listing, moment, options, progress);
-        };
-
-        // The clock can have passed this time in any log. Reading the times is much faster than a replay.
         let mut is_ambiguous = false;
+        let mut repeated_until = None;
+
+        // Reading the times is much faster than a replay, and hardly ever finds a clock that went back.
         let directory = std::thread::scope(|scope| {
-            scope.spawn(|| is_ambiguous = occurs_twice(listing, time));
+            scope.spawn(|| {
+                is_ambiguous = matches!(moment, Moment::Time(time) if occurs_twice(listing, time));
+                repeated_until = last_with_earlier_time(listing, options.until);
+            });
             Self::load_from_best_snapshot(listing, moment, options.clone(), progress)
         })?;
-        if !is_ambiguous || !directory.summary.is_partial {
+
+        if is_ambiguous && directory.summary.is_partial {
+            options.since = Zxid(0);
+            options.until = Zxid(i64::MAX);
+        } else if let Some(until) = repeated_until {
+            options.until = until;
+        } else if options.kept_from == Zxid(0)
+            || directory.at(moment) >= directory.at_zxid(options.kept_from)
+        {
             return Ok(directory);
         }
 
         drop(directory);
-        (options.since, options.until) = (Zxid(0), Zxid(i64::MAX));
-        Self::load(listing, &options, progress)
+        options.kept_from = Zxid(0);
+        Self::load_from_best_snapshot(listing, moment, options, progress)
     }
 
     fn load_from_best_snapshot(
@@ -236,7 +247,7 @@ impl DataDirectory {
         };
 
         match self.certainty(position) {
-            Certainty::Fuzzy => snapshot == self.first_with_tree,
+            Certainty::Fuzzy => Some(snapshot) == self.index.first_replacement(),
             // The server's character set can make all digests differ.
             Certainty::WrongDigest => !has_tried_another,
             _ => false,
@@ -266,6 +277,16 @@ fn ends_epoch(listing: &DirectoryListing, zxid: Zxid) -> bool {
 
     let next = moments(listing, Zxid(zxid.0.saturating_add(1))).next();
     next.is_some_and(|next| epoch(next.zxid) != epoch(zxid))
+}
+
+/// `None` unless the clock soon goes back behind the transaction after this one.
+fn last_with_earlier_time(listing: &DirectoryListing, zxid: Zxid) -> Option<Zxid> {
+    let mut later = moments(listing, Zxid(zxid.0.checked_add(1)?));
+    let next = later.next()?;
+
+    let near = later.take_while(|moment| next.time.millis_until(moment.time) < CLOCK_LOOKAHEAD_MS);
+    let last = near.filter(|moment| moment.time < next.time).last()?;
+    Some(last.zxid)
 }
 
 fn occurs_twice(listing: &DirectoryListing, time: Timestamp) -> bool {

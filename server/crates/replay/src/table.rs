@@ -41,7 +41,7 @@ pub(crate) struct Cursor<'a> {
     rows: Vec<(Position, Range<usize>)>,
 }
 
-/// Postcard's own buffers call `memcpy` for each number, which took a fifth of the time of a replay.
+/// Postcard's own buffers call `memcpy` for each number. This one copies numbers byte by byte.
 struct RowBuffer<'a>(&'a mut Vec<u8>);
 
 impl Flavor for RowBuffer<'_> {

@@ -1,6 +1,6 @@
 //! The newest tree of a replay, without its data. It keeps ZooKeeper's digest, and passes each new version to the index.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
@@ -97,6 +97,24 @@ impl Tree {
     pub(crate) fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &ZnodePath> {
         let owned = self.ephemerals.range((session, 0)..=(session, Slot::MAX));
         owned.map(|(_, slot)| &self.nodes[*slot as usize].path)
+    }
+
+    /// All znodes, in the order in which their data is fastest to read.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = (Slot, &ZnodePath, Version)> {
+        let free: HashSet<Slot, RandomState> = self.free.iter().copied().collect();
+        let used = (0..)
+            .zip(&self.nodes)
+            .filter(|(slot, _)| !free.contains(slot));
+
+        let mut order: Vec<_> = used
+            .map(|(slot, node)| (node.content.version.data.offset, slot))
+            .collect();
+        order.sort_by_key(|(offset, _)| *offset);
+
+        order.into_iter().map(|(_, slot)| {
+            let node = &self.nodes[slot as usize];
+            (slot, &node.path, node.content.version)
+        })
     }
 
     /// Leaves the parent and the children as they are.

@@ -16,7 +16,7 @@ use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{
     ChangeFilter, DataDirectory, DeleteCause, DirectoryListing, Effect, GroupBy, LoadError,
-    LoadOptions, Moment, Outline, Position, State, StepKind, Znode,
+    LoadOptions, Moment, Outline, Position, Snapshot, State, StepKind, Znode,
 };
 
 const FIXTURES: [&str; 4] = ["incident-3.8", "old-3.4", "fuzzy-3.9", "ensemble-3.9"];
@@ -223,7 +223,7 @@ fn assert_parts_equal_the_whole(listing: &DirectoryListing, stride: usize) -> us
     let moments = steps.flat_map(|step| [Moment::Zxid(step.zxid), Moment::Time(step.time)]);
 
     let is_partial = |moment: &Moment| {
-        let options = outline.select(*moment, 3, LoadOptions::default());
+        let options = outline.select_only(*moment, 3, LoadOptions::default());
         let part = DataDirectory::load_moment(listing, *moment, options, &mut |_, _| {
             ControlFlow::Continue(())
         })
@@ -237,7 +237,7 @@ fn assert_parts_equal_the_whole(listing: &DirectoryListing, stride: usize) -> us
         });
         assert_eq!(found.0, expected.0, "{moment:?} of {:?}", listing.folders());
         assert!(found == expected, "{moment:?} of {:?}", listing.folders());
-        part.summary().is_partial
+        part.last() < whole.last()
     };
     moments.chain([Moment::End]).filter(is_partial).count()
 }
@@ -258,6 +258,51 @@ fn moment_from_some_files_equals_that_from_all() {
             37,
         );
     }
+}
+
+#[test]
+fn steps_before_the_margin_are_not_kept() {
+    let recording = Recording::unpack("incident-3.8");
+    let listing = recording.listing();
+    let whole = recording.load();
+    let moment = Moment::Zxid(Zxid(0x15e));
+
+    let options = Outline::of(&listing).select_only(moment, 10, LoadOptions::default());
+    let part = DataDirectory::load_moment(&listing, moment, options, &mut |_, _| {
+        ControlFlow::Continue(())
+    })
+    .unwrap();
+    let first = part.first_with_tree();
+    assert_eq!(part.step(first).zxid, Zxid(0x154));
+    assert_eq!(part.state_at(Position(first.0 - 1)).versions().count(), 0);
+
+    for zxid in (0x154..=0x15e).map(Zxid) {
+        let [found, expected] = [&part, &whole].map(|it| it.state_at(it.at_zxid(zxid).unwrap()));
+        assert_eq!(found.sessions(), expected.sessions());
+        assert!(logged(found).eq(logged(expected)), "{zxid}");
+        assert!(logged(expected).all(|znode| found.get(&znode.path) == Some(znode)));
+    }
+}
+
+#[test]
+fn snapshot_is_selected_only_after_its_fuzzy_part() {
+    let recording = Recording::unpack("fuzzy-3.9");
+    let listing = recording.listing();
+    let (name, exact) = listing
+        .snapshots()
+        .iter()
+        .skip(1)
+        .filter_map(|file| Some((file.zxid, Snapshot::peek_exact_from(file)?)))
+        .rfind(|(name, exact)| exact > name)
+        .unwrap();
+
+    let since = |zxid| {
+        Outline::of(&listing)
+            .select(Moment::Zxid(zxid), 0, LoadOptions::default())
+            .since
+    };
+    assert!(since(Zxid(exact.0 - 1)) < name);
+    assert_eq!(since(exact), name);
 }
 
 #[test]
