@@ -112,7 +112,6 @@ fn load(
     };
 
     warn_of_shortages(listing, &options);
-    let skips_start = options.since.max(options.kept_from) > all.since;
     let directory = open::load(listing, moment, options)?;
     for warning in directory.summary().warnings() {
         note!("Warning: {}", one_line(&warning.to_string()));
@@ -136,7 +135,9 @@ fn load(
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
         Lookback::All => directory.first(),
     };
-    if matches!(lookback, Lookback::Recent) && (skips_start || from > directory.first_with_tree()) {
+    if matches!(lookback, Lookback::Recent)
+        && (directory.skips_start() || from > directory.first_with_tree())
+    {
         note!(
             "Only the transactions since {} were followed, so a hold can look longer than it is, and problems can be missing. `problems` and `history` replay all files.",
             directory

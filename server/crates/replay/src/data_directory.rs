@@ -21,6 +21,7 @@ pub struct DataDirectory {
     /// Never empty.
     pub(crate) steps: Steps,
     pub(crate) first_with_tree: Position,
+    pub(crate) skips_start: bool,
     pub(crate) summary: FilesSummary,
 }
 
@@ -71,6 +72,11 @@ impl DataDirectory {
     /// Logs can begin before the oldest snapshot. Their changes are known, but the tree is empty. The last position if there is no tree at all.
     pub fn first_with_tree(&self) -> Position {
         self.first_with_tree
+    }
+
+    /// Whether the options have left out trees before [`Self::first_with_tree`].
+    pub fn skips_start(&self) -> bool {
+        self.skips_start
     }
 
     /// The last step at or before a time. `None` before the first.

@@ -30,6 +30,8 @@ pub struct LoadOptions {
     pub until: Zxid,
     /// The trees before it and the changes up to it are replayed and checked, but cannot be read afterwards.
     pub kept_from: Zxid,
+    /// [`DataDirectory::load_moment`] ignores `kept_from` if it leaves fewer steps before the moment, as where zxids are missing.
+    pub min_kept_steps: usize,
     pub detail: Detail,
     /// For the index, whose files have no names.
     pub folder: PathBuf,
@@ -41,6 +43,7 @@ impl Default for LoadOptions {
             since: Zxid(0),
             until: Zxid(i64::MAX),
             kept_from: Zxid(0),
+            min_kept_steps: 0,
             detail: Detail::Trees,
             folder: std::env::temp_dir(),
         }
@@ -90,6 +93,7 @@ struct Replay<'a> {
     snapshots: &'a [SnapshotFile],
     first_with_tree: Option<Position>,
     kept_from: Zxid,
+    skips_start: bool,
     /// `Gap` or `WrongDigest`, until the next snapshot.
     defect: Option<Certainty>,
     /// The zxid at which the loaded snapshot stops being fuzzy.
@@ -204,6 +208,7 @@ impl<'a> Replay<'a> {
             snapshots,
             first_with_tree: None,
             kept_from: options.kept_from,
+            skips_start: options.since > Zxid(0),
             defect: Some(Certainty::Gap),
             exact_from: Zxid(0),
             unproven_since: None,
@@ -478,6 +483,7 @@ impl<'a> Replay<'a> {
         let Applier { tree, index, .. } = &mut self.applier;
         if index.is_paused {
             let position = index.resume(tree.versions());
+            self.skips_start |= self.first_with_tree.is_some_and(|first| first < position);
             self.first_with_tree = self.first_with_tree.map(|first| first.max(position));
         }
     }
@@ -533,6 +539,7 @@ impl<'a> Replay<'a> {
         let directory = DataDirectory {
             index: self.applier.index,
             first_with_tree: self.first_with_tree.unwrap_or(Position(last)),
+            skips_start: self.skips_start,
             steps: self.steps,
             summary,
         };

@@ -95,6 +95,7 @@ impl<'a> Outline<'a> {
             since: self.snapshot_before(zxid, margin),
             until,
             kept_from,
+            min_kept_steps: margin as usize,
             ..options
         }
     }
@@ -190,9 +191,7 @@ impl DataDirectory {
             options.until = Zxid(i64::MAX);
         } else if let Some(until) = repeated_until {
             options.until = until;
-        } else if options.kept_from == Zxid(0)
-            || directory.at(moment) >= directory.at_zxid(options.kept_from)
-        {
+        } else if directory.has_margin(moment, &options) {
             return Ok(directory);
         }
 
@@ -236,6 +235,14 @@ impl DataDirectory {
             Moment::Zxid(zxid) => self.at_zxid(zxid),
             Moment::Time(time) => self.at_time(time),
         }
+    }
+
+    fn has_margin(&self, moment: Moment, options: &LoadOptions) -> bool {
+        let first_kept = self
+            .at_zxid(options.kept_from)
+            .filter(|_| options.kept_from > Zxid(0));
+        first_kept
+            .is_none_or(|first| self.at(moment) >= Some(Position(first.0 + options.min_kept_steps)))
     }
 
     fn depends_on_start(&self, moment: Moment, has_tried_another: bool) -> bool {

@@ -274,6 +274,7 @@ fn steps_before_the_margin_are_not_kept() {
     .unwrap();
     let first = part.first_with_tree();
     assert_eq!(part.step(first).zxid, Zxid(0x154));
+    assert!(part.skips_start() && !whole.skips_start());
     assert_eq!(part.state_at(Position(first.0 - 1)).versions().count(), 0);
 
     for zxid in (0x154..=0x15e).map(Zxid) {
@@ -285,8 +286,34 @@ fn steps_before_the_margin_are_not_kept() {
 }
 
 #[test]
+fn zxid_after_the_end_of_an_epoch_keeps_its_margin() {
+    let recording = Recording::unpack("ensemble-3.9");
+    let listing = recording.listing();
+    let moment = Moment::Zxid(Zxid(0x1_0fff_ffff));
+
+    let options = LoadOptions {
+        since: Zxid(0),
+        ..Outline::of(&listing).select_only(moment, 10, LoadOptions::default())
+    };
+    let part = DataDirectory::load_moment(&listing, moment, options, &mut |_, _| {
+        ControlFlow::Continue(())
+    })
+    .unwrap();
+
+    assert!(part.at(moment).unwrap().0 >= part.first_with_tree().0 + 10);
+    assert!(!part.skips_start());
+}
+
+#[test]
 fn snapshot_is_selected_only_after_its_fuzzy_part() {
     let recording = Recording::unpack("fuzzy-3.9");
+    for file in recording.listing().snapshots() {
+        let mut packed = flate2::read::GzDecoder::new(fs::File::open(&file.path).unwrap());
+        let mut plain = fs::File::create(file.path.with_extension("")).unwrap();
+        std::io::copy(&mut packed, &mut plain).unwrap();
+        fs::remove_file(&file.path).unwrap();
+    }
+
     let listing = recording.listing();
     let (name, exact) = listing
         .snapshots()
