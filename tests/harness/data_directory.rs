@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use futures::{StreamExt as _, stream};
+use zookeeper_client::Client;
 
 use crate::zookeeper::{self, Options, PrivateZooKeeper};
 
@@ -56,6 +57,13 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
         client.delete(path, None).await.expect("a znode is deleted");
     }
 
+    count_up(&client).await;
+    server.kill9();
+    server
+}
+
+/// Writes `/counter` 30,000 times, which is more than a command about one moment looks back.
+pub async fn count_up(client: &Client) {
     let write = async |number: u32| {
         let written = client
             .set_data("/counter", number.to_string().as_bytes(), None)
@@ -65,9 +73,6 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
     stream::iter(1..=30_000)
         .for_each_concurrent(200, write)
         .await;
-
-    server.kill9();
-    server
 }
 
 impl DataDirectory {

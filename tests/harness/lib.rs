@@ -44,7 +44,7 @@ pub mod zookeeper;
 
 pub use api::{ApiClient, Reply, confirmation, encode_query};
 pub use console::Console;
-pub use data_directory::{DataDirectory, data_directory, long_data_directory};
+pub use data_directory::{DataDirectory, count_up, data_directory, long_data_directory};
 pub use fixture::{Fixture, SharedFixture};
 pub use peers::{ObjectState, Peer};
 pub use wait::{TIMEOUT, eventually};
