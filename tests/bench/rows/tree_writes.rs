@@ -16,6 +16,7 @@ use crate::table::Row;
 /// With 812 children each and their parent, these make exactly 100,000 znodes, which is the limit of an undo.
 const DIRECTORIES: usize = 123;
 const MIRROR_COSTS: &str = "The mirror reads each new znode on the same two cores, and a job waits for it. The reference does neither.";
+const COPY_COSTS: &str = "Later 3.5, as for an import. A copy also reads each source again before its batch, and runs gave 3.2 to 3.7.";
 
 pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let size = TreeSize {
@@ -52,7 +53,14 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
         ),
         plain_row("undo of the delete", times.undo),
         plain_row("import", times.import),
-        plain_row("copy", times.copy),
+        row(
+            "copy",
+            "plain transactions",
+            times.copy,
+            times.plain_creates,
+            4.0,
+        )
+        .lowered_from("1.5", COPY_COSTS),
         row(
             "copy with the ACLs",
             "plain transactions and a `getACL` for each",
