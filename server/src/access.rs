@@ -9,6 +9,7 @@ use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
 
+pub mod access_key;
 pub mod authenticator;
 pub mod authorizer;
 pub mod freeze;
@@ -29,13 +30,13 @@ pub use authorizer::{Authorizer, Justification, Need, Permit};
 pub use permission::Permission;
 pub use visibility::Visibility;
 
-/// The subject of all callers while authentication is off.
+/// The subject of the callers who need neither a sign-in nor a key.
 pub const LOOPBACK_SUBJECT: &str = "loopback";
 
 /// An authenticated caller. Handlers take it from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
-    /// Never changes and is never reused: `loopback`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT`, `key:ID` or `token:NAME`.
+    /// Never changes and is never reused: `loopback`, `link`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT`, `key:ID` or `token:NAME`.
     pub subject: String,
     /// The display name.
     pub name: String,
@@ -65,6 +66,17 @@ impl Principal {
             AuthMode::None,
             LOOPBACK_SUBJECT.to_owned(),
             "loopback",
+            role,
+            address,
+        )
+    }
+
+    /// Another user of the machine, who has the access key.
+    fn with_access_key(address: IpAddr, role: Role) -> Self {
+        Self::new(
+            AuthMode::None,
+            "link".to_owned(),
+            "link user",
             role,
             address,
         )

@@ -150,6 +150,11 @@ fn invalid<T>(key: impl Into<String>, why: impl Into<String>) -> Result<T, Error
     Err(Error::value(key, why))
 }
 
+fn choose_data_dir(flags: &Flags, configured: Option<PathBuf>) -> PathBuf {
+    let chosen = flags.data_dir.clone().or(configured);
+    chosen.unwrap_or_else(|| "zooscope-data".into())
+}
+
 fn is_loopback(host: &str) -> bool {
     host == "localhost"
         || host
@@ -168,6 +173,16 @@ fn parse_pattern(key: &str, text: &str) -> Result<PathPattern, Error> {
 impl Config {
     pub fn load(flags: &Flags) -> Result<Self, Error> {
         Self::load_with(flags, Self::merge)
+    }
+
+    /// Only `data_dir`, for commands that must work while other settings are wrong or their files unreadable.
+    pub fn load_data_dir(flags: &Flags) -> Result<PathBuf, Error> {
+        if let Some(folder) = &flags.data_dir {
+            return Ok(folder.clone());
+        }
+
+        let file: File = Sources::read(flags)?.parse()?;
+        Ok(choose_data_dir(flags, file.data_dir))
     }
 
     fn load_with(
@@ -235,7 +250,9 @@ impl Config {
 
         file.limits.check()?;
         file.history.check()?;
-        let auth = file.auth.parse(listen.default_auth_mode())?;
+        let mut auth = file.auth.parse(listen.default_auth_mode())?;
+        // The demo has nothing to protect: its ensemble is open, and it saves no clusters.
+        auth.trust_local_users |= flags.demo;
         listen.check(&auth)?;
         listen
             .certificate
@@ -252,11 +269,7 @@ impl Config {
             policy,
             listen,
             auth,
-            data_dir: flags
-                .data_dir
-                .clone()
-                .or(file.data_dir)
-                .unwrap_or_else(|| "zooscope-data".into()),
+            data_dir: choose_data_dir(flags, file.data_dir),
             read_only,
             clusters,
             edit_clusters: file.edit_clusters,
@@ -290,6 +303,7 @@ impl Config {
             && self.clusters.iter().all(|cluster| !cluster.read_only));
 
         match self.edit_clusters {
+            _ if self.flags.demo => Err(ClusterRefusal::DemoSavesNothing),
             Some(false) => Err(ClusterRefusal::EditingSwitchedOff),
             None if has_rules => Err(ClusterRefusal::EditingEscapesRules),
             _ => Ok(()),

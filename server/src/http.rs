@@ -12,11 +12,11 @@ mod freshness;
 mod health;
 mod incidents;
 mod invitations;
+mod key_link;
 mod login;
 mod metrics;
 mod middleware;
 mod node_data;
-mod one_time_key;
 mod openapi;
 mod plans;
 mod problems;
@@ -464,7 +464,7 @@ pub fn router(console: Console) -> Router {
         .method_not_allowed_fallback(method_not_allowed)
         // `extractors::Body` has its own limit.
         .layer(DefaultBodyLimit::disable())
-        .layer(from_fn_with_state(app.clone(), one_time_key::require_key))
+        .layer(from_fn_with_state(app.clone(), key_link::check_key))
         .layer(from_fn_with_state(app.clone(), middleware::identify))
         .layer(from_fn_with_state(app.clone(), middleware::check_origin))
         .layer(CatchPanicLayer::custom(handle_panic))

@@ -173,6 +173,10 @@ pub async fn run(
         ));
     }
 
+    let url = app.config.listen.url(address);
+    let has_key = app.config.auth.has_access_key();
+    access::access_key::save_url(&app.config.data_dir, has_key.then_some(&url));
+
     ready(&app, address);
     let reading = files.map(|listing| read_files(&console, listing));
 

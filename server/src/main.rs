@@ -25,6 +25,7 @@ use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use zooscope::access::access_key::{self, SavedAccess};
 use zooscope::access::password::Phc;
 use zooscope::alerts::send_test;
 use zooscope::app::App;
@@ -36,6 +37,7 @@ use zooscope_demo::ClientLog;
 use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::zookeeper;
+use zooscope_host::secret::Secret;
 use zooscope_protocol::AuthMode;
 use zooscope_replay::DirectoryListing;
 
@@ -78,6 +80,8 @@ enum Command {
     Config(config::Flags),
     /// Hash a password for `[[auth.user]]`. Reads it from the terminal or from the first line of the standard input.
     HashPassword,
+    /// Print the link with which other users reach a console on this machine in the mode `none`. It gives the role `auth.loopback_role`.
+    Link(DataDirFlags),
     /// Print a link that signs in one viewer, for a console on this machine in the mode `key`.
     Invite {
         #[command(flatten)]
@@ -117,15 +121,11 @@ struct DataDirFlags {
 
 impl DataDirFlags {
     fn resolve(self) -> Result<PathBuf, Failure> {
-        if let Some(folder) = self.data_dir {
-            return Ok(folder);
-        }
-
-        let flags = config::Flags {
+        Ok(Config::load_data_dir(&config::Flags {
+            data_dir: self.data_dir,
             config: self.config,
             ..config::Flags::default()
-        };
-        Ok(Config::load(&flags)?.data_dir)
+        })?)
     }
 }
 
@@ -220,6 +220,10 @@ fn run(command: Command) -> Result<(), Failure> {
                 .context("cannot write the man pages")?;
         }
         Command::HashPassword => println!("{}", hash_password().map_err(Failure::usage)?.as_str()),
+        Command::Link(console) => {
+            let saved = SavedAccess::read(&console.resolve()?).map_err(Failure::runtime)?;
+            print(access_key::link(&saved.url, &saved.key) + "\n")?;
+        }
         Command::Invite { flags, console } => {
             block_on(cli::invite::run(flags, &console.resolve()?))?;
         }
@@ -291,8 +295,12 @@ fn print_settings(config: &Config) -> Result<(), Failure> {
 
 fn describe_auth_mode(config: &Config) -> String {
     match config.auth.mode {
+        AuthMode::None if config.auth.has_access_key() => format!(
+            "no sign-in: the console's own user has the role {}, and other users need a link with a key",
+            config.auth.loopback_role
+        ),
         AuthMode::None => format!(
-            "no authentication: every user of this machine has the role {} (auth.mode, auth.loopback_role)",
+            "no sign-in: every user of this machine has the role {}",
             config.auth.loopback_role
         ),
         AuthMode::Static | AuthMode::Invitation => format!(
@@ -447,9 +455,32 @@ fn announce(app: &App, address: SocketAddr) {
     let listen = &app.config.listen;
     println!("listening on {}", listen.url(address));
     println!("{}", describe_auth_mode(&app.config));
-    if app.config.auth.mode != AuthMode::Key {
+
+    if let Some(key) = &app.authenticator.access_key {
+        announce_access_key(app, &listen.url(address), key);
+    }
+    if app.config.auth.mode == AuthMode::Key {
+        announce_one_time_keys(app, address);
+    }
+}
+
+/// The key lasts, so it must not get into a log.
+fn announce_access_key(app: &App, url: &str, key: &Secret) {
+    if std::io::stdout().is_terminal() {
+        println!("\n  Open {}\n", access_key::link(url, key));
         return;
     }
+
+    let data_dir = &app.config.data_dir;
+    let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone());
+    println!(
+        "to print that link, run: zooscope link --data-dir {}",
+        data_dir.display()
+    );
+}
+
+fn announce_one_time_keys(app: &App, address: SocketAddr) {
+    let listen = &app.config.listen;
 
     // A container does not know the address at which it is published.
     let url = if address.ip().is_unspecified() {
@@ -467,7 +498,7 @@ fn announce(app: &App, address: SocketAddr) {
     keys.mark_changed();
     tokio::spawn(async move {
         while keys.changed().await.is_ok() {
-            let link = format!("{url}/?key={}", keys.borrow_and_update().expose());
+            let link = access_key::link(&url, &keys.borrow_and_update());
             print(format!(
                 "\n  Open {link}\n  This link works once, with any name or address of this machine. `zooscope invite` prints more.\n\n"
             ))

@@ -242,6 +242,18 @@ impl Console {
         .await;
     }
 
+    /// Starts again at another address, such as `[::1]:0`.
+    pub async fn restart_at(&mut self, listen: &str) {
+        self.child.kill();
+
+        let command = crate::command(binary());
+        let (child, url) =
+            process::spawn(command, &self.arguments, listen, self.directory.path()).await;
+        self.child = child;
+        self.address = url.split('/').nth(2).expect("a URL").to_owned();
+        self.client = ApiClient::new(HTTP.clone(), url);
+    }
+
     pub async fn restart_with(&mut self, ensembles: &[&str], flags: &[&str]) {
         self.arguments = serve_arguments(ensembles, flags);
         self.restart().await;

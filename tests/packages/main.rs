@@ -1,5 +1,6 @@
 //! The packages and the commands in `server/docs`. The checks are in the scripts beside this file.
 
+mod other_users;
 mod unprivileged;
 
 use std::path::{Path, PathBuf};

@@ -1,5 +1,6 @@
 //! The console as `nobody` on a read-only file system, as the packages run it.
 
+use harness::console::{run_command, run_command_with_env};
 use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::zookeeper::{self, options};
 use harness::{Console, TIMEOUT};
@@ -8,7 +9,12 @@ use harness::{Console, TIMEOUT};
 async fn console_acts_without_privileges() {
     let zookeeper = zookeeper::start(options()).await;
     let console = Console::start_sandboxed(&zookeeper.connect()).await;
-    console.wait_until_live(TIMEOUT).await;
+
+    // Root is another user, too.
+    assert_eq!(console.get("/clusters").await.status, 401);
+    let key = std::fs::read_to_string(console.data_dir().join("access-key")).unwrap();
+    let admin = console.with_headers(&[("authorization", &format!("Bearer {key}"))]);
+    admin.wait_until_live(TIMEOUT).await;
 
     let read_proc =
         |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", console.pid())).unwrap();
@@ -46,10 +52,24 @@ async fn console_acts_without_privileges() {
 
     let client = zookeeper::client(&zookeeper.connect()).await;
     create_items(&client, "/confined/queue", "item", 2).await;
-    let items = console.wait_for_items("/confined/queue", 2).await;
-    console.execute_action(&dead_letter_action(&items[0])).await;
+    let items = admin.wait_for_items("/confined/queue", 2).await;
+    admin.execute_action(&dead_letter_action(&items[0])).await;
 
-    let (code, output) = harness::console::run_command(&[
+    let data_dir = console.data_dir();
+    let variables = [("ZOOSCOPE_DATA_DIR", data_dir.to_str().unwrap())];
+    let queues = ["queues", "--url", &console.url("")];
+    let (code, output) = run_command(&queues).await;
+    assert!(
+        code == Some(2) && output.contains("zooscope link"),
+        "{output}"
+    );
+    let (code, output) = run_command_with_env(&queues, &variables).await;
+    assert!(
+        code == Some(0) && output.contains("/confined/queue"),
+        "{output}"
+    );
+
+    let (code, output) = run_command(&[
         "audit",
         "verify",
         "--data-dir",

@@ -11,7 +11,7 @@ use zooscope_protocol::request::{CurrentUserRequest, LoginMethodRequest};
 use crate::api::ApiError;
 use crate::browser::{set_focus, use_effect};
 use crate::components::{
-    Icon, Submission, dynamic, error_message, reset_password_field, sized_icon, skeleton,
+    Icon, Submission, dynamic, error_message, prose, reset_password_field, sized_icon, skeleton,
 };
 use crate::router::{encode_value, parse_sign_in_error, return_url};
 use crate::state::{Load, theme, use_fetch};
@@ -91,7 +91,7 @@ fn method_view(method: &LoginMethod, try_again: impl Fn() + 'static) -> AnyView 
     match (method.mode, &method.start) {
         (AuthMode::Oidc, Some(start)) => provider_link(start),
         (AuthMode::Proxy, _) => NO_PROXY_USER.view(try_again),
-        (AuthMode::None, _) => SIGN_IN_DISABLED.view(leave_sign_in_page),
+        (AuthMode::None, _) => KEY_REQUIRED.view(try_again),
         _ => password_form().into_any(),
     }
 }
@@ -248,16 +248,16 @@ const NO_PROXY_USER: Notice<'static> = Notice {
     body: text::SIGN_IN_PROXY_BODY,
     button: "Try again",
 };
-const SIGN_IN_DISABLED: Notice<'static> = Notice {
-    title: "Sign-in is disabled",
-    body: text::SIGN_IN_NONE_BODY,
-    button: "Open console",
+const KEY_REQUIRED: Notice<'static> = Notice {
+    title: "You need a link with a key",
+    body: text::KEY_REQUIRED_BODY,
+    button: "Try again",
 };
 
 impl Notice<'_> {
     fn view(&self, press: impl Fn() + 'static) -> AnyView {
         let title = self.title;
-        let body = self.body.to_owned();
+        let body = prose(self.body);
         let label = self.button;
 
         view! {

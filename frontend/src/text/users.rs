@@ -6,8 +6,7 @@ use zooscope_protocol::{AuthMode, Environment, Role};
 
 // Sign-in.
 pub const SIGN_IN_PROXY_BODY: &str = "This console expects its reverse proxy to sign users in. Open it through the proxy and try again.";
-pub const SIGN_IN_NONE_BODY: &str =
-    "Everyone on this machine can use the console without signing in.";
+pub const KEY_REQUIRED_BODY: &str = "Only the user who started this console gets in without one. That user or root can print it with `zooscope link`.";
 
 // User menu.
 pub const STEP_UP_BODY: &str =
@@ -53,7 +52,7 @@ pub fn sign_in_error(reason: SignInError) -> &'static str {
 
 pub fn signed_in_by(mode: AuthMode) -> &'static str {
     match mode {
-        AuthMode::None => "sign-in is disabled on this machine",
+        AuthMode::None => "this console has no sign-in",
         AuthMode::Static => "signed in with a password",
         AuthMode::Proxy => "signed in by the proxy, which also signs you out",
         AuthMode::Oidc => "signed in by the identity provider",

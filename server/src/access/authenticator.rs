@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 use zooscope_host::error_chain;
-use zooscope_host::secret::{random_id, sha256, sha256_hex};
+use zooscope_host::secret::{Secret, random_id, sha256, sha256_hex};
 use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
@@ -25,7 +25,7 @@ use super::password::{MAX_PASSWORD_BYTES, Verifier};
 use super::sessions::Sessions;
 use super::settings::{Auth, contains_address};
 use super::throttle::LoginThrottle;
-use super::{LOOPBACK_SUBJECT, Principal, proxy, single_header};
+use super::{LOOPBACK_SUBJECT, Principal, access_key, proxy, single_header};
 use crate::clock;
 
 #[derive(Debug)]
@@ -34,6 +34,8 @@ pub struct Authenticator {
     pub cookies: Cookies,
     pub sessions: Sessions,
     pub keys: OneTimeKeys,
+    /// For the mode `none`, unless all users of the machine are trusted.
+    pub access_key: Option<Secret>,
     /// For the mode `oidc`.
     pub provider: Option<Provider>,
     config: RwLock<LoadedConfig>,
@@ -158,6 +160,9 @@ impl Authenticator {
     ) -> Result<Self, Error> {
         let passwords = auth.users.values().map(|user| &user.password);
         let verifier = (auth.mode == AuthMode::Static).then(|| Verifier::new(passwords));
+        let access_key = auth
+            .has_access_key()
+            .then(|| access_key::load_or_create(data_dir));
         let now = Instant::now();
 
         let authenticator = Self {
@@ -166,8 +171,9 @@ impl Authenticator {
             keys: OneTimeKeys::open(data_dir),
             trusted_proxies,
             sessions: Sessions::open(auth.idle, auth.absolute, data_dir, |user| {
-                settings_hash(&auth, user)
+                settings_hash(&auth, access_key.as_ref(), user)
             }),
+            access_key,
             throttle: LoginThrottle::open(auth.users.keys(), data_dir),
             verifier: verifier.transpose().map_err(Error)?,
             provider: auth
@@ -240,8 +246,9 @@ impl Authenticator {
             if self.sessions.has_unsaved() {
                 let this = self.clone();
                 let save = move || {
-                    this.sessions
-                        .save(|principal| settings_hash(&this.auth(), principal))
+                    this.sessions.save(|principal| {
+                        settings_hash(&this.auth(), this.access_key.as_ref(), principal)
+                    })
                 };
                 if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
                     tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
@@ -284,9 +291,10 @@ impl Authenticator {
         None
     }
 
-    /// Uses up a one-time key.
+    /// Checks the key of a link. A one-time key is used up.
     pub fn redeem_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
         let mode = match self.mode {
+            AuthMode::None => return self.check_access_key(key, address),
             AuthMode::Key => AuthMode::Key,
             AuthMode::Static => AuthMode::Invitation,
             _ => return None,
@@ -305,6 +313,11 @@ impl Authenticator {
             &invitation.id,
             &format!("{} (guest)", invitation.guest),
         ))
+    }
+
+    fn check_access_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
+        let is_right = self.access_key.as_ref()?.matches(key);
+        is_right.then(|| Principal::with_access_key(address, self.auth().loopback_role))
     }
 
     fn is_invited(&self, subject: &str) -> bool {
@@ -357,11 +370,12 @@ impl Authenticator {
         address
     }
 
-    /// Authenticates a request. `None` if it has no credentials.
+    /// Authenticates a request. `None` if it has no credentials. `is_own_user` matters only if the console has an access key.
     pub fn authenticate(
         &self,
         headers: &HeaderMap,
         peer: IpAddr,
+        is_own_user: bool,
     ) -> Result<Option<Principal>, Refusal> {
         let address = self.client_address(headers, peer);
         let session = cookie_value(headers, &self.cookies.session_name());
@@ -375,7 +389,16 @@ impl Authenticator {
         let role_checked_at = Instant::now();
         let auth = self.auth();
         Ok(match self.mode {
-            AuthMode::None => Some(Principal::loopback(address, auth.loopback_role)),
+            AuthMode::None if is_own_user || auth.trust_local_users => {
+                Some(Principal::loopback(address, auth.loopback_role))
+            }
+            AuthMode::None => {
+                let principal = match bearer_token(headers) {
+                    Some(key) => self.check_access_key(key, address),
+                    None => session.and_then(|id| self.sessions.find(id, address)),
+                };
+                Some(principal.ok_or(SignInRefusal::AccessKeyRequired)?)
+            }
             AuthMode::Static | AuthMode::Oidc | AuthMode::Key => {
                 session.and_then(|id| self.sessions.find(id, address))
             }
@@ -398,11 +421,9 @@ impl Authenticator {
         headers: &HeaderMap,
         address: IpAddr,
     ) -> Result<Principal, Refusal> {
-        let text =
-            single_header(headers, AUTHORIZATION).and_then(|value| value.strip_prefix("Bearer "));
         let role_checked_at = Instant::now();
         let auth = self.auth();
-        let key = text.map(|text| sha256(text.as_bytes()));
+        let key = bearer_token(headers).map(|text| sha256(text.as_bytes()));
         let token = key
             .and_then(|key| auth.tokens.get(&key))
             .filter(|token| token.expires > clock::now());
@@ -513,6 +534,10 @@ impl Authenticator {
     }
 }
 
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    single_header(headers, AUTHORIZATION)?.strip_prefix("Bearer ")
+}
+
 fn guest_subject(id: &str) -> String {
     format!("key:{id}")
 }
@@ -533,7 +558,7 @@ fn may_invite(auth: &Auth, subject: &str) -> bool {
 }
 
 /// The hash of the settings on which the session of a user depends.
-fn settings_hash(auth: &Auth, principal: &Principal) -> String {
+fn settings_hash(auth: &Auth, access_key: Option<&Secret>, principal: &Principal) -> String {
     let user = auth
         .users
         .get(&principal.name)
@@ -548,7 +573,13 @@ fn settings_hash(auth: &Auth, principal: &Principal) -> String {
             &oidc.roles.approvers,
         )
     });
-    sha256_hex(&serde_json::to_vec(&(auth.mode, auth.idle, user, provider)).unwrap_or_default())
+
+    let mut settings =
+        serde_json::to_vec(&(auth.mode, auth.idle, user, provider)).unwrap_or_default();
+    if let Some(key) = access_key {
+        settings.extend(format!("{} {}", key.expose(), auth.loopback_role).bytes());
+    }
+    sha256_hex(&settings)
 }
 
 /// The value of a cookie, unless it is missing or repeated.

@@ -14,8 +14,10 @@ use super::password::Phc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Auth {
     pub mode: AuthMode,
-    /// The role of everybody in the mode `none`.
+    /// The role in the mode `none`.
     pub loopback_role: Role,
+    /// Whether the other users of the machine need no key in the mode `none`.
+    pub trust_local_users: bool,
     /// Local users by name.
     pub users: BTreeMap<String, User>,
     /// API tokens by their SHA-256.
@@ -73,6 +75,11 @@ pub struct Oidc {
 }
 
 impl Auth {
+    /// Whether the console lets in its own user, and other users only with the access key.
+    pub fn has_access_key(&self) -> bool {
+        self.mode == AuthMode::None && !self.trust_local_users
+    }
+
     /// The part that cannot be reloaded.
     pub fn without_roles(&self) -> Self {
         let mut fixed = Self {

@@ -1,7 +1,7 @@
 //! Sends requests to a running console, or to a read-only one inside this process.
 
 use std::marker::PhantomData;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -17,8 +17,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tempfile::TempDir;
 use tower::ServiceExt as _;
+use zooscope::access::access_key::SavedAccess;
 use zooscope::clock;
 use zooscope::config::{self, Config};
+use zooscope::http::server::Peer;
 use zooscope_cluster::Files;
 use zooscope_host::secret::Secret;
 use zooscope_protocol::api::{
@@ -32,6 +34,8 @@ use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};
 
 const DEFAULT_URL: &str = "http://127.0.0.1:9180";
+/// The `data_dir` of the Debian package.
+const PACKAGE_DATA_DIR: &str = "/var/lib/zooscope";
 /// Longer than the timeout of the server.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// The same for uploads, comparisons and plans.
@@ -47,7 +51,7 @@ pub(super) struct ConnectionFlags {
     /// The address of a running console. Default: $ZOOSCOPE_URL, or http://127.0.0.1:9180.
     #[arg(long, conflicts_with_all = ["zookeeper", "config"])]
     url: Option<String>,
-    /// A file with a token for the console. Default: the token in $ZOOSCOPE_TOKEN.
+    /// A file with a token for the console. Default: the token in $ZOOSCOPE_TOKEN, or the key in the data folder of a console on this machine.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// Read this ZooKeeper directly, as HOST:PORT[,HOST:PORT…][/chroot].
@@ -184,6 +188,7 @@ impl Client {
             .map_err(Failure::usage)?;
         let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
+        let token = token.or_else(|| find_access_key(&url));
         let http = zooscope::http_client::new().map_err(Failure::runtime)?;
         let transport = Transport::Remote { http, token };
 
@@ -464,7 +469,7 @@ impl Client {
         let message = one_line(&format!("{detail} ({code})"));
         let failure = match status {
             StatusCode::UNAUTHORIZED => Failure::usage(format!(
-                "{message}; set ZOOSCOPE_TOKEN, or read directly with --zookeeper"
+                "{message}; put a token or the key into ZOOSCOPE_TOKEN, or read directly with --zookeeper"
             )),
             StatusCode::BAD_REQUEST => Failure::usage(message),
             _ => Failure::runtime(message),
@@ -527,7 +532,7 @@ impl Transport {
                 ))
             }
             Self::InProcess { router, .. } => {
-                let peer = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 0)));
+                let peer = ConnectInfo(Peer::in_process());
                 let request = request
                     .header(header::HOST, url.authority())
                     .header(header::ORIGIN, origin)
@@ -546,6 +551,19 @@ impl Transport {
             }
         }
     }
+}
+
+/// The key of the console at this address, if this user can read its data folder.
+fn find_access_key(url: &Url) -> Option<Secret> {
+    let configured = Config::load_data_dir(&config::Flags {
+        data_dir: std::env::var_os("ZOOSCOPE_DATA_DIR").map(PathBuf::from),
+        config: std::env::var_os("ZOOSCOPE_CONFIG").map(PathBuf::from),
+        ..config::Flags::default()
+    });
+
+    let folders = configured.into_iter().chain([PACKAGE_DATA_DIR.into()]);
+    let mut saved = folders.filter_map(|folder| SavedAccess::read(&folder).ok());
+    saved.find(|saved| saved.is_for(url)).map(|saved| saved.key)
 }
 
 fn timeout(url: &Url) -> Duration {

@@ -26,6 +26,7 @@ const MAX_TOKEN_DAYS: u64 = 90;
 pub(super) struct AuthTable {
     mode: Option<String>,
     loopback_role: Option<Role>,
+    trust_local_users: Option<bool>,
     users_file: Option<PathBuf>,
     user: Vec<UserTable>,
     token: Vec<TokenTable>,
@@ -114,7 +115,7 @@ impl AuthTable {
 
         let absolute = session_lifetime("auth.absolute", &self.absolute, MAX_ABSOLUTE)?
             .unwrap_or(DEFAULT_ABSOLUTE);
-        let default_idle = if mode == AuthMode::Key {
+        let default_idle = if matches!(mode, AuthMode::None | AuthMode::Key) {
             absolute
         } else {
             DEFAULT_IDLE.min(absolute)
@@ -138,9 +139,14 @@ impl AuthTable {
             }
         }
 
-        if mode != AuthMode::None && self.loopback_role.is_some() {
-            let why = format!("is not used while `auth.mode` is {mode}; remove it");
-            return invalid("auth.loopback_role", why);
+        for (key, is_set) in [
+            ("auth.loopback_role", self.loopback_role.is_some()),
+            ("auth.trust_local_users", self.trust_local_users.is_some()),
+        ] {
+            if is_set && mode != AuthMode::None {
+                let why = format!("is not used while `auth.mode` is {mode}; remove it");
+                return invalid(key, why);
+            }
         }
         if matches!(mode, AuthMode::None | AuthMode::Key) && !tokens.is_empty() {
             return invalid(
@@ -152,6 +158,7 @@ impl AuthTable {
         Ok(Auth {
             mode,
             loopback_role: self.loopback_role.unwrap_or(Role::Admin),
+            trust_local_users: self.trust_local_users.unwrap_or_default(),
             users,
             tokens,
             proxy: self.proxy.map(parse_proxy).transpose()?,

@@ -238,6 +238,7 @@ impl Config {
 
         if self.auth.mode != AuthMode::None {
             settings.remove("auth.loopback_role");
+            settings.remove("auth.trust_local_users");
         }
         Ok(settings.into_values().collect())
     }

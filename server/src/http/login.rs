@@ -134,7 +134,7 @@ fn create_session(
     }
 
     // The link with the key may be opened from another site, such as a log viewer.
-    let same_site = if principal.mode == AuthMode::Key {
+    let same_site = if matches!(principal.mode, AuthMode::None | AuthMode::Key) {
         "Lax"
     } else {
         "Strict"
@@ -146,7 +146,7 @@ fn create_session(
     ))
 }
 
-/// Exchanges a one-time key for a session. `None` if the key is not valid.
+/// Exchanges the key of a link for a session. `None` if the key is not valid.
 pub(super) async fn sign_in_with_key(
     app: &App,
     headers: &HeaderMap,

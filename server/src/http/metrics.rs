@@ -2,7 +2,6 @@
 //! may be millions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 
 use axum::extract::{ConnectInfo, State};
 use axum::http::{HeaderMap, header};
@@ -25,6 +24,7 @@ use zooscope_protocol::{PathPattern, Role, Timestamp};
 
 use super::HttpError;
 use super::extractors::accepts;
+use super::server::Peer;
 use crate::access::Principal;
 use crate::access::visibility::VisibleRevision;
 use crate::app::{App, VisibleCluster};
@@ -37,10 +37,15 @@ const MAX_PATHS: usize = 50;
 /// The metrics on `ops_listen`, where nobody signs in.
 pub(super) async fn viewer_metrics(
     app: State<App>,
-    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    ConnectInfo(peer): ConnectInfo<Peer>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
-    metrics(app, Principal::loopback(peer.ip(), Role::Viewer), headers).await
+    metrics(
+        app,
+        Principal::loopback(peer.address.ip(), Role::Viewer),
+        headers,
+    )
+    .await
 }
 
 pub(super) async fn metrics(

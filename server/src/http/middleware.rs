@@ -1,7 +1,7 @@
 //! Runs around every handler. It checks the origin of the request, identifies the caller, and adds security headers to the
 //! response.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::Method;
@@ -12,6 +12,7 @@ use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
 use zooscope_protocol::{AuthMode, Refusal, api};
 
 use super::HttpError;
+use super::server::Peer;
 use crate::access::{Principal, single_header};
 use crate::app::App;
 
@@ -36,16 +37,12 @@ pub(super) struct RequestIdentity {
 
 /// Identifies the caller. Requests without a valid identity pass; the extractor of [`Principal`] refuses them.
 pub(super) async fn identify(State(app): State<App>, mut request: Request, next: Next) -> Response {
-    let Some(ConnectInfo(peer)) = request
-        .extensions()
-        .get::<ConnectInfo<SocketAddr>>()
-        .copied()
-    else {
+    let Some(ConnectInfo(client)) = request.extensions().get::<ConnectInfo<Peer>>().cloned() else {
         tracing::error!("a request has no client address");
         return HttpError::internal().into_response();
     };
 
-    let peer = peer.ip().to_canonical();
+    let peer = client.address.ip().to_canonical();
     let listen = &app.config.listen;
     let authenticator = &app.authenticator;
     let is_unencrypted =
@@ -57,11 +54,12 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
         return HttpError::from(OriginRefusal::Unencrypted).into_response();
     }
 
+    let is_own_user = authenticator.access_key.is_some() && client.is_own_user().await;
     let headers = request.headers();
     let address = authenticator.client_address(headers, peer);
 
     let principal = authenticator
-        .authenticate(headers, peer)
+        .authenticate(headers, peer, is_own_user)
         .and_then(|principal| principal.ok_or_else(|| Refusal::from(SignInRefusal::Anonymous)));
 
     request

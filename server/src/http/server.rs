@@ -16,11 +16,12 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use ipnet::IpNet;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpListener;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::ServiceExt as _;
+use zooscope_host::socket_owner::{PeerUser, peer_user};
 
 use crate::access::settings::{client_network, contains_address};
 use crate::config::Config;
@@ -39,6 +40,36 @@ const TOO_MANY_CONNECTIONS: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 5\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 /// Accepting fails while the process has no free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// The client of a connection. Each request has it as `ConnectInfo`.
+#[derive(Debug, Clone)]
+pub struct Peer {
+    pub(super) address: SocketAddr,
+    local: Option<SocketAddr>,
+    /// Looked up once for each connection.
+    is_own_user: Arc<OnceCell<bool>>,
+}
+
+impl Peer {
+    /// For requests that this process passes to the router without a connection.
+    pub fn in_process() -> Self {
+        Self {
+            address: SocketAddr::from(([127, 0, 0, 1], 0)),
+            local: None,
+            is_own_user: Arc::new(true.into()),
+        }
+    }
+
+    /// Whether the client runs as the console's own user. False if the system does not tell.
+    pub(super) async fn is_own_user(&self) -> bool {
+        let (address, local) = (self.address, self.local);
+        let look_up =
+            move || local.is_some_and(|local| peer_user(address, local) == PeerUser::Same);
+
+        let init = async || tokio::task::spawn_blocking(look_up).await.unwrap_or(false);
+        *self.is_own_user.get_or_init(init).await
+    }
+}
 
 /// Serves until `stop` is cancelled, then completes the running requests.
 pub async fn serve(
@@ -75,6 +106,11 @@ pub async fn serve(
         tasks.spawn(async move {
             let _permit = permit;
             stream.set_nodelay(true).ok();
+            let peer = Peer {
+                address: peer,
+                local: stream.local_addr().ok(),
+                is_own_user: Arc::default(),
+            };
 
             match tls {
                 None => serve_connection(stream, peer, router, stop).await,
@@ -95,13 +131,13 @@ pub async fn serve(
 
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    peer: SocketAddr,
+    peer: Peer,
     router: Router,
     stop: CancellationToken,
 ) {
     let service = service_fn(move |request: hyper::Request<Incoming>| {
         let mut request = request.map(axum::body::Body::new);
-        request.extensions_mut().insert(ConnectInfo(peer));
+        request.extensions_mut().insert(ConnectInfo(peer.clone()));
         router.clone().oneshot(request)
     });
 

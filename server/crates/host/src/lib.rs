@@ -4,6 +4,7 @@ pub mod clock;
 pub mod resources;
 pub mod retention;
 pub mod secret;
+pub mod socket_owner;
 pub mod storage;
 
 /// The error and its causes on one line.

@@ -9,6 +9,9 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
+use crate::error_chain;
+use crate::storage::write_atomic;
+
 /// A text that debug output hides, and that is overwritten in memory when it is dropped.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Zeroizing<String>);
@@ -37,6 +40,21 @@ impl Secret {
         }
 
         Ok(Self::new(line.to_owned()))
+    }
+
+    /// Reads a key of [`random_id`] from a file, or saves a new one if the file is missing, damaged or readable by others. If that
+    /// fails, as on a full disk, it is logged and the key lasts only as long as this process.
+    pub fn load_or_create(path: &Path) -> Self {
+        let new = Self::new(random_id());
+        let saved = Self::from_file(path).ok();
+        if let Some(key) = saved.filter(|key| key.expose().len() == new.expose().len()) {
+            return key;
+        }
+
+        if let Err(error) = write_atomic(path, new.expose().as_bytes()) {
+            tracing::warn!(error = %error_chain(&error), "cannot save a key; it will change with the next restart");
+        }
+        new
     }
 
     /// The plain text. It must not reach a log or an error.
@@ -203,6 +221,18 @@ mod tests {
             assert_eq!(Secret::from_file(&path).is_ok(), is_accepted, "{mode:o}");
         }
         assert!(!is_trusted_group(54_321));
+    }
+
+    #[test]
+    fn saved_key_is_reused_unless_it_is_cut() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("key");
+        let key = Secret::load_or_create(&path);
+        assert_eq!(Secret::load_or_create(&path), key);
+
+        std::fs::write(&path, &key.expose()[..1]).unwrap();
+        let new = Secret::load_or_create(&path);
+        assert!(new != key && new.expose().len() == 64);
     }
 
     #[test]

@@ -31,6 +31,7 @@ fn settings(mode: AuthMode) -> Auth {
     Auth {
         mode,
         loopback_role: Role::Admin,
+        trust_local_users: false,
         users: if mode == AuthMode::Static {
             users
         } else {
@@ -84,7 +85,7 @@ async fn password_login_starts_session() {
 
     let id = authenticator.start_session(ann, "a browser").unwrap();
     let authenticate =
-        |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST);
+        |pairs: &[(&str, &str)]| authenticator.authenticate(&headers(pairs), LOCALHOST, false);
     let name = authenticator.cookies.session_name();
     let cookie = format!("other=1; {name}={id}");
     let ann = authenticate(&[("cookie", &cookie)]).unwrap().unwrap();
@@ -149,7 +150,7 @@ async fn role_change_ends_session() {
     let ann = authenticator.sessions.find(&id, LOCALHOST).unwrap();
     let bearer = headers(&[("authorization", "Bearer t0ken")]);
     let program = authenticator
-        .authenticate(&bearer, LOCALHOST)
+        .authenticate(&bearer, LOCALHOST, false)
         .unwrap()
         .unwrap();
 
@@ -207,7 +208,7 @@ fn tokens_are_identified_by_hash_not_name() {
     let bearer = |text: &str| headers(&[("authorization", &format!("Bearer {text}"))]);
     let identify = |text: &str| {
         authenticator
-            .authenticate(&bearer(text), LOCALHOST)
+            .authenticate(&bearer(text), LOCALHOST, false)
             .unwrap()
             .unwrap()
     };
@@ -275,8 +276,9 @@ fn proxy_principal_expires_and_ends_on_role_change() {
 #[test]
 fn token_is_valid_until_it_expires() {
     let authenticator = new_authenticator(settings(AuthMode::Static));
-    let authenticate =
-        |value: &str| authenticator.authenticate(&headers(&[("authorization", value)]), LOCALHOST);
+    let authenticate = |value: &str| {
+        authenticator.authenticate(&headers(&[("authorization", value)]), LOCALHOST, false)
+    };
     assert_eq!(
         authenticate("Bearer t0ken").unwrap().unwrap().subject,
         "token:ci"

@@ -11,7 +11,7 @@ mod sasl;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
@@ -29,6 +29,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_host::error_chain;
+use zooscope_host::socket_owner::{PeerUser, peer_user};
 use zooscope_protocol::Zxid;
 use zooscope_protocol::connection_test::ConnectCause;
 
@@ -70,6 +71,7 @@ struct Upstream {
     tls: Option<TlsConnector>,
     allows_link_local: bool,
     kerberos: Option<KerberosLogin>,
+    has_client_certificate: bool,
     max_reply_bytes: usize,
     state: Arc<RelayState>,
 }
@@ -127,6 +129,10 @@ impl Relay {
                     Some(Credentials::Kerberos(login)) => Some(login.clone()),
                     _ => None,
                 },
+                has_client_certificate: options
+                    .tls
+                    .as_ref()
+                    .is_some_and(|tls| tls.client_certificate.is_some()),
                 max_reply_bytes: options.max_reply_bytes,
                 state: state.clone(),
             };
@@ -166,13 +172,14 @@ async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
         let Ok(local) = client.local_addr() else {
             continue;
         };
-        if !is_same_user(peer, local) {
-            tracing::warn!(%peer, "rejected another user's connection to ZooKeeper through the console");
-            continue;
-        }
 
         let upstream = upstream.clone();
         tokio::spawn(async move {
+            if !upstream.admits(peer, local).await {
+                tracing::warn!(%peer, "rejected a connection to ZooKeeper through the console, because it may be another user's");
+                return;
+            }
+
             // The client notices and reports a lost connection.
             if let Err(error) = upstream.serve(client).await
                 && !matches!(error, RelayError::Io(_))
@@ -200,6 +207,17 @@ impl RelayState {
 }
 
 impl Upstream {
+    /// Other users of the machine must not borrow the console's identity. A password is no risk, because the client sends it.
+    async fn admits(&self, peer: SocketAddr, local: SocketAddr) -> bool {
+        let adds_identity = self.has_client_certificate || self.kerberos.is_some();
+
+        match tokio::task::spawn_blocking(move || peer_user(peer, local)).await {
+            Ok(PeerUser::Same) => true,
+            Ok(PeerUser::Unknown) => !adds_identity,
+            Ok(PeerUser::Other) | Err(_) => false,
+        }
+    }
+
     async fn serve(&self, mut client: TcpStream) -> Result<(), RelayError> {
         client.set_nodelay(true)?;
         let mut first = [0; 4];
@@ -453,43 +471,6 @@ impl EventBacklog {
         self.released.notify_one();
         last_zxid
     }
-}
-
-/// Whether the other end of a loopback connection belongs to the console's user. Others must not use its client certificate. Only
-/// Linux provides this information.
-fn is_same_user(peer: SocketAddr, local: SocketAddr) -> bool {
-    match std::fs::read_to_string("/proc/self/net/tcp") {
-        Ok(table) => socket_owner(&table, peer, local) == Some(rustix::process::geteuid().as_raw()),
-        Err(_) => true,
-    }
-}
-
-/// Finds the user of the socket with these addresses in the kernel's table (`proc(5)`, `/proc/net/tcp`).
-fn socket_owner(table: &str, local: SocketAddr, remote: SocketAddr) -> Option<u32> {
-    let local = format_for_table(local)?;
-    let remote = format_for_table(remote)?;
-    table.lines().skip(1).find_map(|line| {
-        let mut fields = line.split_ascii_whitespace().skip(1);
-        let found = fields.next() == Some(local.as_str()) && fields.next() == Some(remote.as_str());
-        // The next fields are state, queues, timer, retransmissions and user.
-        if found {
-            fields.nth(4)?.parse().ok()
-        } else {
-            None
-        }
-    })
-}
-
-/// The table contains an IPv4 address as one number in the machine's byte order.
-fn format_for_table(address: SocketAddr) -> Option<String> {
-    let IpAddr::V4(ip) = address.ip() else {
-        return None;
-    };
-    Some(format!(
-        "{:08X}:{:04X}",
-        u32::from_ne_bytes(ip.octets()),
-        address.port()
-    ))
 }
 
 #[cfg(test)]

@@ -227,27 +227,3 @@ async fn dropped_session_closes_its_port() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
-
-#[cfg(target_os = "linux")]
-#[test]
-fn connection_of_this_process_is_accepted() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let (server, peer) = listener.accept().unwrap();
-    assert!(is_same_user(peer, server.local_addr().unwrap()));
-    drop(client);
-    let unknown = SocketAddr::from(([127, 0, 0, 1], 1));
-    assert!(!is_same_user(unknown, server.local_addr().unwrap()));
-}
-
-#[test]
-fn socket_table_is_parsed() {
-    let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n   \
-                 0: 0100007F:C350 0100007F:1F90 01 00000000:00000000 00:00000000 00000000  1000        0 12345 1\n";
-    let local = SocketAddr::from(([127, 0, 0, 1], 50_000));
-    let remote = SocketAddr::from(([127, 0, 0, 1], 8_080));
-    if cfg!(target_endian = "little") {
-        assert_eq!(socket_owner(table, local, remote), Some(1_000));
-        assert_eq!(socket_owner(table, remote, local), None);
-    }
-}

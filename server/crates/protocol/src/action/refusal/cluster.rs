@@ -8,6 +8,7 @@ reasons!(
     pub enum ClusterRefusal {
         EditingSwitchedOff => NotAllowed,
         EditingEscapesRules => NotAllowed,
+        DemoSavesNothing => NotAllowed,
         ClusterInConfiguration => NotAllowed,
         ClusterNameTaken => ClusterExists,
         ClusterRenamed => BadCluster,

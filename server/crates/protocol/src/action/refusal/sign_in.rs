@@ -9,6 +9,7 @@ reasons!(
     pub enum SignInRefusal {
         Anonymous => NotSignedIn,
         SignInLinkRequired => NotSignedIn,
+        AccessKeyRequired => NotSignedIn,
         TokenAndCookie => NotSignedIn,
         TokenUnknown => NotSignedIn,
         NoProxyRole => Forbidden,

@@ -10,6 +10,7 @@ impl Wording for ClusterRefusal {
         match self {
             Self::EditingSwitchedOff => "clusters come only from the configuration, because `edit_clusters` is false".into(),
             Self::EditingEscapesRules => "clusters come only from the configuration, because another name or chroot would escape its policies and masks, or a `read_only`; `edit_clusters = true` accepts that".into(),
+            Self::DemoSavesNothing => "the demo is open to every user of this machine, so it saves no clusters; run `zooscope` to add your own".into(),
             Self::ClusterInConfiguration => "this cluster comes from the configuration; change it there, and reload the console".into(),
             Self::ClusterNameTaken => "a cluster has this name already; choose another".into(),
             Self::ClusterRenamed => "the name of a cluster cannot be changed; add a new cluster instead".into(),

@@ -10,6 +10,9 @@ impl Wording for SignInRefusal {
             Self::SignInLinkRequired => {
                 "open the newest link that Zooscope has printed, or run `zooscope invite` on its machine; each link works once"
             }
+            Self::AccessKeyRequired => {
+                "only the user who started this console gets in without its key; that user or root can print a link with `zooscope link`"
+            }
             Self::TokenAndCookie => "send either a token or a session cookie, not both",
             Self::TokenUnknown => "the token is unknown or has expired",
             Self::NoProxyRole => {

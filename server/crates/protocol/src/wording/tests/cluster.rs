@@ -16,6 +16,7 @@ fn cluster_refusals() {
     let examples = vec![
         EditingSwitchedOff,
         EditingEscapesRules,
+        DemoSavesNothing,
         ClusterInConfiguration,
         ClusterNameTaken,
         ClusterRenamed,

@@ -205,6 +205,7 @@ fn sign_in_refusals() {
     let examples = vec![
         Anonymous,
         SignInLinkRequired,
+        AccessKeyRequired,
         TokenAndCookie,
         TokenUnknown,
         NoProxyRole,

@@ -1,4 +1,4 @@
-//! The mode `key`: without the one-time key or its cookie, only the health checks answer.
+//! Links with a key, in the modes `none` and `key`. In the mode `key`, only the health checks answer without the key or its cookie.
 
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -13,14 +13,15 @@ use super::middleware::RequestIdentity;
 use super::{HttpError, login};
 use crate::app::App;
 
-pub(super) async fn require_key(
+pub(super) async fn check_key(
     State(app): State<App>,
     Extension(identity): Extension<RequestIdentity>,
     request: Request,
     next: Next,
 ) -> Response {
     let path = request.uri().path();
-    if app.authenticator.mode != AuthMode::Key || matches!(path, "/healthz" | "/readyz") {
+    let mode = app.authenticator.mode;
+    if !matches!(mode, AuthMode::None | AuthMode::Key) || matches!(path, "/healthz" | "/readyz") {
         return next.run(request).await;
     }
 
@@ -30,16 +31,21 @@ pub(super) async fn require_key(
         .and_then(|query| query.strip_prefix("key="));
     let key = key.filter(|_| path == "/" && request.method() == Method::GET);
     let headers = request.headers();
+    let to_start = || Redirect::to(&format!("{}/", app.config.listen.base_path)).into_response();
     let response = match (identity.principal, key) {
         (Ok(_), None) => return next.run(request).await,
-        (Ok(_), Some(_)) => {
-            Some(Redirect::to(&format!("{}/", app.config.listen.base_path)).into_response())
-        }
+        (Ok(_), Some(_)) => Some(to_start()),
         (Err(_), Some(key)) => login::sign_in_with_key(&app, headers, key, identity.address).await,
+        // The API refuses the caller, and the site explains how to get a link.
+        (Err(_), None) if mode == AuthMode::None => return next.run(request).await,
         (Err(_), None) => None,
     };
 
     response.unwrap_or_else(|| {
+        if mode == AuthMode::None {
+            return to_start();
+        }
+
         let refusal = Refusal::from(SignInRefusal::SignInLinkRequired);
         if accepts(headers, "text/html") {
             (StatusCode::UNAUTHORIZED, refusal.to_string()).into_response()

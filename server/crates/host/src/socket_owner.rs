@@ -1,0 +1,163 @@
+//! Finds the user behind a TCP socket of this machine, in Linux's tables `/proc/net/tcp` and `/proc/net/tcp6` (`proc_net(5)`).
+//!
+//! All functions block while the kernel lists its sockets.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+/// Java connects to IPv4 addresses from IPv6 sockets, so each lookup needs both tables.
+const TABLES: [&str; 2] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
+/// The kernel lists a table page by page, and can skip a row if other sockets close in between.
+const ATTEMPTS: usize = 3;
+/// In a user namespace, all users without a mapping have this id (`user_namespaces(7)`).
+const OVERFLOW_USER: u32 = 65_534;
+
+/// The user at the other end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PeerUser {
+    /// The effective user of this process.
+    Same,
+    /// Also if the peer is on another machine, or has closed its socket.
+    Other,
+    /// This system does not tell.
+    Unknown,
+}
+
+/// A row of a table. IPv4 addresses are never mapped to IPv6.
+#[derive(Debug, PartialEq, Eq)]
+struct Socket {
+    local: SocketAddr,
+    remote: SocketAddr,
+    user: u32,
+}
+
+/// `peer` and `local` are the two addresses of a connection that this process has accepted.
+pub fn peer_user(peer: SocketAddr, local: SocketAddr) -> PeerUser {
+    let (peer, local) = (canonical(peer), canonical(local));
+    let own_user = own_user();
+
+    for _ in 0..ATTEMPTS {
+        match find_user(|socket| socket.local == peer && socket.remote == local) {
+            Ok(Some(user)) if user != own_user => return PeerUser::Other,
+            Ok(Some(OVERFLOW_USER)) if !maps_all_users() => return PeerUser::Unknown,
+            Ok(Some(_)) => return PeerUser::Same,
+            Ok(None) => {}
+            Err(_) => return PeerUser::Unknown,
+        }
+    }
+    PeerUser::Other
+}
+
+/// Whether a socket of a user other than `user` is known to accept the connections to an address.
+pub fn has_other_listener(address: SocketAddr, user: u32) -> bool {
+    let address = canonical(address);
+    let accepts = |socket: &Socket| {
+        let has_host = socket.local.ip() == address.ip() || socket.local.ip().is_unspecified();
+        socket.remote.port() == 0 && socket.local.port() == address.port() && has_host
+    };
+
+    let found = find_user(|socket| accepts(socket) && socket.user != user);
+    matches!(found, Ok(Some(_)))
+}
+
+/// The effective user id of this process.
+pub fn own_user() -> u32 {
+    rustix::process::geteuid().as_raw()
+}
+
+fn find_user(matches: impl Fn(&Socket) -> bool) -> io::Result<Option<u32>> {
+    for path in TABLES {
+        let table = match File::open(path) {
+            // A kernel without IPv6 has no such table.
+            Err(error) if error.kind() == io::ErrorKind::NotFound && path != TABLES[0] => continue,
+            table => BufReader::new(table?),
+        };
+
+        for row in table.lines() {
+            if let Some(socket) = parse_row(&row?).filter(&matches) {
+                return Ok(Some(socket.user));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// `None` for the heading, and for a socket that no process has open. Such a socket has the inode 0, and is listed as root's.
+fn parse_row(row: &str) -> Option<Socket> {
+    let fields: Vec<&str> = row.split_ascii_whitespace().collect();
+    let [_, local, remote, _, _, _, _, user, _, inode, ..] = fields[..] else {
+        return None;
+    };
+    if inode == "0" {
+        return None;
+    }
+
+    Some(Socket {
+        local: parse_address(local)?,
+        remote: parse_address(remote)?,
+        user: user.parse().ok()?,
+    })
+}
+
+/// The host consists of 32-bit words in the byte order of the machine.
+fn parse_address(text: &str) -> Option<SocketAddr> {
+    let (host, port) = text.split_once(':')?;
+    let port = u16::from_str_radix(port, 16).ok()?;
+
+    let mut bytes = hex::decode(host).ok()?;
+    for word in bytes.as_chunks_mut::<4>().0 {
+        *word = u32::from_be_bytes(*word).to_ne_bytes();
+    }
+
+    let host: IpAddr = match <[u8; 4]>::try_from(bytes) {
+        Ok(bytes) => Ipv4Addr::from(bytes).into(),
+        Err(bytes) => Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?).into(),
+    };
+    Some(canonical(SocketAddr::new(host, port)))
+}
+
+fn canonical(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}
+
+fn maps_all_users() -> bool {
+    let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    map.split_ascii_whitespace().eq(["0", "0", "4294967295"])
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn own_connection_is_trusted_until_it_closes() {
+        for (listen, connect) in [
+            ("127.0.0.1", "127.0.0.1"),
+            ("::1", "::1"),
+            ("127.0.0.1", "::ffff:127.0.0.1"),
+            ("::ffff:127.0.0.1", "127.0.0.1"),
+        ] {
+            let listener = TcpListener::bind((listen, 0)).unwrap();
+            let port = listener.local_addr().unwrap().port();
+            let client = TcpStream::connect((connect, port)).unwrap();
+            let (server, peer) = listener.accept().unwrap();
+            let local = server.local_addr().unwrap();
+            assert_eq!(peer_user(peer, local), PeerUser::Same, "{connect}");
+
+            drop(client);
+            assert_eq!(peer_user(peer, local), PeerUser::Other, "{connect}");
+        }
+    }
+
+    #[test]
+    fn listener_of_another_user_is_found() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+
+        assert!(!has_other_listener(address, own_user()));
+        assert!(has_other_listener(address, own_user() + 1));
+    }
+}

@@ -1,0 +1,196 @@
+//! A console without sign-in, as another user of the machine meets it.
+
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Stdio;
+
+use harness::console::{NO_ZOOKEEPER, binary, run_command, run_command_with_env};
+use harness::user::session_cookie;
+use harness::zookeeper;
+use harness::{ApiClient, Console, Fixture, TIMEOUT, eventually};
+use rustix::process::Uid;
+use serde_json::json;
+use zooscope_protocol::api::UserBody;
+use zooscope_protocol::codec::Codec;
+use zooscope_protocol::{Role, View};
+
+/// Linux gives each thread its own user, and a socket belongs to the user of the thread that creates it.
+fn as_nobody<T: Send>(work: impl AsyncFnOnce() -> T + Send) -> T {
+    let run = || {
+        rustix::thread::set_thread_uid(Uid::from_raw(65_534)).expect("the test runs as root");
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder.enable_all().build().unwrap().block_on(work())
+    };
+    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
+}
+
+async fn read_link(console: &Console) -> String {
+    let folder = console.data_dir();
+    let (code, output) = run_command(&["link", "--data-dir", folder.to_str().unwrap()]).await;
+    assert_eq!(code, Some(0), "{output}");
+    output.trim().to_owned()
+}
+
+async fn open_link(console: &ApiClient, link: &str) -> Option<ApiClient> {
+    let reply = console.send(harness::HTTP.get(link)).await;
+    assert_eq!(reply.status, 303);
+    session_cookie(&reply).map(|cookie| console.with_cookie(cookie))
+}
+
+async fn assert_locked_out(client: &ApiClient) {
+    let freeze = json!({"on": true, "reason": "a stranger"});
+    for reply in [
+        client.get("/clusters").await,
+        client.get("/clusters/test/node?path=/secret").await,
+        client.get("/cluster-settings").await,
+        client.get("/audit").await,
+        client.post("/freeze", &freeze).await,
+        client.post("/clusters/test/plans", &json!({})).await,
+        client.send(client.root_request("GET", "/metrics")).await,
+    ] {
+        assert_eq!(reply.status, 401, "{}", reply.text);
+        assert!(reply.text.contains("zooscope link"), "{}", reply.text);
+    }
+
+    let origin = client.url("");
+    let stream = client.try_stream(Codec::Postcard, Some(&origin)).await;
+    assert!(stream.unwrap_err().to_string().contains("401"));
+}
+
+async fn assert_admitted(client: &ApiClient) {
+    client.wait_until_live(TIMEOUT).await;
+    assert_eq!(client.wait_for_znode("/secret").await.data.0, b"canary");
+    client
+        .stream(Codec::Postcard)
+        .await
+        .load(View::Status)
+        .await;
+}
+
+#[tokio::test]
+async fn other_user_needs_the_key_over_ipv4_and_ipv6() {
+    let mut fixture = Fixture::start().await;
+    zookeeper::put(&fixture.client().await, "/secret", b"canary").await;
+
+    for listen in ["127.0.0.1:0", "[::1]:0"] {
+        fixture.console.restart_at(listen).await;
+        let console = &fixture.console;
+        assert_admitted(console).await;
+
+        let link = read_link(console).await;
+        let (_, key) = link.split_once("key=").unwrap();
+        let key_file = console.data_dir().join("access-key");
+        assert_eq!(
+            key_file.metadata().unwrap().permissions().mode() & 0o777,
+            0o600
+        );
+
+        let client: &ApiClient = console;
+        let bearer =
+            |key: &str| client.with_headers(&[("authorization", &format!("Bearer {key}"))]);
+        as_nobody(async || {
+            assert_locked_out(client).await;
+            assert_locked_out(&bearer("wrong")).await;
+            assert!(open_link(client, &format!("{link}0")).await.is_none());
+
+            assert_admitted(&bearer(key)).await;
+            assert_admitted(&open_link(client, &link).await.unwrap()).await;
+        });
+
+        let audit = console.get("/audit").await.text;
+        assert!(
+            audit.contains("link user") && !audit.contains(key),
+            "{audit}"
+        );
+        assert!(!console.log().contains(key));
+    }
+}
+
+#[tokio::test]
+async fn key_gives_the_loopback_role_until_it_is_deleted() {
+    let config = "auth.loopback_role = 'viewer'";
+    let mut console = Console::start_with_config(NO_ZOOKEEPER, config).await;
+    let link = read_link(&console).await;
+    let client = ApiClient::clone(&console);
+    let guest = as_nobody(async || open_link(&client, &link).await.unwrap());
+
+    console.stop().await;
+    console.restart().await;
+    let user: UserBody = as_nobody(async || guest.get_json("/session").await);
+    assert_eq!(user.role, Role::Viewer);
+
+    console.stop().await;
+    std::fs::remove_file(console.data_dir().join("access-key")).unwrap();
+    console.restart().await;
+    as_nobody(async || {
+        assert_locked_out(&guest).await;
+        assert!(open_link(&client, &link).await.is_none());
+    });
+
+    console.write_config("auth.trust_local_users = true");
+    console.restart().await;
+    let user: UserBody = as_nobody(async || client.get_json("/session").await);
+    assert_eq!(user.role, Role::Admin);
+}
+
+#[tokio::test]
+async fn command_keeps_the_key_from_another_users_listener() {
+    let mut console = Console::start(NO_ZOOKEEPER).await;
+    console.stop().await;
+    let address = console.address();
+    let listener = as_nobody(async || TcpListener::bind(address).unwrap());
+
+    let receiving = std::thread::spawn(move || {
+        let (mut stream, _): (TcpStream, _) = listener.accept().unwrap();
+        let mut request = [0; 4096];
+        let length = stream.read(&mut request).unwrap();
+        stream
+            .write_all(b"HTTP/1.1 204 No Content\r\n\r\n")
+            .unwrap();
+        String::from_utf8_lossy(&request[..length]).to_lowercase()
+    });
+
+    let folder = console.data_dir();
+    let variables = [("ZOOSCOPE_DATA_DIR", folder.to_str().unwrap())];
+    run_command_with_env(&["locks", "--url", &console.url("")], &variables).await;
+
+    let request = receiving.join().unwrap();
+    assert!(
+        request.starts_with("get ") && !request.contains("authorization"),
+        "{request}"
+    );
+}
+
+#[tokio::test]
+async fn key_is_printed_only_to_a_terminal() {
+    let serve = format!("exec {} --listen 127.0.0.1:0", binary().display());
+
+    for (program, arguments, expected) in [
+        ("script", ["-qfc", &serve, "/dev/null"], "/?key="),
+        ("sh", ["-c", &serve, "sh"], "zooscope link --data-dir /"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("output");
+        let output = std::fs::File::create(&log).unwrap();
+
+        let mut command = tokio::process::Command::from(harness::command(program));
+        command.args(arguments).current_dir(folder.path());
+        command
+            .stdin(Stdio::piped())
+            .stderr(output.try_clone().unwrap())
+            .stdout(output);
+        let _console = command.kill_on_drop(true).spawn().unwrap();
+
+        let text = eventually("the start is announced", TIMEOUT, async || {
+            let text = std::fs::read_to_string(&log).unwrap();
+            if text.contains(expected) {
+                Ok(text)
+            } else {
+                Err(text)
+            }
+        })
+        .await;
+        assert_eq!(text.contains("key="), program == "script", "{text}");
+    }
+}
