@@ -22,7 +22,7 @@ mod proxy;
 pub mod sessions;
 pub mod settings;
 mod system_secrets;
-mod throttle;
+pub(crate) mod throttle;
 pub mod visibility;
 
 pub use authenticator::Authenticator;

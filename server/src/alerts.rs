@@ -26,7 +26,7 @@ use crate::http_client;
 use crate::metrics::Metrics;
 
 mod message;
-mod outbox;
+pub(crate) mod outbox;
 
 use message::{Alert, Message};
 pub use message::{Format, problem_link};

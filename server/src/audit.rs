@@ -22,7 +22,8 @@ use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
-use zooscope_host::storage::{FileError, FormatError};
+use zooscope_host::schema::VersionError;
+use zooscope_host::storage::FileError;
 use zooscope_protocol::action::Transaction;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::audit::{
@@ -36,6 +37,7 @@ use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, Timestamp, Zno
 pub use entry::{ALL_CLUSTERS, Author, new_action};
 pub use filter::{Filter, OutcomeFilter};
 pub use snapshot::{SavedChange, ZnodeSnapshot};
+pub(crate) use store::{FILE, SCHEMA};
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 
 use crate::access::LOOPBACK_SUBJECT;
@@ -65,7 +67,7 @@ pub enum AuditError {
         source: rusqlite::Error,
     },
     #[error(transparent)]
-    Format(#[from] FormatError),
+    Version(#[from] VersionError),
     #[error("the audit log has no intent `{0}`")]
     NoIntent(String),
     #[error("the server is stopping")]

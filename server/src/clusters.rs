@@ -1,7 +1,7 @@
 //! Decides which clusters run: those of the configuration, and those that administrators have saved in the browser.
 
 mod running;
-mod saved;
+pub(crate) mod saved;
 
 use std::sync::Arc;
 

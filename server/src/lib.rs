@@ -9,7 +9,7 @@ pub mod clock;
 pub mod clusters;
 pub mod compare;
 pub mod config;
-mod failpoint;
+pub mod data_dir;
 pub mod http;
 pub mod http_client;
 pub mod invitations;
@@ -86,7 +86,7 @@ pub enum Error {
         cause: std::io::Error,
     },
     #[error(transparent)]
-    DataDir(#[from] storage::Error),
+    DataDir(#[from] data_dir::Error),
     #[error("data_dir: cannot open the audit log")]
     Audit(#[from] audit::AuditError),
     #[error("data_dir: cannot load the saved recipes")]
@@ -133,7 +133,7 @@ pub async fn run(
     files: Option<DirectoryListing>,
     ready: impl FnOnce(&App, SocketAddr),
 ) -> Result<(), Error> {
-    let _lock = storage::lock_data_dir(&config.data_dir)?;
+    let _lock = data_dir::open(&config.data_dir)?;
     let (listener, address) = bind("listen", config.listen.address).await?;
     let ops_listener = match config.listen.ops_address {
         Some(address) => Some(bind("ops_listen", address).await?.0),

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Services};
 use zooscope_host::error_chain;
+use zooscope_host::failpoint;
 use zooscope_model::Declarations;
 use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::startup::StartCheck;
@@ -16,7 +17,7 @@ use zooscope_replay::{DataDirectory, DirectoryListing, LoadError, Moment, Outlin
 
 use crate::app::App;
 use crate::clusters::ClusterManager;
-use crate::{failpoint, open};
+use crate::open;
 
 /// The timelines of this fraction at the end are shown before the rest. Problems depend on all that came before, so it is computed twice.
 const PREVIEW_DIVISOR: usize = 40;

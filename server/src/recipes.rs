@@ -7,11 +7,15 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use zooscope_cluster::Mirror;
+use zooscope_host::schema::{DocumentSchema, VersionError};
 use zooscope_host::storage::{FileError, write_atomic};
 use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
 
-use crate::config::recipe::{from_toml, to_toml};
+use crate::config::recipe::{RecipeFile, to_toml};
+
+/// The version is the key `version` of the file.
+const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 
 #[derive(Debug)]
 pub struct Recipes {
@@ -28,12 +32,14 @@ pub struct Recipes {
 pub enum Error {
     #[error(transparent)]
     File(#[from] FileError),
+    #[error(transparent)]
+    Version(#[from] VersionError),
     #[error(
         "`{path}` is not a valid list of recipes; correct it, or move it away to start with an empty one"
     )]
     Toml {
         path: PathBuf,
-        source: Box<toml::de::Error>,
+        source: Box<dyn std::error::Error + Send + Sync>,
     },
     #[error("`{path}`: the recipe `{name}` is invalid; correct or delete it")]
     Recipe {
@@ -64,15 +70,7 @@ impl Recipes {
     /// Reads the saved recipes. A configured recipe replaces a saved one with the same name.
     pub fn open(data_dir: &Path, configured: Arc<Declarations>) -> Result<Self, Error> {
         let path = data_dir.join(Self::FILE);
-        let text = match std::fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-            Err(source) => return Err(FileError::new("read", &path, source).into()),
-        };
-        let mut saved = from_toml(&text).map_err(|source| Error::Toml {
-            path: path.clone(),
-            source: Box::new(source),
-        })?;
+        let mut saved = read_file(&path)?;
         saved.retain(|recipe| {
             let is_configured = configured.iter().any(|known| known.name == recipe.name);
             if is_configured {
@@ -103,6 +101,14 @@ impl Recipes {
             mirrors: Mutex::default(),
             active: Mutex::new(Arc::new(active)),
         })
+    }
+
+    /// Fails if the saved recipes have an unknown version.
+    pub(crate) fn check_version(data_dir: &Path) -> Result<(), VersionError> {
+        match read_file(&data_dir.join(Self::FILE)) {
+            Err(Error::Version(error)) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Copies the saved recipes to another data folder. A failure is only logged, because the configured recipes still apply.
@@ -189,7 +195,8 @@ impl Recipes {
     ) -> Result<(), ChangeError> {
         let text = to_toml(self.saved(&changed))
             .map_err(|error| FileError::new("write", &self.path, std::io::Error::other(error)))?;
-        write_atomic(&self.path, format!("{}{text}", Self::HEADER).as_bytes())?;
+        let text = format!("{}version = {}\n\n{text}", Self::HEADER, SCHEMA.version());
+        write_atomic(&self.path, text.as_bytes())?;
         *active = Arc::new(changed);
         self.mirrors
             .lock()
@@ -204,6 +211,32 @@ impl Recipes {
             .cloned()
             .collect()
     }
+}
+
+fn read_file(path: &Path) -> Result<Vec<Declaration>, Error> {
+    let bytes = match std::fs::read(path) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(source) => return Err(FileError::new("read", path, source).into()),
+    };
+    let invalid = |source| Error::Toml {
+        path: path.to_owned(),
+        source,
+    };
+
+    let mut file: serde_json::Map<_, _> =
+        toml::from_slice(&bytes).map_err(|error| invalid(error.into()))?;
+    if file.is_empty() {
+        return Err(invalid("the file is empty".into()));
+    }
+
+    let version = file.remove("version").map_or(Ok(1), serde_json::from_value);
+    let version = version.map_err(|error| invalid(error.into()))?;
+    let content = SCHEMA.upgrade(path, version, file.into())?;
+
+    let file: RecipeFile =
+        serde_json::from_value(content).map_err(|error| invalid(error.into()))?;
+    Ok(file.recipe)
 }
 
 #[cfg(test)]

@@ -162,54 +162,6 @@ async fn bad_input_ends_with_code_2_and_one_line() {
 }
 
 #[tokio::test]
-async fn data_folder_of_another_format_is_refused_unchanged() {
-    let mut console = Console::start(NO_ZOOKEEPER).await;
-    console.kill();
-    let folder = console.data_dir();
-    let read = |name: &str| std::fs::read(folder.join(name)).unwrap();
-    let current: u32 = String::from_utf8(read("format"))
-        .unwrap()
-        .trim()
-        .parse()
-        .unwrap();
-
-    for (format, expected) in [
-        (current - 1, "an older version of Zooscope"),
-        (current + 1, "a newer version of Zooscope"),
-    ] {
-        std::fs::write(folder.join("format"), format.to_string()).unwrap();
-        let before = ["format", "audit.db"].map(read);
-
-        let data_dir = folder.to_str().unwrap();
-        let (code, output) =
-            run_command(&["--listen", "127.0.0.1:0", "--data-dir", data_dir]).await;
-
-        assert!(code == Some(2) && output.contains(expected), "{output}");
-        assert!(before == ["format", "audit.db"].map(read), "{format}");
-    }
-}
-
-#[tokio::test]
-async fn audit_log_of_an_older_format_is_refused() {
-    let mut console = Console::start(NO_ZOOKEEPER).await;
-    console.kill();
-    let folder = console.data_dir();
-    let log = rusqlite::Connection::open(folder.join("audit.db")).unwrap();
-    log.pragma_update(None, "user_version", 1).unwrap();
-    drop(log);
-
-    let data_dir = folder.to_str().unwrap();
-    for arguments in [
-        ["--listen", "127.0.0.1:0", "--data-dir", data_dir],
-        ["audit", "verify", "--data-dir", data_dir],
-    ] {
-        let (code, output) = run_command(&arguments).await;
-        let is_explained = output.contains("audit.db` was written by an older version");
-        assert!(code != Some(0) && is_explained, "{output}");
-    }
-}
-
-#[tokio::test]
 async fn ops_listener_hides_paths_and_reports_shutdown() {
     let port = unused_port();
     let top = format!("ops_listen = '127.0.0.1:{port}'\ndrain_s = 4\n");

@@ -41,6 +41,7 @@ mod secret_leaks;
 mod startup;
 mod systems;
 mod unusual_znodes;
+mod upgrades;
 mod values;
 mod visibility;
 mod zookeeper_auth;

@@ -6,12 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use zooscope_host::error_chain;
+use zooscope_host::schema::{DocumentError, DocumentSchema};
 use zooscope_host::storage::{FileError, private_file, write_atomic};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::FreezeNotice;
 use zooscope_protocol::fact::Verbatim;
 
 use crate::clock;
+
+pub(crate) const FILE: &str = "frozen.json";
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 
 #[derive(Debug)]
 pub struct FreezeSwitch {
@@ -45,25 +49,21 @@ impl FreezeRecord {
 }
 
 impl FreezeSwitch {
-    const FILE: &'static str = "frozen.json";
-
     /// An invalid file counts as a freeze.
     pub fn open(folder: &Path) -> Result<Self, FileError> {
-        let path = folder.join(Self::FILE);
+        let path = folder.join(FILE);
         std::fs::create_dir_all(folder)
             .map_err(|source| FileError::new("create", folder, source))?;
 
-        let frozen = match std::fs::read(&path) {
-            Ok(text) => Some(
-                serde_json::from_slice(&text).unwrap_or_else(|_| FreezeRecord {
-                    by: "unknown".to_owned(),
-                    at: clock::now(),
-                    reason: format!("{} is invalid", Self::FILE),
-                    unsaved: false,
-                }),
-            ),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
-            Err(source) => return Err(FileError::new("read", &path, source)),
+        let frozen = match SCHEMA.read(&path) {
+            Ok(frozen) => frozen,
+            Err(DocumentError::File(error)) => return Err(error),
+            Err(DocumentError::Damaged(_) | DocumentError::Version(_)) => Some(FreezeRecord {
+                by: "unknown".to_owned(),
+                at: clock::now(),
+                reason: format!("{FILE} is invalid"),
+                unsaved: false,
+            }),
         };
 
         Ok(Self {
@@ -93,9 +93,7 @@ impl FreezeSwitch {
                 unsaved: false,
             };
 
-            // A record of texts and a time is always valid JSON.
-            let text = serde_json::to_vec(&record).unwrap_or_default();
-            if let Err(error) = write_atomic(&self.path, &text) {
+            if let Err(error) = write_atomic(&self.path, &SCHEMA.encode(&record)) {
                 // An empty file fits on a full disk and counts as a freeze.
                 private_file().open(&self.path).ok();
                 tracing::error!(error = %error_chain(&error), "actions are frozen, but a restart may lift the freeze");
@@ -141,7 +139,7 @@ mod tests {
 
         freeze.set(None, "").unwrap();
         assert_eq!(FreezeSwitch::open(folder.path()).unwrap().frozen(), None);
-        std::fs::write(folder.path().join(FreezeSwitch::FILE), "{").unwrap();
+        std::fs::write(folder.path().join(FILE), "{").unwrap();
         assert!(
             FreezeSwitch::open(folder.path())
                 .unwrap()

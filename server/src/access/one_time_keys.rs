@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use zooscope_host::error_chain;
+use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::{Secret, random_id, sha256_hex};
 use zooscope_host::storage::{FileError, write_atomic};
 use zooscope_protocol::action::refusal::{RequestRefusal, SignInRefusal};
@@ -17,6 +18,8 @@ use zooscope_protocol::{Refusal, Timestamp};
 use super::Principal;
 use crate::clock;
 
+pub(crate) const FILE: &str = "invitations.json";
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 const MAX_INVITATIONS: u32 = 100;
 const MAX_GUEST_CHARS: usize = 64;
 const MAX_MINUTES: u32 = 7 * 24 * 60;
@@ -68,12 +71,12 @@ fn from_now(duration: Duration) -> Timestamp {
 impl OneTimeKeys {
     /// A damaged file counts as empty.
     pub(super) fn open(data_dir: &Path) -> Self {
-        let path = data_dir.join("invitations.json");
-        let json = std::fs::read(&path).unwrap_or_default();
+        let path = data_dir.join(FILE);
+        let invitations = SCHEMA.read_or_default(&path);
 
         Self {
             path,
-            invitations: Mutex::new(serde_json::from_slice(&json).unwrap_or_default()),
+            invitations: Mutex::new(invitations),
             printed: watch::Sender::new(Secret::new(random_id())),
         }
     }
@@ -163,7 +166,7 @@ impl OneTimeKeys {
     }
 
     fn save(&self, all: &[SavedInvitation]) -> Result<(), FileError> {
-        write_atomic(&self.path, &serde_json::to_vec(all).unwrap_or_default())
+        write_atomic(&self.path, &SCHEMA.encode(&all))
     }
 
     /// A spent key must not return after a restart. Deleting the file also works on a full disk.

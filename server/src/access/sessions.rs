@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::{random_id, sha256};
 use zooscope_host::storage::{FileError, sync_folder, write_atomic_unsynced};
 use zooscope_protocol::api::SignInSession;
@@ -16,6 +17,8 @@ use zooscope_protocol::{AuthMode, Role, Timestamp};
 use super::{Principal, SessionKey};
 use crate::clock;
 
+pub(crate) const FILE: &str = "sessions.json";
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 const MAX_AGENT_CHARS: usize = 200;
 
 #[derive(Debug)]
@@ -143,11 +146,8 @@ impl Sessions {
         data_dir: &Path,
         settings: impl Fn(&Principal) -> String,
     ) -> Self {
-        let file = data_dir.join("sessions.json");
-        let saved = std::fs::read(&file)
-            .ok()
-            .and_then(|json| serde_json::from_slice(&json).ok());
-        let saved: Vec<SavedSession> = saved.unwrap_or_default();
+        let file = data_dir.join(FILE);
+        let saved: Vec<SavedSession> = SCHEMA.read_or_default(&file);
         let unsaved = AtomicBool::new(!saved.is_empty());
 
         let sessions = Mutex::new(
@@ -178,7 +178,7 @@ impl Sessions {
             SavedSession::new(*key, session, settings(&session.principal))
         };
         let saved: Vec<_> = self.sessions.lock().iter().map(save).collect();
-        write_atomic_unsynced(&file, &serde_json::to_vec(&saved).unwrap_or_default())
+        write_atomic_unsynced(&file, &SCHEMA.encode(&saved))
     }
 
     /// Ends matching sessions, and returns how many.

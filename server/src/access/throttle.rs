@@ -17,11 +17,15 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use zooscope_host::error_chain;
+use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::{random_id, sha256};
 use zooscope_host::storage::write_atomic_unsynced;
 
 use super::settings::client_network;
 use crate::clock;
+
+pub(crate) const FILE: &str = "throttle.json";
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 
 #[derive(Debug)]
 pub(super) struct LoginThrottle {
@@ -91,13 +95,12 @@ impl LoginThrottle {
     /// Failures expire if none follows within this time.
     const FORGET_AFTER: Duration = Duration::from_secs(1_800);
 
-    const FILE: &str = "throttle.json";
     /// Three times the size of a file with full tables.
     const MAX_FILE_BYTES: u64 = 6 * 1024 * 1024;
 
     /// Loads the saved failures from the data folder.
     pub(super) fn open<'a>(accounts: impl Iterator<Item = &'a String>, folder: &Path) -> Self {
-        let file = folder.join(Self::FILE);
+        let file = folder.join(FILE);
         let saved = load(&file);
         let table = |saved: &[(usize, u32, i64)]| {
             let mut table = vec![Failures::default(); Self::TABLE_SIZE];
@@ -172,9 +175,7 @@ impl LoginThrottle {
         };
 
         drop(tables);
-        // Numbers and texts are always valid JSON.
-        let text = serde_json::to_vec(&saved).unwrap_or_default();
-        if let Err(error) = write_atomic_unsynced(&self.file, &text) {
+        if let Err(error) = write_atomic_unsynced(&self.file, &SCHEMA.encode(&saved)) {
             tracing::warn!(error = %error_chain(&error), "cannot save failed logins; a restart resets the login throttle");
         }
     }
@@ -275,17 +276,12 @@ fn saved_entries<'a, K>(table: impl Iterator<Item = (K, &'a Failures)>) -> Vec<(
 
 /// An unreadable file counts as empty.
 fn load(file: &Path) -> SavedFailures {
-    let text = match std::fs::metadata(file) {
+    match std::fs::metadata(file) {
         Ok(metadata) if metadata.len() <= LoginThrottle::MAX_FILE_BYTES => {
-            std::fs::read(file).unwrap_or_default()
+            SCHEMA.read_or_default(file)
         }
-        _ => return SavedFailures::default(),
-    };
-
-    serde_json::from_slice(&text).unwrap_or_else(|error| {
-        tracing::warn!(%error, file = %file.display(), "cannot read the saved failed logins");
-        SavedFailures::default()
-    })
+        _ => SavedFailures::default(),
+    }
 }
 
 impl Failures {
@@ -365,7 +361,7 @@ mod tests {
 
         // The file has a limited size and contains the failures, too.
         throttle.save();
-        let file = folder.path().join(LoginThrottle::FILE);
+        let file = folder.path().join(FILE);
         assert!(std::fs::metadata(&file).unwrap().len() < LoginThrottle::MAX_FILE_BYTES / 3);
         let restarted = LoginThrottle::open(["ann".to_owned()].iter(), folder.path());
         assert!(restarted.check("ann", address(1)).unwrap_err() + Duration::from_secs(60) > before);
@@ -408,13 +404,13 @@ mod tests {
         }
 
         assert_eq!(restarted.check("bob", address(1)), Ok(()));
-        let mode = std::fs::metadata(folder.path().join(LoginThrottle::FILE))
+        let mode = std::fs::metadata(folder.path().join(FILE))
             .unwrap()
             .permissions()
             .mode();
         assert_eq!(mode & 0o777, 0o600);
 
-        std::fs::write(folder.path().join(LoginThrottle::FILE), "{").unwrap();
+        std::fs::write(folder.path().join(FILE), "{").unwrap();
         assert_eq!(
             open().check("ann", address(1)),
             Ok(()),

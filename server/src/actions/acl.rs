@@ -15,7 +15,7 @@ use super::ActionContext;
 use super::change::acl_hash;
 use super::transaction::{Commit, Failure, Verdict, pipelined};
 use crate::audit::{SavedChange, ZnodeSnapshot};
-use crate::failpoint::reach;
+use zooscope_host::failpoint::reach;
 
 #[derive(Debug)]
 pub(super) struct AclChange {

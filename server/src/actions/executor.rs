@@ -28,7 +28,7 @@ use crate::app::{App, MirroredCluster};
 use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_plan, user_name};
 use crate::clock;
 use crate::config::Cluster;
-use crate::failpoint::reach;
+use zooscope_host::failpoint::reach;
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a request waits for an unknown outcome.

@@ -23,7 +23,7 @@ use super::transaction::{Commit, Failure};
 use super::{ActionContext, ExecuteError, approval_detail, check_live};
 use crate::access::{Permit, permission};
 use crate::clock;
-use crate::failpoint::reach;
+use zooscope_host::failpoint::reach;
 
 /// A single unknown outcome stops the job too.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;

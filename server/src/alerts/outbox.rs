@@ -6,12 +6,16 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use zooscope_host::error_chain;
+use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::sha256;
 use zooscope_host::storage::write_atomic_unsynced;
 
 use super::Receiver;
 use super::message::Alert;
 
+/// Each receiver has its own file.
+pub(crate) const FILES: &str = "alerts-*.json";
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 pub(super) const QUEUE_LENGTH: usize = 1_000;
 /// Muted incidents are never resolved, so the oldest ones are forgotten.
 const MAX_UNRESOLVED: usize = 5_000;
@@ -37,12 +41,11 @@ impl Outbox {
         incoming: mpsc::Receiver<Alert>,
     ) -> Self {
         let file = data_dir.join(file_name(receiver));
-        let saved = std::fs::read(&file).ok();
-        let state = saved.and_then(|json| serde_json::from_slice(&json).ok());
+        let state = SCHEMA.read_or_default(&file);
 
         Self {
             file,
-            state: state.unwrap_or_default(),
+            state,
             incoming,
         }
     }
@@ -112,7 +115,7 @@ impl Outbox {
         }
 
         let file = self.file.clone();
-        let json = serde_json::to_vec(&self.state).unwrap_or_default();
+        let json = SCHEMA.encode(&self.state);
         let written = tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json));
         if let Ok(Err(error)) = written.await {
             let error = error_chain(&error);
@@ -140,5 +143,5 @@ fn file_name(receiver: &Receiver) -> String {
     let path = path.as_ref().map(ToString::to_string);
     let identity = serde_json::json!([url.expose(), format, codes, min_severity, path, role]);
     let hash = sha256(identity.to_string().as_bytes());
-    format!("alerts-{}.json", hex::encode(&hash[..8]))
+    FILES.replace('*', &hex::encode(&hash[..8]))
 }

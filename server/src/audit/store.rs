@@ -12,9 +12,9 @@ use prometheus_client::metrics::counter::Counter;
 use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior};
 use tokio::sync::Semaphore;
 use zooscope_host::error_chain;
+use zooscope_host::schema::DatabaseSchema;
 use zooscope_host::storage::{
-    FileError, check_format, database_format, open_database, open_read_only, private_file,
-    sync_folder, write_atomic_unsynced,
+    FileError, open_read_only, private_file, sync_folder, write_atomic_unsynced,
 };
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::audit::AuditEntry;
@@ -23,14 +23,20 @@ use super::AuditError;
 use super::entry::{entry_from_row, insert_entry, last_entry};
 use super::snapshot::{ZnodeSnapshot, insert_snapshots};
 
-pub(super) const FILE: &str = "audit.db";
+pub(crate) const FILE: &str = "audit.db";
 /// The file with the number and hash of the newest entry.
 pub(super) const HEAD_FILE: &str = "audit.head";
 
 const MAX_READERS: usize = 4;
 
+/// A step must not change a value that a hash covers. Archives are never upgraded, so verification must read all versions.
+pub(crate) const SCHEMA: DatabaseSchema = DatabaseSchema {
+    first_version: 5,
+    steps: &[TABLES, JOB_INDEX],
+};
+
 /// Entries are never changed. Only archived ones are deleted, up to the newest anchor.
-const SCHEMA: &str = "
+const TABLES: &str = "
 CREATE TABLE log (
     seq INTEGER PRIMARY KEY, audit_id TEXT NOT NULL, at INTEGER NOT NULL, phase TEXT NOT NULL, cluster TEXT NOT NULL,
     who TEXT NOT NULL, subject TEXT NOT NULL, role TEXT, address TEXT, kind TEXT NOT NULL, path TEXT, reason TEXT,
@@ -55,6 +61,9 @@ CREATE TRIGGER image_stays BEFORE DELETE ON image
     BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
 CREATE TRIGGER anchor_stays BEFORE DELETE ON anchor BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
 ";
+
+/// The undo of a job looks up its transactions.
+const JOB_INDEX: &str = "CREATE INDEX log_job ON log (job) WHERE job IS NOT NULL;";
 
 #[derive(Debug)]
 pub(super) struct Store {
@@ -173,16 +182,14 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
         source,
     };
 
+    SCHEMA.check_file(path)?;
     private_file()
         .append(true)
         .open(path)
         .map_err(|source| FileError::new("open", path, source))?;
 
     // Commits return when they are on disk.
-    let connection = open_database(path, "full", SCHEMA).map_err(database_error)?;
-    check_format(path, database_format(&connection).map_err(database_error)?)?;
-
-    Ok(connection)
+    SCHEMA.open(path, "full").map_err(database_error)
 }
 
 fn append(

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Row};
-use zooscope_host::storage::{FormatError, check_format, database_format, open_read_only};
+use zooscope_host::schema::VersionError;
+use zooscope_host::storage::open_read_only;
 
 use super::entry::{COLUMNS, Hash, Link, ZERO_HASH, entry_hash, last_anchor};
 use super::snapshot::snapshots_hash;
@@ -29,7 +30,7 @@ pub enum VerifyError {
     #[error("there is no audit log at `{0}`")]
     NotFound(PathBuf),
     #[error("the log is not verified; if no other version has used it, it was altered. {0}")]
-    Format(FormatError),
+    Version(VersionError),
     #[error("the chain breaks at entry {seq}: {reason}")]
     Corrupt { seq: u64, reason: String },
 }
@@ -80,9 +81,9 @@ pub fn verify(
     }
 
     // A file that cannot be opened, or has no tables, is reported as damaged below.
-    if let Ok(found @ 1..) = open_read_only(&path).and_then(|file| database_format(&file)) {
-        check_format(&path, found).map_err(VerifyError::Format)?;
-    }
+    store::SCHEMA
+        .check_file(&path)
+        .map_err(VerifyError::Version)?;
 
     let mut last = LastEntry {
         count: 0,

@@ -1,10 +1,10 @@
 //! The clusters that were added in the browser. They are in `clusters.json` with their secrets, which only the console's user can read.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use zeroize::Zeroizing;
+use zooscope_host::schema::{DocumentError, DocumentSchema};
 use zooscope_host::secret::Secret;
 use zooscope_host::storage::{FileError, write_atomic};
 use zooscope_protocol::Refusal;
@@ -14,7 +14,8 @@ use zooscope_protocol::fact::Verbatim;
 
 use crate::config;
 
-const FILE: &str = "clusters.json";
+pub(crate) const FILE: &str = "clusters.json";
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 
 #[derive(Debug, Clone)]
 pub(super) struct SavedCluster {
@@ -36,10 +37,7 @@ struct BorrowedForm<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     #[error(transparent)]
-    File(#[from] FileError),
-    /// The parser's message could quote a secret.
-    #[error("line {line} of `{path}` is not valid; correct it, or move the file away")]
-    Json { path: PathBuf, line: usize },
+    File(#[from] DocumentError),
     #[error("`{path}`: the cluster `{name}` is invalid; correct or delete it")]
     Cluster {
         path: PathBuf,
@@ -107,17 +105,7 @@ impl SavedCluster {
 
 pub(super) fn load(data_dir: &Path) -> Result<Vec<SavedCluster>, LoadError> {
     let path = data_dir.join(FILE);
-    let json = match std::fs::read(&path) {
-        Ok(json) => Zeroizing::new(json),
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(FileError::new("read", &path, error).into()),
-    };
-
-    let forms: Vec<ClusterForm> =
-        serde_json::from_slice(&json).map_err(|error| LoadError::Json {
-            path: path.clone(),
-            line: error.line(),
-        })?;
+    let forms: Vec<ClusterForm> = SCHEMA.read(&path)?.unwrap_or_default();
 
     let parse = |form: ClusterForm| {
         let name = form.settings.name.clone();
@@ -133,8 +121,5 @@ pub(super) fn load(data_dir: &Path) -> Result<Vec<SavedCluster>, LoadError> {
 pub(super) fn store(data_dir: &Path, clusters: &[SavedCluster]) -> Result<(), FileError> {
     let path = data_dir.join(FILE);
     let forms: Vec<_> = clusters.iter().map(SavedCluster::as_form).collect();
-
-    let json = serde_json::to_vec_pretty(&forms)
-        .map_err(|error| FileError::new("write", &path, error.into()))?;
-    write_atomic(&path, &Zeroizing::new(json))
+    write_atomic(&path, &Zeroizing::new(SCHEMA.encode(&forms)))
 }

@@ -10,9 +10,9 @@ use super::Error;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RecipeFile {
+pub(crate) struct RecipeFile {
     #[serde(default)]
-    recipe: Vec<Declaration>,
+    pub(crate) recipe: Vec<Declaration>,
 }
 
 pub(super) fn parse_recipes(tables: Vec<Declaration>) -> Result<Arc<Declarations>, Error> {
@@ -35,14 +35,13 @@ pub(crate) fn to_toml(recipes: Vec<Declaration>) -> Result<String, toml::ser::Er
     toml::to_string(&RecipeFile { recipe: recipes })
 }
 
-/// Parses a file that contains only recipes.
-pub(crate) fn from_toml(text: &str) -> Result<Vec<Declaration>, toml::de::Error> {
-    toml::from_str::<RecipeFile>(text).map(|file| file.recipe)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn from_toml(text: &str) -> Result<Vec<Declaration>, toml::de::Error> {
+        toml::from_str::<RecipeFile>(text).map(|file| file.recipe)
+    }
 
     fn parse(toml: &str) -> Result<Arc<Declarations>, String> {
         parse_recipes(from_toml(toml).map_err(|error| error.to_string())?)

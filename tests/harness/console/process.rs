@@ -77,7 +77,7 @@ pub(super) async fn spawn(
         command.env("ZOOSCOPE__BASE_PATH", base_path());
     }
 
-    // Enables failpoints; see `failpoint.rs` of the server.
+    // Enables failpoints; see `failpoint.rs` of the host crate.
     command.env("ZOOSCOPE_FAILPOINTS", directory);
     command
         .stdin(Stdio::null())

@@ -26,6 +26,8 @@ pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
 };
-pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, Recorder};
+pub use recorder::{
+    ChangesQuery, ContentionQuery, LockRecords, Recorder, check_recording_versions,
+};
 pub use recording_folders::{label_recording, select_recording, set_recording_aside};
 pub use servers::{QueryCounts, WATCHES_INTERVAL};

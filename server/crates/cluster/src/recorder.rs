@@ -21,7 +21,7 @@ pub(crate) mod usual_holds;
 mod writer;
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
@@ -33,6 +33,8 @@ use tokio_util::task::TaskTracker;
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
+use zooscope_host::schema::VersionError;
+use zooscope_host::storage::list_folder;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::cluster::MirrorError;
@@ -448,6 +450,27 @@ impl Recorder {
             .map_err(|error| failed(&error))?
             .map_err(|error| failed(&error))
     }
+}
+
+/// Reads the versions of all recordings in a data folder, and changes nothing.
+///
+/// # Errors
+/// If a file is newer than this program. Files that are too old pass, because the history then starts again.
+pub fn check_recording_versions(data_dir: &Path) -> Result<(), VersionError> {
+    let folders = list_folder(&data_dir.join("history"));
+    let files = folders.iter().flat_map(|folder| list_folder(folder));
+
+    for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "db")) {
+        let schema = if path.ends_with(summary::FILE) {
+            summary::SCHEMA
+        } else {
+            file::SCHEMA
+        };
+        if let Err(error @ VersionError::Newer(_)) = schema.check_file(&path) {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// Sets a file aside if a read has found it damaged. The result is then `None`.

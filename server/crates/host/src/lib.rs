@@ -1,8 +1,10 @@
 #![doc = include_str!("../README.md")]
 
 pub mod clock;
+pub mod failpoint;
 pub mod resources;
 pub mod retention;
+pub mod schema;
 pub mod secret;
 pub mod socket_owner;
 pub mod storage;

@@ -1,8 +1,7 @@
-//! The data folder: its lock, atomic writes to the files in it, and its databases.
+//! The data folder: its lock, atomic writes to the files in it, and reading its databases.
 //!
 //! In WAL mode, readers of a database and its writer don't wait for each other.
 
-use std::cmp::Ordering;
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -12,10 +11,10 @@ use std::time::Duration;
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 
 const LOCK_FILE: &str = "console.lock";
-/// The version of the data folder and of each database in it. Raise it when one release cannot read what another has saved.
-pub const FORMAT: i64 = 5;
 /// How long a connection waits for the lock of another process.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_ONLY: OpenFlags =
+    OpenFlags::SQLITE_OPEN_READ_ONLY.union(OpenFlags::SQLITE_OPEN_NO_MUTEX);
 
 /// Why the data folder cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -24,23 +23,10 @@ pub enum Error {
         "data_dir: another console is running on `{0}`; stop it, or start this one with another --data-dir"
     )]
     InUse(PathBuf),
-    #[error("data_dir: {0}")]
-    Format(FormatError),
-    #[error("data_dir: choose a folder that this user can write to")]
+    #[error(
+        "data_dir: the console saves its sign-ins and its history there even with `read_only`, so choose a folder that this user can write to"
+    )]
     File(#[from] FileError),
-}
-
-/// A data folder or a database has another [`FORMAT`].
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum FormatError {
-    #[error(
-        "`{0}` was written by an older version of Zooscope, and this one cannot read it. Nothing was changed; use that version, or move it away to start with empty data"
-    )]
-    Older(PathBuf),
-    #[error(
-        "`{0}` was written by a newer version of Zooscope; start that one, or restore a backup"
-    )]
-    Newer(PathBuf),
 }
 
 /// An I/O error with the file that it is about.
@@ -67,7 +53,7 @@ impl FileError {
 /// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
 ///
 /// # Errors
-/// If another process has the lock, the folder has another format, or it is not writable.
+/// If another process has the lock, or the folder is not writable.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     std::fs::create_dir_all(data_dir)
         .map_err(|source| FileError::new("create", data_dir, source))?;
@@ -75,38 +61,9 @@ pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     let file = private_file().truncate(false).open(&path);
     let file = file.map_err(|source| FileError::new("open", &path, source))?;
     match file.try_lock() {
-        Ok(()) => check_folder(data_dir).map(|()| file),
+        Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(Error::InUse(data_dir.to_owned())),
         Err(TryLockError::Error(source)) => Err(FileError::new("lock", &path, source).into()),
-    }
-}
-
-/// A folder without a format is new, and gets the current one.
-fn check_folder(data_dir: &Path) -> Result<(), Error> {
-    let path = data_dir.join("format");
-    let text = match std::fs::read_to_string(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        read => read.map_err(|source| FileError::new("read", &path, source))?,
-    };
-
-    match text.trim().parse() {
-        Ok(found) => check_format(data_dir, found).map_err(Error::Format),
-        Err(_) => Ok(write_atomic_unsynced(
-            &path,
-            format!("{FORMAT}\n").as_bytes(),
-        )?),
-    }
-}
-
-/// Compares the format of the folder or database at `path` with [`FORMAT`].
-///
-/// # Errors
-/// If they differ.
-pub fn check_format(path: &Path, found: i64) -> Result<(), FormatError> {
-    match found.cmp(&FORMAT) {
-        Ordering::Less => Err(FormatError::Older(path.to_owned())),
-        Ordering::Equal => Ok(()),
-        Ordering::Greater => Err(FormatError::Newer(path.to_owned())),
     }
 }
 
@@ -170,36 +127,12 @@ pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     created.map_err(|source| FileError::new("create", path, source))
 }
 
-/// Opens a database for writing. A new one gets the tables of `schema` and the current [`FORMAT`], in one transaction. Any other
-/// stays unchanged, whatever its [format](database_format) is.
-///
-/// # Errors
-/// If the file is missing or damaged, cannot be written, or stays locked for 5 s.
-pub fn open_database(path: &Path, synchronous: &str, schema: &str) -> rusqlite::Result<Connection> {
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let mut connection = Connection::open_with_flags(path, flags)?;
-    connection.busy_timeout(BUSY_TIMEOUT)?;
-    connection.pragma_update(None, "journal_mode", "wal")?;
-    connection.pragma_update(None, "synchronous", synchronous)?;
-    connection.pragma_update(None, "trusted_schema", false)?;
-    connection.pragma_update(None, "journal_size_limit", 4 * 1024 * 1024)?;
-
-    if database_format(&connection)? == 0 {
-        let transaction = connection.transaction()?;
-        transaction.execute_batch(schema)?;
-        transaction.pragma_update(None, "user_version", FORMAT)?;
-        transaction.commit()?;
-    }
-
-    Ok(connection)
-}
-
-/// The [`FORMAT`] with which a database was created; 0 if it is empty.
-///
-/// # Errors
-/// If the file is no database.
-pub fn database_format(connection: &Connection) -> rusqlite::Result<i64> {
-    connection.pragma_query_value(None, "user_version", |row| row.get(0))
+/// The entries of a folder, in the order of their names. Empty if it cannot be read.
+pub fn list_folder(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
 }
 
 /// Opens a database for reading, also in a read-only folder.
@@ -207,30 +140,38 @@ pub fn database_format(connection: &Connection) -> rusqlite::Result<i64> {
 /// # Errors
 /// If the file is missing or no database.
 pub fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let configure = |connection: Connection| {
-        connection.busy_timeout(BUSY_TIMEOUT)?;
-        connection.pragma_update(None, "trusted_schema", false)?;
-        database_format(&connection)?;
-        Ok(connection)
-    };
-
-    let opened = Connection::open_with_flags(path, flags).and_then(configure);
-    let has_wal = path.with_extension("db-wal").exists();
-    match (opened, path.to_str()) {
+    match Connection::open_with_flags(path, READ_ONLY).and_then(prepare_reader) {
         // SQLite cannot create its lock files in a read-only folder. Nobody writes there, so no locks are needed.
-        (Err(rusqlite::Error::SqliteFailure(error, _)), Some(text))
-            if error.code == ErrorCode::CannotOpen && path.exists() && !has_wal =>
-        {
-            let escaped = text
-                .replace('%', "%25")
-                .replace('?', "%3f")
-                .replace('#', "%23");
-            let uri = format!("file:{escaped}?immutable=1");
-            Connection::open_with_flags(uri, flags | OpenFlags::SQLITE_OPEN_URI).and_then(configure)
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::CannotOpen) => {
+            open_without_journal(path).unwrap_or(Err(error))
         }
-        (opened, _) => opened,
+        opened => opened,
     }
+}
+
+/// Reads a database without locks, and leaves no files beside it. `None` if it has a journal, which may hold newer pages.
+pub(crate) fn open_without_journal(path: &Path) -> Option<rusqlite::Result<Connection>> {
+    if path.with_extension("db-wal").exists() {
+        return None;
+    }
+
+    let escaped = path
+        .to_str()?
+        .replace('%', "%25")
+        .replace('?', "%3f")
+        .replace('#', "%23");
+    let uri = format!("file:{escaped}?immutable=1");
+    let opened = Connection::open_with_flags(uri, READ_ONLY | OpenFlags::SQLITE_OPEN_URI);
+    Some(opened.and_then(prepare_reader))
+}
+
+fn prepare_reader(connection: Connection) -> rusqlite::Result<Connection> {
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    connection.pragma_update(None, "trusted_schema", false)?;
+
+    // SQLite opens the file only for the first query.
+    connection.pragma_query(None, "user_version", |_| Ok(()))?;
+    Ok(connection)
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use std::path::Path;
 
 use rusqlite::{Connection, OptionalExtension as _, params};
 use serde::Serialize;
-use zooscope_host::storage::{FileError, open_database, private_file};
+use zooscope_host::schema::DatabaseSchema;
+use zooscope_host::storage::{FileError, private_file};
 use zooscope_model::{MissedCount, RecordedZnode, ZnodeChange};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::gap::GapCause;
@@ -24,8 +25,13 @@ pub(super) const ENDS: [ContenderEnd; 4] = [
     ContenderEnd::Expired,
 ];
 
+pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
+    first_version: 5,
+    steps: &[TABLES],
+};
+
 /// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
-const SCHEMA: &str = "
+const TABLES: &str = "
 CREATE TABLE period (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT) STRICT;
 CREATE TABLE gap (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT NOT NULL) STRICT;
 CREATE TABLE declaration (since INTEGER NOT NULL, recipes TEXT NOT NULL) STRICT;
@@ -98,7 +104,7 @@ impl RecordingFile {
             .map_err(|source| FileError::new("create", path, source))?;
 
         // A power failure may lose the last seconds, but never damages the file.
-        let connection = open_database(path, "normal", SCHEMA)?;
+        let connection = SCHEMA.open(path, "normal")?;
         connection.set_prepared_statement_cache_capacity(32);
 
         let file = Self {

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use rusqlite::types::Type;
 use rusqlite::{Connection, ErrorCode};
 use zooscope_host::resources::free_bytes;
-use zooscope_host::storage::{FORMAT, database_format, open_read_only};
+use zooscope_host::schema::database_version;
+use zooscope_host::storage::open_read_only;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 
+use super::file::SCHEMA;
 use crate::options::HistoryLimits;
 
 /// Left free for the audit log, because actions fail if it cannot be written.
@@ -53,10 +55,10 @@ impl Periods {
             .into_iter()
             .map(|number| file_path(folder, number));
 
-        let load = |path: PathBuf| match open_read_only(&path)
+        let load = |path: PathBuf| match open_upgraded(&path)
             .and_then(|file| read_period(&file, &path))
         {
-            Ok(file) => file,
+            Ok(file) => Some(file),
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "a file of the recording cannot be read");
                 if is_damage(&error) {
@@ -241,12 +243,17 @@ pub(super) fn remove_file(path: &Path) {
     }
 }
 
-/// `None` if the file has another format.
-fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<RecordedFile>> {
-    if database_format(file)? != FORMAT {
-        return Ok(None);
-    }
+fn open_upgraded(path: &Path) -> rusqlite::Result<Connection> {
+    let file = open_read_only(path)?;
+    let version = database_version(&file)?;
 
+    if version != 0 && version != i64::from(SCHEMA.version()) {
+        return SCHEMA.open(path, "normal");
+    }
+    Ok(file)
+}
+
+fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile> {
     let time = |row: &rusqlite::Row<'_>, column: usize| row.get(column).map(Timestamp);
     let mut gaps = file.prepare("SELECT since, until, cause FROM gap ORDER BY since")?;
     let gaps = gaps.query_map([], |row| {
@@ -263,14 +270,14 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<Option<Record
         let until = time(row, 1)?;
         let cause: Option<String> = row.get(2)?;
         let cause = cause.as_deref().map(parse_cause).transpose()?;
-        Ok(Some(RecordedFile {
+        Ok(RecordedFile {
             path: path.to_owned(),
             since,
             until,
             cause,
             gaps,
             is_damaged: false,
-        }))
+        })
     })
 }
 

@@ -7,20 +7,25 @@ use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
-use zooscope_host::storage::{create_private_folder, open_database, private_file};
+use zooscope_host::schema::{DatabaseSchema, VersionError};
+use zooscope_host::storage::{create_private_folder, private_file};
 
 use super::periods::is_damage;
 
 /// How long contention and incidents are kept.
 pub(crate) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
 
-const FILE: &str = "summary.db";
+pub(super) const FILE: &str = "summary.db";
+
+pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
+    first_version: 5,
+    steps: &[TABLES, SERVER_TABLES],
+};
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
 /// `damage` has the time at which this file replaced a damaged one. `mark.server` is empty if the mark has none. `hold.durations`
-/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` and `ensemble.state` are JSON. `load` has the highest
-/// value of each `Metric` in each column of time.
-const SCHEMA: &str = "
+/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` is JSON.
+const TABLES: &str = "
 CREATE TABLE place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
 CREATE TABLE wait (
     width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, session INTEGER NOT NULL, client TEXT,
@@ -31,14 +36,19 @@ CREATE TABLE damage (at INTEGER NOT NULL) STRICT;
 CREATE TABLE mark (
     since INTEGER NOT NULL, kind TEXT NOT NULL, server TEXT NOT NULL, until INTEGER NOT NULL, PRIMARY KEY (since, kind, server)
 ) STRICT, WITHOUT ROWID;
-CREATE TABLE ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
-CREATE TABLE load (
+CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
+CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
+";
+
+/// `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time. Some files of version 5 have
+/// both tables already.
+const SERVER_TABLES: &str = "
+CREATE TABLE IF NOT EXISTS ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
+CREATE TABLE IF NOT EXISTS load (
     width INTEGER NOT NULL, start INTEGER NOT NULL, server TEXT NOT NULL, latency_us INTEGER, lifetime_latency_us INTEGER, fsync_us INTEGER,
     requests_per_second INTEGER, connections INTEGER, watches INTEGER, znodes INTEGER, disk_bytes INTEGER, lag_ms INTEGER, outstanding INTEGER,
     PRIMARY KEY (width, start, server)
 ) STRICT, WITHOUT ROWID;
-CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
-CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
 ";
 
 #[derive(Debug)]
@@ -52,11 +62,12 @@ pub(crate) struct SummaryDatabase {
 }
 
 impl SummaryDatabase {
-    /// Moves a damaged database away. If the disk cannot be used, the data is kept in memory until the console stops.
+    /// Moves a damaged or too old database away. If the disk cannot be used, the data is kept in memory until the console stops.
     pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
         let path = data_dir.join("history").join(cluster).join(FILE);
         let opened = open_file(&path).or_else(|error| {
-            if is_damage(&error) {
+            let is_too_old = matches!(SCHEMA.check_file(&path), Err(VersionError::Older(_)));
+            if is_damage(&error) || is_too_old {
                 replace_file(&path, clock)
             } else {
                 Err(error)
@@ -142,12 +153,12 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     }
 
     private_file().append(true).open(path).ok();
-    open_database(path, "normal", SCHEMA)
+    SCHEMA.open(path, "normal")
 }
 
 /// Renames a damaged file, and opens a new one.
 fn replace_file(path: &Path, clock: &Clock) -> rusqlite::Result<Connection> {
-    tracing::error!(path = %path.display(), "the file is damaged; it was renamed, and a new one is used");
+    tracing::error!(path = %path.display(), "the file is damaged or too old, so contention and incidents start again; it was renamed");
     std::fs::rename(path, path.with_extension("db.damaged")).ok();
 
     // SQLite would apply an old journal to the new file.
@@ -161,8 +172,8 @@ fn replace_file(path: &Path, clock: &Clock) -> rusqlite::Result<Connection> {
 }
 
 fn open_in_memory() -> rusqlite::Result<Connection> {
-    let connection = Connection::open_in_memory()?;
-    connection.execute_batch(SCHEMA)?;
+    let mut connection = Connection::open_in_memory()?;
+    SCHEMA.create_tables(&mut connection)?;
     Ok(connection)
 }
 
