@@ -109,6 +109,7 @@ soak:
 	ZOOSCOPE_FILES_SECONDS=600 ZOOSCOPE_MARGIN_MS=50 $(SOAK) --test campaigns -- demo_files:: --nocapture
 	ZOOSCOPE_UNDO_ROUNDS=2000 ZOOSCOPE_ROUND_TRIP=1000000 \
 		$(SOAK) --test campaigns -- undo:: round_trips:: --test-threads=1
+	ZOOSCOPE_ALL_PAGES=1 ZOOSCOPE_START_SECONDS=5 $(SOAK) --test campaigns -- damaged_folder:: --nocapture
 	ZOOSCOPE_KILLS=20 $(SOAK) --test integration -- killed_server --nocapture
 	ZOOSCOPE_API_EXAMPLES=100 $(SOAK) --test ecosystem -- openapi --nocapture
 	ZOOSCOPE_DAMAGED_COPIES=1000 $(SOAK) --test servers -- startup:: --nocapture

@@ -21,7 +21,7 @@ use zooscope_protocol::request::ClusterSettingsRequest;
 
 use crate::api::ClusterSummary;
 use crate::app::first_look::FirstLookBanner;
-use crate::app::freeze::{FreezeBanner, freeze_dialog};
+use crate::app::freeze::{FreezeBanner, audit_damage_banner, freeze_dialog};
 use crate::app::navigation::Sidebar;
 use crate::app::nearby_changes::nearby_changes;
 use crate::app::outage::{CertaintyBanner, OutageBanner, RollbackBanner};
@@ -135,6 +135,7 @@ fn App() -> impl IntoView {
                 <CertaintyBanner/>
                 <FirstLookBanner/>
                 <FreezeBanner freeze_dialog_state/>
+                {audit_damage_banner()}
             </div>
             <main class="main" id="main" tabindex="-1" aria-busy=move || (stream.outdated_views.get() > 0).then_some("true")>
                 {main_content(unknown_cluster, known_clusters)}

@@ -10,6 +10,7 @@ use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
 
 pub mod access_key;
+mod audit_damage;
 pub mod authenticator;
 pub mod authorizer;
 pub mod freeze;
@@ -25,6 +26,7 @@ mod system_secrets;
 pub(crate) mod throttle;
 pub mod visibility;
 
+pub use audit_damage::AuditDamage;
 pub use authenticator::Authenticator;
 pub use authorizer::{Authorizer, Justification, Need, Permit};
 pub use permission::Permission;

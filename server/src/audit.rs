@@ -11,7 +11,7 @@ mod snapshot;
 mod store;
 mod verify;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,11 +37,11 @@ use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, Timestamp, Zno
 pub use entry::{ALL_CLUSTERS, Author, new_action};
 pub use filter::{Filter, OutcomeFilter};
 pub use snapshot::{SavedChange, ZnodeSnapshot};
+pub use store::recovery::{is_set_aside_pending, request_set_aside};
 pub(crate) use store::{FILE, SCHEMA};
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 
-use crate::access::LOOPBACK_SUBJECT;
-use crate::access::Principal;
+use crate::access::{AuditDamage, LOOPBACK_SUBJECT, Principal};
 use crate::clock;
 use crate::config;
 use entry::{entry_from_row, new_event};
@@ -68,6 +68,8 @@ pub enum AuditError {
     },
     #[error(transparent)]
     Version(#[from] VersionError),
+    #[error("{0}")]
+    Damaged(Refusal),
     #[error("the audit log has no intent `{0}`")]
     NoIntent(String),
     #[error("the server is stopping")]
@@ -77,6 +79,10 @@ pub enum AuditError {
 /// The refusal of an action that cannot be recorded.
 impl From<AuditError> for Refusal {
     fn from(error: AuditError) -> Self {
+        if let AuditError::Damaged(refusal) = error {
+            return refusal;
+        }
+
         tracing::error!(error = %error_chain(&error), "cannot use the audit log");
         ExecutionRefusal::AuditUnwritable.into()
     }
@@ -153,17 +159,35 @@ fn snapshot_entry(action: AuditEntry, snapshots: &[ZnodeSnapshot]) -> AuditEntry
     }
 }
 
+fn event_intent(author: impl Into<Author>, kind: AuditKind, detail: AuditDetail) -> AuditEntry {
+    AuditEntry {
+        detail: Some(detail.into()),
+        ..new_event(author, kind, None, None)
+    }
+}
+
 const MAX_ENTRIES_PER_ACTION: usize = 1_000;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Entries of actions.
 impl AuditLog {
+    /// Also verifies the log, and records a loss of entries. Blocks for up to a second.
+    ///
+    /// # Errors
+    /// If the system refuses access to the file, or its version is unknown. A damaged log only shows in [`Self::damage`].
     pub fn open(data_dir: &Path, config: &config::Audit) -> Result<Self, AuditError> {
+        let store = Arc::new(Store::open(data_dir)?);
+        store.verify_in_background(|folder| verify(folder, None, &[]).map(drop));
+
         Ok(Self {
-            store: Arc::new(Store::open(data_dir)?),
+            store,
             config: config.clone(),
             denial_limit: Arc::default(),
         })
+    }
+
+    pub fn damage(&self) -> &Arc<AuditDamage> {
+        &self.store.damage
     }
 
     pub fn write_failures(&self) -> &Counter {
@@ -306,21 +330,33 @@ impl AuditLog {
         kind: AuditKind,
         detail: AuditDetail,
     ) -> Result<AuditEntry, Refusal> {
-        let event = AuditEntry {
-            detail: Some(detail.into()),
-            ..new_event(author, kind, None, None)
-        };
+        let event = event_intent(author, kind, detail);
         self.append(event.clone()).await?;
         Ok(event)
     }
 
-    /// Records whether the change was made; `failure` is the reason if it was not.
+    /// Like [`Self::record_event_intent`], for a change that may take away a right or a password. That must also work on a full disk.
+    pub async fn try_event_intent(
+        &self,
+        author: impl Into<Author>,
+        kind: AuditKind,
+        detail: AuditDetail,
+    ) -> AuditEntry {
+        let event = event_intent(author, kind, detail);
+        if let Err(error) = self.append(event.clone()).await {
+            tracing::error!(audit_id = event.audit_id, error = %error_chain(&error), "a change is made before it is in the audit log");
+        }
+        event
+    }
+
+    /// Records whether the change was made, now or as soon as the log is writable. `failure` is the reason if it was not.
     pub async fn record_event_outcome(&self, event: AuditEntry, failure: Option<AuditDetail>) {
         let (outcome, detail) = match failure {
             Some(failure) => (AuditOutcome::Refused, Some(failure.into())),
             None => (AuditOutcome::Done, event.detail.clone()),
         };
-        self.finish_event(&event, outcome, detail).await;
+        self.conclude_action(&event, outcome, detail, None, BTreeSet::new())
+            .await;
     }
 
     /// Records a completed event.
@@ -554,7 +590,7 @@ impl AuditLog {
         work: impl FnOnce(&Store) -> Result<T, AuditError> + Send + 'static,
     ) -> Result<T, AuditError> {
         let store = self.store.clone();
-        tokio::task::spawn_blocking(move || work(&store))
+        tokio::task::spawn_blocking(move || work(&store).map_err(|error| store.note_damage(error)))
             .await
             .unwrap_or(Err(AuditError::Stopped))
     }

@@ -1,6 +1,7 @@
 //! The commands for scripts and terminals. They use the HTTP API, like the site.
 
 mod actions;
+pub(crate) mod audit;
 mod client;
 mod completeness;
 mod ensemble;

@@ -39,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{Files, Services};
 use zooscope_host::clock::Clock;
+use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
@@ -87,7 +88,7 @@ pub enum Error {
     },
     #[error(transparent)]
     DataDir(#[from] data_dir::Error),
-    #[error("data_dir: cannot open the audit log")]
+    #[error("data_dir: cannot open the audit log; check the owner of its files and the free space")]
     Audit(#[from] audit::AuditError),
     #[error("data_dir: cannot load the saved recipes")]
     Recipes(#[from] recipes::Error),
@@ -284,6 +285,8 @@ pub async fn start_files(
 
 async fn start_with(config: Config, address: SocketAddr, source: Source) -> Result<Console, Error> {
     let stop = CancellationToken::new();
+    // After a failure, the program would wait for the threads that have already started.
+    let stop_on_failure = stop.clone().drop_guard();
     let tasks = TaskTracker::new();
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
     let clock = Clock::new(clock::now);
@@ -292,7 +295,10 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
         Source::Files(_) | Source::FilesLater => Capabilities::DATA_DIRECTORY,
         Source::Servers => Capabilities::ZOOKEEPER,
     };
-    let authorizer = Arc::new(authorizer(&config)?.with_capabilities(capabilities));
+    let authorizer = authorizer(&config)?
+        .with_capabilities(capabilities)
+        .with_audit_damage(audit.damage().clone());
+    let authorizer = Arc::new(authorizer);
     let cookies = Cookies::open(
         config.listen.uses_https(),
         config.listen.base_path.clone(),
@@ -357,18 +363,25 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
         source,
     )?);
     clusters.start().await?;
-    actions::resolve_open_actions(&app).await?;
+    if let Err(error) = actions::resolve_open_actions(&app).await {
+        tracing::error!(
+            error = error_chain(&error),
+            "cannot find out the outcomes of interrupted actions"
+        );
+    }
 
     tasks.spawn(
         app.audit
             .clone()
             .archive_daily(retention.clone(), stop.clone()),
     );
-    tasks.spawn(app.audit.clone().retry_outcomes(stop.clone()));
+    tasks.spawn(app.audit.clone().maintain(stop.clone()));
     tasks.spawn(retention.save_periodically(stop.clone()));
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
     tasks.spawn(app.authorizer.clone().follow_system_secrets(stop.clone()));
     tasks.spawn(app.clone().drop_unused());
+
+    stop_on_failure.disarm();
     Ok(Console {
         app,
         actions,

@@ -29,7 +29,7 @@ use zooscope::access::access_key::{self, SavedAccess};
 use zooscope::access::password::Phc;
 use zooscope::alerts::send_test;
 use zooscope::app::App;
-use zooscope::audit::{ExpectedEntry, VerifiedLog, verify};
+use zooscope::audit::ExpectedEntry;
 use zooscope::config::{self, Config, Setting};
 use zooscope::recipes::Recipes;
 use zooscope::{invitations, telemetry};
@@ -105,8 +105,10 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum AuditCommand {
-    /// Check that no entry was changed or removed, also while the server runs. Exits with 1 at the first wrong entry.
+    /// Check that no entry was changed or removed, also while the server runs. Exits with 1 at the first wrong entry, or after a loss.
     Verify(VerifyFlags),
+    /// Rename a damaged log and begin a new one, so that actions work again. The console needs no restart.
+    SetAside(DataDirFlags),
 }
 
 #[derive(Debug, Args)]
@@ -235,7 +237,13 @@ fn run(command: Command) -> Result<(), Failure> {
             }
             block_on(test_alert(&config))?;
         }
-        Command::Audit(AuditCommand::Verify(flags)) => verify_audit(flags)?,
+        Command::Audit(AuditCommand::Verify(flags)) => {
+            let folder = flags.console.resolve()?;
+            cli::audit::verify(&folder, flags.archive.as_deref(), &flags.expect)?;
+        }
+        Command::Audit(AuditCommand::SetAside(console)) => {
+            cli::audit::set_aside(&console.resolve()?)?;
+        }
     }
 
     Ok(())
@@ -332,25 +340,6 @@ fn hash_password() -> Result<Phc, String> {
             .map(|_| line.trim_end_matches(['\n', '\r']).to_owned())
     };
     Phc::hash(&password.map_err(|error| error.to_string())?)
-}
-
-fn verify_audit(flags: VerifyFlags) -> Result<(), Failure> {
-    let folder = flags.console.resolve()?;
-    let verified =
-        verify(&folder, flags.archive.as_deref(), &flags.expect).map_err(anyhow::Error::from)?;
-    let VerifiedLog {
-        entries,
-        seq,
-        hash,
-        end_checked,
-    } = verified;
-    println!("{entries} entries, hash chain intact, last hash {hash} (entry {seq})");
-    if !end_checked && flags.archive.is_none() {
-        println!("the file audit.head is missing, so entries may be missing at the end");
-    }
-    println!("to detect missing entries next time, add: --expect {seq}:{hash}");
-
-    Ok(())
 }
 
 async fn test_alert(config: &Config) -> anyhow::Result<()> {

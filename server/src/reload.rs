@@ -74,9 +74,8 @@ async fn reload(
     };
     let entry = app
         .audit
-        .record_event_intent(author, AuditKind::Configuration, detail)
+        .try_event_intent(author, AuditKind::Configuration, detail)
         .await;
-    let entry = entry.map_err(|refusal| refusal.to_string())?;
 
     let reload_users = || {
         let reloaded = app.authenticator.reload(&config.auth);

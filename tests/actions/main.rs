@@ -6,6 +6,7 @@ mod audit;
 mod backups;
 mod bulk;
 mod compare;
+mod damaged_audit_log;
 mod export;
 mod item_actions;
 mod job_approvals;

@@ -3,6 +3,7 @@
 mod busy_queues;
 mod churn;
 mod crashes;
+mod damaged_folder;
 mod demo;
 mod demo_files;
 mod figures;

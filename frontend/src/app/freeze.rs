@@ -54,6 +54,22 @@ pub(crate) fn FreezeBanner(freeze_dialog_state: FreezeDialogState) -> impl IntoV
     })
 }
 
+/// A damaged audit log stops all actions, too.
+pub(crate) fn audit_damage_banner() -> impl IntoView {
+    let user = expect_context::<CurrentUser>();
+    let reason = Memo::new(move |_| user.audit_damage());
+
+    dynamic(move || {
+        let reason = prose(&text::as_sentence(&reason.get()?));
+        Some(view! {
+            <div class="page-banner" role="alert" data-testid="audit-damaged">
+                {icon(Icon::STOP)}
+                <p class="grow"><span class="strong">"Actions are disabled"</span> " · " {reason}</p>
+            </div>
+        })
+    })
+}
+
 pub(crate) fn freeze_dialog(
     change: FreezeChange,
     freeze_dialog_state: FreezeDialogState,

@@ -80,6 +80,11 @@ impl CurrentUser {
             .flatten()
     }
 
+    pub(crate) fn audit_damage(self) -> Option<String> {
+        self.with(|session| session.audit_damage.as_ref().map(ToString::to_string))
+            .flatten()
+    }
+
     /// Milliseconds since the last step-up; `None` if it is never required. Reactive.
     pub(crate) fn ms_since_step_up(self) -> Option<u64> {
         self.clock.present();

@@ -344,6 +344,7 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Logout => "Provider sign-out",
         AuditKind::SignOut => "End sessions",
         AuditKind::Archive => "Archive",
+        AuditKind::Loss => "Lost entries",
         AuditKind::Other => "Other",
     }
 }

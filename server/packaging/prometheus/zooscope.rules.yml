@@ -65,3 +65,11 @@ groups:
           summary: Zooscope cannot deliver its own alerts
           description: "`zooscope test-alert` shows why."
           runbook: /usr/share/doc/zooscope/docs/runbooks/console-unhealthy.md
+      - alert: ZooscopeAuditLogDamaged
+        expr: zooscope_audit_log_damaged > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Zooscope refuses all actions, because its audit log is damaged
+          description: "`zooscope audit set-aside` starts a new log."
+          runbook: /usr/share/doc/zooscope/docs/runbooks/console-unhealthy.md

@@ -15,12 +15,12 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
 use zooscope_protocol::{Capabilities, Plan, Refusal, Step, ZnodePath};
 
-use super::Principal;
 use super::freeze::FreezeSwitch;
 use super::permission::{Permission, written_paths};
 use super::policy::{Policy, RateLimit, Requirements, check_role};
 use super::system_secrets::SystemSecrets;
 use super::visibility::Visibility;
+use super::{AuditDamage, Principal};
 
 #[derive(Debug)]
 pub struct Authorizer {
@@ -31,6 +31,7 @@ pub struct Authorizer {
     read_only: bool,
     /// Without an audit log, nothing can be muted or frozen.
     has_audit_log: bool,
+    audit_damage: Arc<AuditDamage>,
     cluster_rules: RwLock<HashMap<String, ClusterRules>>,
     /// Applies to each user in addition to the limits of the policy.
     action_rate: RateLimit,
@@ -148,6 +149,7 @@ impl Authorizer {
             change_count: AtomicU64::new(0),
             read_only,
             has_audit_log: true,
+            audit_damage: Arc::default(),
             cluster_rules: RwLock::default(),
             action_rate,
             freeze,
@@ -159,6 +161,14 @@ impl Authorizer {
     pub fn with_capabilities(self, capabilities: Capabilities) -> Self {
         Self {
             has_audit_log: capabilities.audit_log,
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn with_audit_damage(self, audit_damage: Arc<AuditDamage>) -> Self {
+        Self {
+            audit_damage,
             ..self
         }
     }
@@ -215,7 +225,7 @@ impl Authorizer {
     }
 
     pub fn change_count(&self) -> u64 {
-        self.change_count.load(Ordering::Relaxed)
+        self.change_count.load(Ordering::Relaxed) + self.audit_damage.change_count()
     }
 
     pub fn visibility(&self, principal: &Principal, cluster: &str) -> Visibility {
@@ -558,10 +568,13 @@ impl Authorizer {
         self.check_changes_enabled()
     }
 
-    /// Fails while the whole console is read-only or frozen.
+    /// Fails while the whole console is read-only or frozen, or its audit log is damaged.
     pub fn check_changes_enabled(&self) -> Result<(), Refusal> {
         if self.read_only {
             return Err(AccessRefusal::ReadOnlyMode.into());
+        }
+        if let Some(refusal) = self.audit_damage.refusal() {
+            return Err(refusal);
         }
         let Some(frozen) = self.freeze.frozen() else {
             return Ok(());

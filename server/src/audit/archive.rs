@@ -18,13 +18,15 @@ use super::store::{self, Store};
 /// log. Blocks.
 pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf>, AuditError> {
     let mut writer = store.writer.lock();
+    store.check_intact()?;
     let Some((seq, hash)) =
         last_archivable(&writer, before).map_err(store.database_error("read"))?
     else {
         return Ok(None);
     };
 
-    let name = format!("audit-{seq}.db");
+    // The numbers start again in a new log, whose archives must not replace those of the old one.
+    let name = format!("audit-{seq}-{}.db", hex::encode(&hash[..4]));
     let path = store.folder.join(&name);
 
     // A crash may have left an incomplete archive, whose entries are still in the log.
@@ -176,7 +178,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = filled_store(folder.path());
         let first = archive(&store, Timestamp(20)).unwrap().unwrap();
-        assert_eq!(first, folder.path().join("audit-2.db"));
+        assert!(first.to_string_lossy().contains("/audit-2-"));
         assert_eq!(verify(folder.path(), Some(&first), &[]).unwrap().entries, 2);
 
         let second = archive(&store, Timestamp(30)).unwrap().unwrap();

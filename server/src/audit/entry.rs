@@ -277,6 +277,13 @@ pub(super) fn last_entry(connection: &Connection) -> rusqlite::Result<Link> {
         .unwrap_or((0, ZERO_HASH)))
 }
 
+/// Parses the number and the hexadecimal hash of an entry.
+pub(super) fn parse_link(text: &str, separator: char) -> Option<Link> {
+    let (seq, hash) = text.trim().split_once(separator)?;
+    let seq = seq.parse().ok().filter(|seq| *seq > 0)?;
+    Some((seq, hex::decode(hash).ok()?.try_into().ok()?))
+}
+
 pub(super) fn last_anchor(connection: &Connection) -> rusqlite::Result<Option<Link>> {
     query_link(
         connection,

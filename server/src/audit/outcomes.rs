@@ -43,11 +43,16 @@ impl AuditLog {
         self.run_blocking(write_pending).await
     }
 
-    /// Runs until the server stops. Outcomes that are still missing then are determined after the next start.
-    pub async fn retry_outcomes(self, stop: CancellationToken) {
+    /// Writes the outcomes that wait, and sets the log aside on request. Runs until the server stops. Outcomes that are still missing
+    /// then are determined after the next start.
+    pub async fn maintain(self, stop: CancellationToken) {
         while !stop.is_cancelled() {
             stop.run_until_cancelled(tokio::time::sleep(RETRY_INTERVAL))
                 .await;
+            if let Err(error) = self.run_blocking(Store::answer_request).await {
+                tracing::error!(error = %error_chain(&error), "cannot set the audit log aside");
+            }
+
             // The first failure was logged.
             self.write_pending_outcomes().await.ok();
         }

@@ -3,9 +3,12 @@
 //! One connection writes. Readers have read-only connections of their own. In WAL mode, readers and the writer don't wait for each
 //! other.
 
+pub(super) mod recovery;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
@@ -20,8 +23,9 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::audit::AuditEntry;
 
 use super::AuditError;
-use super::entry::{entry_from_row, insert_entry, last_entry};
+use super::entry::{Link, entry_from_row, insert_entry, last_entry, parse_link};
 use super::snapshot::{ZnodeSnapshot, insert_snapshots};
+use crate::access::AuditDamage;
 
 pub(crate) const FILE: &str = "audit.db";
 /// The file with the number and hash of the newest entry.
@@ -69,7 +73,11 @@ const JOB_INDEX: &str = "CREATE INDEX log_job ON log (job) WHERE job IS NOT NULL
 pub(super) struct Store {
     pub(super) folder: PathBuf,
     path: PathBuf,
+    /// It has no file if that is too damaged to be opened.
     pub(super) writer: Mutex<Connection>,
+    pub(super) damage: Arc<AuditDamage>,
+    /// How often the file was set aside.
+    generation: AtomicU64,
     /// The oldest first. It is locked before `writer`.
     pub(super) pending_outcomes: Mutex<VecDeque<PendingOutcome>>,
     readers: Arc<Semaphore>,
@@ -88,32 +96,67 @@ impl Store {
         std::fs::create_dir_all(folder)
             .map_err(|source| FileError::new("create", folder, source))?;
         let path = folder.join(FILE);
-        let writer = open(&path)?;
-        sync_folder(folder).map_err(|source| FileError::new("sync", folder, source))?;
+        let writer = Connection::open_in_memory().map_err(|source| AuditError::Database {
+            path: path.clone(),
+            operation: "open",
+            source,
+        })?;
 
-        Ok(Self {
+        let store = Self {
             folder: folder.to_owned(),
             path,
             writer: Mutex::new(writer),
+            damage: Arc::default(),
+            generation: AtomicU64::new(0),
             pending_outcomes: Mutex::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             write_failures: Counter::default(),
-        })
+        };
+        store.load()?;
+        sync_folder(folder).map_err(|source| FileError::new("sync", folder, source))?;
+        Ok(store)
+    }
+
+    /// Fails while the log is known to be damaged.
+    pub(super) fn check_intact(&self) -> Result<(), AuditError> {
+        self.damage
+            .refusal()
+            .map_or(Ok(()), |refusal| Err(AuditError::Damaged(refusal)))
+    }
+
+    /// Disables the log if the error shows that it is damaged.
+    pub(super) fn note_damage(&self, error: AuditError) -> AuditError {
+        if let AuditError::Database { source, .. } = &error
+            && recovery::is_damage(source)
+        {
+            self.report_damage(source);
+        }
+        self.check_intact().err().unwrap_or(error)
     }
 
     /// Appends an entry and the znodes that are saved with it. Blocks until they are on disk.
     pub(super) fn append(
         &self,
-        mut entry: AuditEntry,
+        entry: AuditEntry,
         snapshots: &[ZnodeSnapshot],
     ) -> Result<(), AuditError> {
         let mut writer = self.writer.lock();
-        if let Err(error) = append(&mut writer, &mut entry, snapshots) {
+        self.check_intact()?;
+        self.append_to(&mut writer, entry, snapshots)
+    }
+
+    /// The caller holds the lock of `writer`, so that `audit.head` is written in order.
+    fn append_to(
+        &self,
+        writer: &mut Connection,
+        mut entry: AuditEntry,
+        snapshots: &[ZnodeSnapshot],
+    ) -> Result<(), AuditError> {
+        if let Err(error) = append(writer, &mut entry, snapshots) {
             self.write_failures.inc();
             return Err(self.database_error("write")(error));
         }
 
-        // Keep the lock, so that `audit.head` is written in order.
         let AuditEntry {
             seq,
             audit_id,
@@ -159,7 +202,8 @@ impl Store {
             let reader = open_read_only(&store.path).map_err(store.database_error("open"))?;
             query(&reader).map_err(store.database_error("read"))
         });
-        result.await.unwrap_or(Err(AuditError::Stopped))
+        let result = result.await.unwrap_or(Err(AuditError::Stopped));
+        result.map_err(|error| self.note_damage(error))
     }
 
     pub(super) fn database_error(
@@ -172,6 +216,12 @@ impl Store {
             source,
         }
     }
+}
+
+/// The newest entry according to `audit.head`. `None` if that file is missing or damaged.
+pub(super) fn read_head(folder: &Path) -> Option<Link> {
+    let head = std::fs::read_to_string(folder.join(HEAD_FILE)).ok()?;
+    parse_link(&head, ' ')
 }
 
 /// Opens a database for writing, and creates it if it is missing.

@@ -9,8 +9,11 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Row};
 use zooscope_host::schema::VersionError;
 use zooscope_host::storage::open_read_only;
+use zooscope_protocol::audit::{AuditEntry, AuditKind};
 
-use super::entry::{COLUMNS, Hash, Link, ZERO_HASH, entry_hash, last_anchor};
+use super::entry::{
+    COLUMNS, Hash, Link, ZERO_HASH, entry_from_row, entry_hash, last_anchor, parse_link,
+};
 use super::snapshot::snapshots_hash;
 use super::{archive, store};
 
@@ -23,6 +26,8 @@ pub struct VerifiedLog {
     pub hash: String,
     /// Whether the log was compared with a known entry. If not, entries could be missing at the end.
     pub end_checked: bool,
+    /// The entries that record a loss of earlier ones, unless an entry that the caller expects comes at or after them.
+    pub losses: Vec<AuditEntry>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -42,14 +47,9 @@ pub struct ExpectedEntry {
     hash: Hash,
 }
 
-impl ExpectedEntry {
-    fn parse(text: &str, separator: char) -> Option<Self> {
-        let (seq, hash) = text.trim().split_once(separator)?;
-        let seq = seq.parse().ok().filter(|seq| *seq > 0)?;
-        Some(Self {
-            seq,
-            hash: hex::decode(hash).ok()?.try_into().ok()?,
-        })
+impl From<Link> for ExpectedEntry {
+    fn from((seq, hash): Link) -> Self {
+        Self { seq, hash }
     }
 }
 
@@ -57,7 +57,8 @@ impl std::str::FromStr for ExpectedEntry {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::parse(text, ':')
+        parse_link(text, ':')
+            .map(Self::from)
             .ok_or("write the number of an entry, a colon, and its hash of 64 hexadecimal digits")
     }
 }
@@ -69,11 +70,11 @@ pub fn verify(
     expected: &[ExpectedEntry],
 ) -> Result<VerifiedLog, VerifyError> {
     let path = archive.map_or_else(|| data_dir.join(store::FILE), Path::to_owned);
+    let known_until = expected.iter().map(|entry| entry.seq).max();
     let mut expected = expected.to_vec();
     if archive.is_none() {
         // This is read first, because a running server appends entries in the meantime.
-        let head = std::fs::read_to_string(data_dir.join(store::HEAD_FILE)).unwrap_or_default();
-        expected.extend(ExpectedEntry::parse(&head, ' '));
+        expected.extend(store::read_head(data_dir).map(ExpectedEntry::from));
     }
 
     if !path.is_file() {
@@ -91,7 +92,11 @@ pub fn verify(
         hash: ZERO_HASH,
     };
     match check(&path, &mut last, &expected, archive.is_some()) {
-        Ok(()) => Ok(VerifiedLog {
+        Ok(losses) => Ok(VerifiedLog {
+            losses: losses
+                .into_iter()
+                .filter(|loss| Some(loss.seq) > known_until)
+                .collect(),
             entries: last.count,
             seq: last.seq,
             hash: hex::encode(last.hash),
@@ -149,12 +154,13 @@ fn check_entry(connection: &Connection, row: &Row<'_>, last: &LastEntry) -> Resu
     Ok((seq, hash))
 }
 
+/// Returns the entries that record losses.
 fn check(
     path: &Path,
     last: &mut LastEntry,
     expected: &[ExpectedEntry],
     is_archive: bool,
-) -> Result<(), Defect> {
+) -> Result<Vec<AuditEntry>, Defect> {
     let mut connection = open_read_only(path)?;
     let transaction = connection.transaction()?;
     let connection: &Connection = &transaction;
@@ -172,6 +178,7 @@ fn check(
         .collect();
     let mut statement = connection.prepare("SELECT * FROM log ORDER BY seq")?;
     let mut rows = statement.query([])?;
+    let mut losses = Vec::new();
 
     while let Some(row) = rows.next()? {
         let (seq, hash) = check_entry(connection, row, last)?;
@@ -180,6 +187,10 @@ fn check(
             .any(|expected| expected.seq == seq && expected.hash != hash)
         {
             return defect("it does not have the expected hash");
+        }
+
+        if row.get_ref("kind")? == <&str>::from(AuditKind::Loss).into() {
+            losses.push(entry_from_row(row)?);
         }
 
         *last = LastEntry {
@@ -207,7 +218,7 @@ fn check(
         })?
         .as_str()
     {
-        "ok" => Ok(()),
+        "ok" => Ok(losses),
         error => defect(format!(
             "all entries are valid, but the file is damaged ({error})"
         )),

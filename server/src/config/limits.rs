@@ -200,11 +200,26 @@ struct AuditMaskTable {
     path: String,
 }
 
-impl Default for AuditTable {
+impl Default for Audit {
     fn default() -> Self {
         Self {
             keep_days: 365,
             data_bytes: 1_024,
+            masks: Vec::new(),
+        }
+    }
+}
+
+impl Default for AuditTable {
+    fn default() -> Self {
+        let Audit {
+            keep_days,
+            data_bytes,
+            ..
+        } = Audit::default();
+        Self {
+            keep_days,
+            data_bytes,
             mask: Vec::new(),
         }
     }

@@ -23,7 +23,11 @@ pub(super) async fn readyz(State(app): State<App>) -> (StatusCode, String) {
     let clusters = clusters
         .iter()
         .map(|cluster| (&*cluster.config.name, cluster.stats().is_connected));
-    (StatusCode::OK, readiness(clusters))
+    let mut body = readiness(clusters);
+    if app.audit.damage().refusal().is_some() {
+        body += "no actions: the audit log is damaged\n";
+    }
+    (StatusCode::OK, body)
 }
 
 fn readiness<'a>(clusters: impl Iterator<Item = (&'a str, bool)>) -> String {
@@ -48,6 +52,7 @@ pub(super) async fn current_session(
         proved_ms: authenticated
             .map(|at| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX)),
         frozen: frozen.map(|frozen| frozen.notice().into()),
+        audit_damage: app.audit.damage().refusal(),
         read_only: app.config.read_only,
         version: VERSION.to_owned(),
     })

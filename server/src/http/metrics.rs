@@ -80,6 +80,11 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
         "Browsers connected to the stream",
         metrics.stream_clients.clone(),
     );
+    registry.register(
+        "audit_log_damaged",
+        "Whether the audit log is damaged, which disables all actions",
+        ConstGauge::new(i64::from(app.audit.damage().refusal().is_some())),
+    );
     registry.register("actions", "Executed actions", metrics.actions.clone());
 
     for (name, help, counter) in [

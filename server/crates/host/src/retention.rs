@@ -50,6 +50,11 @@ impl RetentionClock {
         clock
     }
 
+    /// Whether a console has ever started on this data folder.
+    pub fn was_saved(data_dir: &Path) -> bool {
+        data_dir.join(FILE).exists()
+    }
+
     /// Never later than the wall clock.
     pub fn now(&self) -> Timestamp {
         let now = self.wall_clock.read();

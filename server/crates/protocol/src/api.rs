@@ -325,6 +325,8 @@ pub struct UserBody {
     pub read_only: bool,
     /// The author and reason of a freeze.
     pub frozen: Option<Statement<FreezeNotice>>,
+    /// Set while the audit log is damaged, which disables all actions.
+    pub audit_damage: Option<Refusal>,
     /// The version of the server.
     pub version: String,
 }

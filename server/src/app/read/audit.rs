@@ -175,6 +175,10 @@ pub fn parse_filter(
 
 /// Logs the error. The refusal does not reveal it.
 pub fn read_error(error: &AuditError) -> Refusal {
+    if let AuditError::Damaged(refusal) = error {
+        return refusal.clone();
+    }
+
     tracing::error!(error = %error_chain(error), "the audit log cannot be read");
     ReadRefusal::AuditUnreadable.into()
 }

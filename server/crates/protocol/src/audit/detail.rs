@@ -155,6 +155,14 @@ fact!(
             hash: Verbatim,
             file: Verbatim,
         },
+        /// The start found the log emptied or replaced. `entries` is the number that it had reached, if that is known.
+        LogLost {
+            entries: Option<u64>,
+        },
+        /// An operator moved the damaged log to `file`.
+        LogSetAside {
+            file: Verbatim,
+        },
         /// Another version has written the entry. Only its sentence is known.
         Unrecognized,
     }

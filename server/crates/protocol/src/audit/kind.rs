@@ -57,6 +57,8 @@ pub enum AuditKind {
     Invitation,
     /// Old entries were moved to an archive.
     Archive,
+    /// Earlier entries were lost, or a damaged log was set aside.
+    Loss,
     /// A kind that this version does not know.
     Other,
 }

@@ -126,6 +126,8 @@ impl Wording for AuditDetail {
             }
             Self::InvitationRevoked { id, guest } => format!("revoke {}", invitation(id, guest)),
             Self::Archived { seq, hash, file } => archive(*seq, hash, file),
+            Self::LogLost { entries } => log_lost(*entries),
+            Self::LogSetAside { file } => format!("the damaged log was moved to `{}`", file.text()),
             Self::Unrecognized => "another version of Zooscope wrote this entry".to_owned(),
         }
     }
@@ -191,6 +193,14 @@ fn reload(hash: &Verbatim) -> String {
 
 fn invitation(id: &Verbatim, guest: &Verbatim) -> String {
     format!("the invitation {} for {}", id.text(), guest.text())
+}
+
+fn log_lost(entries: Option<u64>) -> String {
+    let reached = entries.map(|entries| format!(" after entry {entries}"));
+    format!(
+        "the log was emptied or replaced{}, so entries are missing",
+        reached.unwrap_or_default()
+    )
 }
 
 fn archive(seq: u64, hash: &Verbatim, file: &Verbatim) -> String {

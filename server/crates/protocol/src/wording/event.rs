@@ -166,6 +166,7 @@ fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
         | AuditKind::Logout
         | AuditKind::SignOut
         | AuditKind::Archive
+        | AuditKind::Loss
         | AuditKind::Other => return None,
     })
 }

@@ -8,6 +8,7 @@ reasons!(
     /// Why an execution stopped before its transaction, or why its transaction is known to be lost.
     pub enum ExecutionRefusal {
         AuditUnwritable => NoAudit,
+        AuditDamaged { data_dir: Verbatim } => NoAudit,
         PermitForOtherPaths => Internal,
         IdentityMissing => Internal,
         ZnodeVanished => Changed,

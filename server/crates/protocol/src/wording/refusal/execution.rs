@@ -9,6 +9,10 @@ impl Wording for ExecutionRefusal {
             Self::AuditUnwritable => {
                 "the audit log cannot be written, so nothing was done; see the server's log"
             }
+            Self::AuditDamaged { data_dir } => &format!(
+                "the audit log is damaged; to set it aside and start a new one, run `zooscope audit set-aside --data-dir {}`",
+                data_dir.text()
+            ),
             Self::PermitForOtherPaths => "the permit is for other paths; nothing was done",
             Self::IdentityMissing => {
                 "the plan does not identify all of its znodes; nothing was done"

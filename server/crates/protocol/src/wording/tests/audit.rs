@@ -136,6 +136,11 @@ fn settings() -> Vec<AuditDetail> {
             hash: text("77e2"),
             file: text("audit-120.db"),
         },
+        LogLost { entries: Some(120) },
+        LogLost { entries: None },
+        LogSetAside {
+            file: text("audit-damaged-1767225600000.db"),
+        },
         Unrecognized,
     ]
 }

@@ -331,6 +331,9 @@ fn execution_refusals() {
 
     let examples = vec![
         AuditUnwritable,
+        AuditDamaged {
+            data_dir: Verbatim::new("/var/lib/zooscope"),
+        },
         PermitForOtherPaths,
         IdentityMissing,
         ZnodeVanished,

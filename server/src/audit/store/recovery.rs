@@ -1,0 +1,228 @@
+//! Finds out whether the log is damaged or has lost entries, and replaces a damaged one.
+//!
+//! A damaged log takes no more entries, so the console runs without actions until an operator sets it aside.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::sync_channel;
+use std::time::Duration;
+
+use rusqlite::{Connection, ErrorCode};
+use zooscope_host::error_chain;
+use zooscope_host::retention::RetentionClock;
+use zooscope_host::storage::{FileError, private_file, sync_folder};
+use zooscope_protocol::Refusal;
+use zooscope_protocol::action::refusal::ExecutionRefusal;
+use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase};
+use zooscope_protocol::fact::Verbatim;
+
+use super::{FILE, Store, read_head};
+use crate::audit::AuditError;
+use crate::audit::entry::{Author, Link, last_anchor, new_event, query_link};
+use crate::clock;
+
+/// `zooscope audit set-aside` creates it, and the process that has the data folder's lock answers it. So root can give the order
+/// without creating a log that the console's user could not open.
+const REQUEST_FILE: &str = "audit.set-aside";
+/// How long the start waits for the verification. That of a large log continues in the background.
+const VERIFY_WAIT: Duration = Duration::from_secs(1);
+
+/// Asks the console on this folder to set its log aside: within a second, or at its next start.
+///
+/// # Errors
+/// If the folder is not writable.
+pub fn request_set_aside(data_dir: &Path) -> Result<(), FileError> {
+    let path = data_dir.join(REQUEST_FILE);
+    match private_file().create_new(true).open(&path) {
+        Err(error) if !is_set_aside_pending(data_dir) => {
+            Err(FileError::new("create", &path, error))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Whether [`request_set_aside`] still waits for a console.
+pub fn is_set_aside_pending(data_dir: &Path) -> bool {
+    data_dir.join(REQUEST_FILE).exists()
+}
+
+impl Store {
+    /// Opens the file at the start. Damage is reported, and is no error.
+    pub(super) fn load(&self) -> Result<(), AuditError> {
+        if is_set_aside_pending(&self.folder) {
+            return self.set_aside();
+        }
+
+        match self.open_and_record_loss() {
+            Err(AuditError::Database { source, .. }) if !is_fault_of_system(&source) => {
+                self.report_damage(&source);
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// This must come before any other entry, which would overwrite `audit.head`.
+    fn open_and_record_loss(&self) -> Result<(), AuditError> {
+        let head = read_head(&self.folder);
+        let is_empty = !self.path.metadata().is_ok_and(|file| file.len() > 0);
+
+        // SQLite would delete the journal of an empty file, with the last entries in it.
+        let has_journal = self.path.with_extension("db-wal").exists();
+        if is_empty && has_journal {
+            self.move_files()?;
+        }
+
+        let writer = super::open(&self.path)?;
+        let is_lost = match &head {
+            Some(head) => !contains(&writer, *head).map_err(self.database_error("read"))?,
+            None => is_empty && RetentionClock::was_saved(&self.folder),
+        };
+        *self.writer.lock() = writer;
+
+        if is_lost {
+            let entries = head.map(|(seq, _)| seq);
+            tracing::error!(
+                entries,
+                "the audit log was emptied or replaced; a new entry records that loss"
+            );
+            self.append(loss_entry(AuditDetail::LogLost { entries }), &[])?;
+        }
+        Ok(())
+    }
+
+    /// Runs `verify` with the data folder on a thread of its own, which does not delay the end of the program.
+    pub(in crate::audit) fn verify_in_background<E: std::error::Error + 'static>(
+        self: &Arc<Self>,
+        verify: fn(&Path) -> Result<(), E>,
+    ) {
+        if self.damage.refusal().is_some() {
+            return;
+        }
+
+        let (done, finished) = sync_channel::<()>(0);
+        let (store, folder) = (Arc::downgrade(self), self.folder.clone());
+        let generation = self.generation.load(Ordering::Relaxed);
+
+        let spawned = std::thread::Builder::new().spawn(move || {
+            let _done = done;
+            if let Err(error) = verify(&folder)
+                && let Some(store) = store.upgrade()
+                && store.generation.load(Ordering::Relaxed) == generation
+            {
+                store.report_damage(&error);
+            }
+        });
+        if let Err(error) = spawned {
+            tracing::warn!(%error, "cannot verify the audit log");
+        }
+        finished.recv_timeout(VERIFY_WAIT).ok();
+    }
+
+    pub(super) fn report_damage(&self, cause: &dyn std::error::Error) {
+        if self.damage.refusal().is_some() {
+            return;
+        }
+
+        let folder = std::path::absolute(&self.folder).unwrap_or_else(|_| self.folder.clone());
+        let data_dir = Verbatim::new(folder.display().to_string());
+        let refusal = Refusal::from(ExecutionRefusal::AuditDamaged { data_dir });
+
+        tracing::error!(
+            error = error_chain(cause),
+            "actions are disabled, because {refusal}"
+        );
+        self.damage.set(Some(refusal));
+    }
+
+    /// Answers a request to set the log aside, if there is one.
+    pub(in crate::audit) fn answer_request(&self) -> Result<(), AuditError> {
+        if is_set_aside_pending(&self.folder) {
+            self.set_aside()?;
+        }
+        Ok(())
+    }
+
+    /// The request stays until the new log has its first entry, so a crash in between leaves no log that hides the old one.
+    fn set_aside(&self) -> Result<(), AuditError> {
+        let mut writer = self.writer.lock();
+        self.generation.fetch_add(1, Ordering::Relaxed);
+
+        // Close the old file first, because SQLite then deletes the journal of that name.
+        *writer = Connection::open_in_memory().map_err(self.database_error("open"))?;
+        let file = self.move_files()?;
+        tracing::warn!(file, "the damaged audit log was set aside");
+
+        let mut new = super::open(&self.path)?;
+        let detail = AuditDetail::LogSetAside {
+            file: Verbatim::new(file),
+        };
+        self.append_to(&mut new, loss_entry(detail), &[])?;
+        *writer = new;
+        self.damage.set(None);
+
+        let request = self.folder.join(REQUEST_FILE);
+        let removed = fs::remove_file(&request).and_then(|()| sync_folder(&self.folder));
+        Ok(removed.map_err(|source| FileError::new("delete", &request, source))?)
+    }
+
+    /// Renames the database with its journal, and returns its new name.
+    fn move_files(&self) -> Result<String, FileError> {
+        let name = format!("audit-damaged-{}.db", clock::now().0);
+
+        for suffix in ["-shm", "-wal", ""] {
+            let from = self.folder.join(format!("{FILE}{suffix}"));
+            if from.exists() {
+                fs::rename(&from, self.folder.join(format!("{name}{suffix}")))
+                    .map_err(|source| FileError::new("rename", &from, source))?;
+            }
+        }
+        Ok(name)
+    }
+}
+
+/// Whether SQLite has found the file itself to be invalid.
+pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
+    matches!(
+        error.sqlite_error_code(),
+        Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)
+    )
+}
+
+/// A new log would not help against these.
+fn is_fault_of_system(error: &rusqlite::Error) -> bool {
+    matches!(
+        error.sqlite_error_code(),
+        Some(
+            ErrorCode::CannotOpen
+                | ErrorCode::DatabaseBusy
+                | ErrorCode::DiskFull
+                | ErrorCode::OutOfMemory
+                | ErrorCode::PermissionDenied
+                | ErrorCode::ReadOnly
+                | ErrorCode::SystemIoFailure
+        )
+    )
+}
+
+/// Archived entries count as contained.
+fn contains(log: &Connection, entry: Link) -> rusqlite::Result<bool> {
+    let (seq, _) = entry;
+    if let Some(anchor) = last_anchor(log)?.filter(|anchor| anchor.0 >= seq) {
+        return Ok(anchor.0 > seq || anchor == entry);
+    }
+
+    let sql = "SELECT seq, hash FROM log WHERE seq = ?";
+    Ok(query_link(log, sql, [seq.cast_signed()])? == Some(entry))
+}
+
+fn loss_entry(detail: AuditDetail) -> AuditEntry {
+    AuditEntry {
+        phase: AuditPhase::Outcome,
+        outcome: Some(AuditOutcome::Done),
+        detail: Some(detail.into()),
+        ..new_event(Author::console(), AuditKind::Loss, None, None)
+    }
+}

@@ -1,0 +1,98 @@
+//! `zooscope audit`: reads the data folder itself, with or without a running console.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use zooscope::audit::{self, AuditLog, ExpectedEntry, VerifiedLog, VerifyError};
+use zooscope::{config, data_dir};
+use zooscope_protocol::audit::{AuditDetail, AuditEntry};
+
+use super::Failure;
+
+/// A running console looks for a request once a second.
+const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(crate) fn verify(
+    folder: &Path,
+    archive: Option<&Path>,
+    expected: &[ExpectedEntry],
+) -> Result<(), Failure> {
+    let VerifiedLog {
+        entries,
+        seq,
+        hash,
+        end_checked,
+        losses,
+    } = audit::verify(folder, archive, expected).map_err(anyhow::Error::from)?;
+
+    let state = if losses.is_empty() {
+        "intact"
+    } else {
+        "valid, but incomplete"
+    };
+    println!("{entries} entries, hash chain {state}, last hash {hash} (entry {seq})");
+    for loss in &losses {
+        let detail = loss.detail.as_ref().map(ToString::to_string);
+        println!(
+            "entry {} at {:#}: {}",
+            loss.seq,
+            loss.at,
+            detail.unwrap_or_default()
+        );
+    }
+    if !end_checked && archive.is_none() {
+        println!("the file audit.head is missing, so entries may be missing at the end");
+    }
+
+    if !losses.iter().all(was_set_aside) {
+        return Err(Failure::runtime(format!(
+            "entries were lost; to accept that and check the rest, add: --expect {seq}:{hash}"
+        )));
+    }
+    println!("to detect missing entries next time, add: --expect {seq}:{hash}");
+    Ok(())
+}
+
+fn was_set_aside(loss: &AuditEntry) -> bool {
+    let fact = loss.detail.as_ref().and_then(|detail| detail.fact());
+    matches!(fact, Some(AuditDetail::LogSetAside { .. }))
+}
+
+pub(crate) fn set_aside(folder: &Path) -> Result<(), Failure> {
+    check_damaged(folder)?;
+    audit::request_set_aside(folder).map_err(anyhow::Error::from)?;
+
+    // Without a running console, this process answers the request.
+    if data_dir::is_own(folder)
+        && let Ok(_lock) = data_dir::open(folder)
+    {
+        AuditLog::open(folder, &config::Audit::default()).map_err(anyhow::Error::from)?;
+    }
+
+    let started = Instant::now();
+    while audit::is_set_aside_pending(folder) {
+        if started.elapsed() > SET_ASIDE_TIMEOUT {
+            println!("no console has answered; the next one that starts will set the log aside");
+            return Ok(());
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+
+    println!(
+        "the damaged log is now audit-damaged-….db in the data folder, and a new log has begun"
+    );
+    println!("actions work again, but earlier ones can no longer be undone");
+    Ok(())
+}
+
+/// Nobody may use this command to get rid of a good log.
+fn check_damaged(folder: &Path) -> Result<(), Failure> {
+    match audit::verify(folder, None, &[]) {
+        Err(VerifyError::Corrupt { .. }) => Ok(()),
+        Err(error) => Err(Failure::runtime(format!("{error}; nothing was set aside"))),
+        Ok(_) => Err(Failure::runtime(
+            "the audit log is not damaged, so it stays; if the console says otherwise, restart it",
+        )),
+    }
+}
