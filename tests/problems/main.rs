@@ -6,4 +6,5 @@ mod findings;
 mod history;
 mod incidents;
 mod problems;
+mod unwatched;
 mod verdicts;

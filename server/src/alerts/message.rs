@@ -22,7 +22,7 @@ pub enum Format {
     Slack,
 }
 
-/// An incident has opened or is resolved. It is worded only when it is sent.
+/// An incident has opened or has ended. It is worded only when it is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Alert {
     pub(super) cluster: String,
@@ -35,12 +35,23 @@ pub(super) struct Alert {
     pub(super) since: Timestamp,
     /// `None` while the incident is open.
     pub(super) until: Option<Timestamp>,
+    /// It has ended only because the console can no longer see its fault.
+    #[serde(default)]
+    pub(super) is_unwatched: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Event {
+    Opened,
+    Resolved,
+    Unwatched,
 }
 
 /// The content of an alert. It is the body in the format `json`.
 #[derive(Debug, Serialize)]
 pub(super) struct Message<'a> {
-    event: &'static str,
+    event: Event,
     cluster: &'a str,
     incident: u64,
     /// The same for all incidents of one cause.
@@ -75,6 +86,7 @@ impl Alert {
             clients: incident.clients.iter().take(MAX_CLIENTS).cloned().collect(),
             since: incident.since,
             until: incident.until,
+            is_unwatched: incident.is_unwatched,
         }
     }
 
@@ -94,15 +106,24 @@ impl Alert {
         let finding = self.finding.as_ref();
         let about = finding.map(|finding| finding.about.clone());
         let key = finding.map(ProblemKey::of);
+        let event = match self.until {
+            None => Event::Opened,
+            Some(_) if self.is_unwatched => Event::Unwatched,
+            Some(_) => Event::Resolved,
+        };
+
         let sentence = match finding {
-            Some(finding) if self.until.is_some() => finding.past_sentence(),
+            _ if event == Event::Unwatched => {
+                "Zooscope can no longer watch this problem, so it may still exist.".to_owned()
+            }
+            Some(finding) if event == Event::Resolved => finding.past_sentence(),
             Some(finding) => finding.statement.to_string(),
             None => "A rule now hides the details of this incident.".to_owned(),
         };
         let title = finding.map_or_else(|| format!("Incident {}", self.incident), Finding::title);
 
         Message {
-            event: self.until.map_or("opened", |_| "resolved"),
+            event,
             cluster: &self.cluster,
             incident: self.incident,
             code: self.code.into(),
@@ -126,7 +147,7 @@ impl<'a> Message<'a> {
     pub(super) fn test(cluster: &'a str, public_url: &str) -> Self {
         let about = FindingScope::Directory(ZnodePath::root());
         Self {
-            event: "opened",
+            event: Event::Opened,
             cluster,
             incident: 0,
             code: "test",
@@ -162,11 +183,12 @@ impl<'a> Message<'a> {
                 .replace('>', "&gt;")
         };
 
-        let state = match (self.until, self.severity) {
-            (Some(_), _) => ":large_green_circle: *Resolved",
-            (None, Severity::Critical) => ":red_circle: *Critical",
-            (None, Severity::Warn) => ":large_orange_circle: *Warning",
-            (None, Severity::Info) => ":large_blue_circle: *Info",
+        let state = match (self.event, self.severity) {
+            (Event::Resolved, _) => ":large_green_circle: *Resolved",
+            (Event::Unwatched, _) => ":white_circle: *No longer watched",
+            (Event::Opened, Severity::Critical) => ":red_circle: *Critical",
+            (Event::Opened, Severity::Warn) => ":large_orange_circle: *Warning",
+            (Event::Opened, Severity::Info) => ":large_blue_circle: *Info",
         };
         let title = escape(&format!("{} ({})", self.title, self.cluster));
         let note = self

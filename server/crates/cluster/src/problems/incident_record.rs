@@ -18,6 +18,9 @@ pub struct IncidentRecord {
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
+    /// It has ended only because the console can no longer see its fault.
+    #[serde(default)]
+    pub is_unwatched: bool,
     pub sessions: Vec<SessionId>,
     pub muted_until: Option<Timestamp>,
     /// The highest severity in its alerts.
@@ -53,6 +56,7 @@ impl IncidentRecord {
             finding: cause.finding.clone(),
             since,
             until: None,
+            is_unwatched: false,
             sessions: Vec::new(),
             muted_until: None,
             announced: None,

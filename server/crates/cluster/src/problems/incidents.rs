@@ -445,7 +445,7 @@ impl Incidents {
         was_withheld
     }
 
-    /// Closes all incidents, and returns the resolutions that receivers still wait for.
+    /// Closes all incidents as unwatched, and returns the last alerts that receivers still wait for.
     pub(super) fn close_all(&mut self, now: Timestamp) -> Vec<DueAlert> {
         let open = std::mem::take(&mut self.open).into_keys();
         let mut due = Vec::new();
@@ -457,12 +457,27 @@ impl Incidents {
             };
 
             if record.until.is_none() {
-                Arc::make_mut(record).close(now);
+                let record = Arc::make_mut(record);
+                record.close(now);
+                record.is_unwatched = true;
                 self.unsaved.insert(id);
             }
             due.extend(record.announced.map(|_| DueAlert::resolution(record)));
         }
         due
+    }
+
+    /// Marks the incidents that the last update has closed, if their fault may only be out of sight.
+    pub(super) fn mark_unwatched(&mut self, is_out_of_sight: impl Fn(&IncidentRecord) -> bool) {
+        for id in &self.closed {
+            if let Some(record) = self
+                .records
+                .get_mut(id)
+                .filter(|record| is_out_of_sight(record))
+            {
+                Arc::make_mut(record).is_unwatched = true;
+            }
+        }
     }
 
     /// Stops the alerts of an incident until a time; `None` allows them again.

@@ -15,7 +15,9 @@ use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
 use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::problem::{Cause, Culprit};
 use zooscope_protocol::redact::Masks;
-use zooscope_protocol::{ClusterStatus, Finding, SessionId, Severity, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{
+    ClusterStatus, Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath, Zxid,
+};
 
 use super::incident_record::IncidentRecord;
 use super::incidents::{self, DueAlert, Incidents};
@@ -254,6 +256,9 @@ impl Monitor {
             incidents.follow_holds(is_held, now.time);
         }
         incidents.update(&causes, revision.is_some(), now);
+        if let Some(revision) = revision {
+            incidents.mark_unwatched(|record| is_out_of_sight(record, revision));
+        }
 
         let due = if self.listener.is_some() {
             incidents.take_due_alerts(now.time)
@@ -434,6 +439,41 @@ impl Monitor {
         self.database
             .read(|connection| contention_map(connection, query, now, &is_visible))
     }
+}
+
+/// Whether an ACL now hides the znodes of an incident, or they are still there but no longer recognised, as after a change of the recipes.
+fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
+    let is_hidden = |path: ZnodePath| {
+        let mut ancestors = std::iter::successors(Some(path), ZnodePath::parent);
+        let nearest = ancestors.find_map(|path| revision.tree.get(&path));
+        nearest.is_some_and(|znode| !znode.readable())
+    };
+
+    let has_lost_culprit = record.culprits.iter().any(|culprit| {
+        let znode = &culprit.client.znode;
+        if Mirror::contains(revision, znode, culprit.czxid) {
+            let was_in_lock = matches!(
+                record.finding.about,
+                FindingScope::Lock(_) | FindingScope::Sessions(_)
+            );
+            was_in_lock && !revision.is_part_of_lock(znode)
+        } else {
+            znode.parent().is_some_and(is_hidden)
+        }
+    });
+
+    let has_lost_scope = match &record.finding.about {
+        FindingScope::Queue(path) => {
+            let has_children = revision
+                .tree
+                .get(path)
+                .is_some_and(|znode| znode.child_count() > 0);
+            is_hidden(path.clone()) || has_children && views::queue(revision, path).is_none()
+        }
+        FindingScope::Lock(path) | FindingScope::Directory(path) => is_hidden(path.clone()),
+        FindingScope::Sessions(_) | FindingScope::Ensemble | FindingScope::Server(_) => false,
+    };
+    has_lost_culprit || has_lost_scope
 }
 
 /// Returns nothing after an error, so that the console starts anyway.

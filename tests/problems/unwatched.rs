@@ -1,0 +1,65 @@
+//! An alert says "resolved" only if the console has seen the problem end.
+
+use std::collections::BTreeMap;
+
+use harness::alert_receiver::AlertReceiver;
+use harness::history::block_lock;
+use harness::service::unused_port;
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential, options};
+use harness::{Console, TIMEOUT, private};
+use serde_json::json;
+
+#[tokio::test]
+async fn only_a_cured_lock_is_resolved() {
+    let server = zookeeper::start(options()).await;
+    let connect = server.connect();
+    let clients = [
+        private::client(&connect).await,
+        private::client(&connect).await,
+    ];
+    for lock in ["/cured", "/hidden/lock", "/removed"] {
+        block_lock(&clients, lock).await;
+    }
+    zookeeper::put(&clients[0], "/declared", b"").await;
+    for client in &clients {
+        create_sequential(client, &EPHEMERAL_SEQUENTIAL, "/declared/w-", b"").await;
+    }
+
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let config = |name: &str, address: &str| {
+        format!(
+            "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n[[alert]]\nurl = 'http://127.0.0.1:{port}'\n\
+             [[cluster]]\nname = '{name}'\nzookeeper = '{address}'\n"
+        )
+    };
+    let console = Console::start_configured(&config("test", &connect)).await;
+    let recipe = json!({"name": "own", "path": "/declared", "kind": "mutex", "members": r"w-(?<sequence>\d+)"});
+    assert_eq!(console.post("/recipes", &recipe).await.status, 200);
+    receiver.wait_for_messages(4, TIMEOUT * 2).await;
+
+    let holder = console.wait_for_holder("/cured").await;
+    clients[0].delete(holder.path.as_str(), None).await.unwrap();
+    private::tighten(&clients[0], "/hidden").await;
+    // Opening a znode makes the console notice its new ACL.
+    console.node("/hidden").await;
+    assert_eq!(console.delete("/recipes/own").await.status, 200);
+    receiver.wait_for_messages(7, TIMEOUT * 2).await;
+
+    console.reload_config(&config("other", "127.0.0.1:1"));
+    let messages = receiver.wait_for_messages(8, TIMEOUT).await;
+    let ends = messages[4..8].iter().map(|message| {
+        (
+            message["about"]["lock"].as_str().unwrap(),
+            message["event"].as_str().unwrap(),
+        )
+    });
+
+    let expected = [
+        ("/cured", "resolved"),
+        ("/declared", "unwatched"),
+        ("/hidden/lock", "unwatched"),
+        ("/removed", "unwatched"),
+    ];
+    assert_eq!(ends.collect::<BTreeMap<_, _>>(), expected.into());
+}
