@@ -231,6 +231,11 @@ impl MirroredCluster {
         self.unredacted.mirror().changes()
     }
 
+    /// Waits for the first tree, and returns since when the name of the cluster has stood for that ensemble.
+    pub async fn same_ensemble_since(&self) -> Timestamp {
+        self.unredacted.same_ensemble_since().await
+    }
+
     /// Requests the details of all sessions and waits briefly for them.
     pub async fn refresh_sessions(&self) {
         self.unredacted.refresh_sessions().await;

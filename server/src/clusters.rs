@@ -3,13 +3,15 @@
 mod running;
 pub(crate) mod saved;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::sync::Mutex;
 use zooscope_cluster::zookeeper::{Credentials, Server};
 use zooscope_cluster::{Services, test_connection};
-use zooscope_host::clock::Clock;
+use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::error_chain;
 use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
@@ -35,6 +37,8 @@ pub use running::{Source, StartError};
 pub use saved::LoadError;
 
 const MAX_SAVED: u32 = 32;
+const SUPERVISION_INTERVAL: Duration = Duration::from_millis(200);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug)]
 pub struct ClusterManager {
@@ -76,6 +80,13 @@ impl KnownClusters {
             }
         }
         wanted
+    }
+
+    fn names(&self) -> BTreeSet<String> {
+        let wanted = self.wanted().into_iter().map(|cluster| cluster.name);
+        wanted
+            .chain(self.saved.iter().map(|saved| saved.name().to_owned()))
+            .collect()
     }
 
     fn warn_of_unused(&self) {
@@ -161,7 +172,28 @@ impl ClusterManager {
     pub async fn start(&self) -> Result<(), StartError> {
         let State { known, running } = &mut *self.state.lock().await;
         known.warn_of_unused();
+        running.reserve_recordings(known.names());
         running.switch_to(&known.wanted(), None).await
+    }
+
+    /// Acts on what the clusters find out about their ensembles, and deletes old recordings. Runs until the console stops.
+    pub async fn supervise(self: Arc<Self>) {
+        let mut checks = ticks(SUPERVISION_INTERVAL);
+        let mut expiries = ticks(EXPIRY_INTERVAL);
+
+        loop {
+            tokio::select! {
+                () = self.app.stop.cancelled() => return,
+                _ = expiries.tick() => self.state.lock().await.running.expire_recordings().await,
+                _ = checks.tick() => self.change_recordings().await,
+            }
+        }
+    }
+
+    async fn change_recordings(&self) {
+        if let Err(error) = self.state.lock().await.running.change_recordings().await {
+            tracing::error!(error = error_chain(&error), "cannot start a cluster");
+        }
     }
 
     /// The only cluster of a console that shows files. It is not redacted.
@@ -198,6 +230,7 @@ impl ClusterManager {
         let wanted = known.wanted();
         let committed = state.running.prepare(&wanted, commit)?;
         known.warn_of_unused();
+        state.running.reserve_recordings(known.names());
         state.known = known;
 
         if let Err(error) = state
@@ -307,7 +340,7 @@ impl ClusterManager {
 
         let mut known = state.known.clone();
         let mut kept_default = None;
-        let (detail, name) = match edit {
+        let (detail, _) = match edit {
             Edit::Add(form) => {
                 // The first saved cluster replaces the default one, which may be in use.
                 if let Some(default) = state.running.working_default() {
@@ -361,7 +394,7 @@ impl ClusterManager {
             );
         }
 
-        let result = self.save(&mut state, known, &name).await;
+        let result = self.save(&mut state, known).await;
         for event in events {
             log.record_event_outcome(event, result.as_ref().err().map(audit::failure))
                 .await;
@@ -369,13 +402,7 @@ impl ClusterManager {
         result
     }
 
-    /// `name` is that of the edited cluster.
-    async fn save(
-        &self,
-        state: &mut State,
-        known: KnownClusters,
-        name: &str,
-    ) -> Result<(), Refusal> {
+    async fn save(&self, state: &mut State, known: KnownClusters) -> Result<(), Refusal> {
         let wanted = known.wanted();
         state.running.prepare(&wanted, || {
             let stored = saved::store(&self.app.config.data_dir, &known.saved);
@@ -383,11 +410,8 @@ impl ClusterManager {
         })?;
         state.known = known;
 
-        // An added cluster inherits no recording, and a removed one leaves none under its name.
-        state.running.forget(name);
+        state.running.reserve_recordings(state.known.names());
         let switched = state.running.switch_to(&wanted, None).await;
-        state.running.forget(name);
-
         switched.map_err(|error| internal_error("cannot start a cluster", &error))
     }
 

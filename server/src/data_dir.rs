@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use zooscope_cluster::check_recording_versions;
+use zooscope_cluster::Recordings;
 use zooscope_host::failpoint;
 use zooscope_host::schema::{DocumentSchema, UPGRADE_FAILPOINT, VersionError, check_version};
 use zooscope_host::socket_owner::own_user;
@@ -82,7 +82,7 @@ pub fn check_versions(data_dir: &Path) -> Result<(), Error> {
 
         audit::SCHEMA.check_file(&data_dir.join(audit::FILE))?;
         Recipes::check_version(data_dir)?;
-        check_recording_versions(data_dir)
+        Recordings::check_versions(data_dir)
     };
     check().map_err(Error::Version)
 }

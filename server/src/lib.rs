@@ -37,7 +37,7 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_cluster::{Files, Services};
+use zooscope_cluster::{Files, Recordings, Services};
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
@@ -326,6 +326,7 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
     );
     let alerts = alerts.map_err(Error::Alerts)?;
     let services = Services {
+        recordings: Arc::new(Recordings::new(&config.data_dir, clock.clone())),
         clock,
         retention: retention.clone(),
         incident_listener: alerts.has_receivers().then(|| Arc::new(alerts) as _),
@@ -380,6 +381,7 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
     tasks.spawn(app.authorizer.clone().follow_system_secrets(stop.clone()));
     tasks.spawn(app.clone().drop_unused());
+    tasks.spawn(clusters.clone().supervise());
 
     stop_on_failure.disarm();
     Ok(Console {

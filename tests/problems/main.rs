@@ -6,5 +6,6 @@ mod findings;
 mod history;
 mod incidents;
 mod problems;
+mod recordings;
 mod unwatched;
 mod verdicts;

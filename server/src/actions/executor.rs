@@ -524,11 +524,19 @@ impl OpenAction {
 
         while let Some(cluster) = app.cluster(&original.name).filter(is_same_tree) {
             tokio::select! {
-                verdict = self.resolve(&cluster.config), if !cluster.config.read_only => return verdict,
+                verdict = self.resolve_in_same_ensemble(&cluster), if !cluster.config.read_only => return verdict,
                 _ = changes.changed() => {}
             }
         }
         Err(Failure::Undecidable)
+    }
+
+    /// After a restart, the address may lead to another ZooKeeper than the one that got the transaction.
+    async fn resolve_in_same_ensemble(&self, cluster: &MirroredCluster) -> Verdict {
+        if cluster.same_ensemble_since().await > self.entry.at {
+            return Err(Failure::Undecidable);
+        }
+        self.resolve(&cluster.config).await
     }
 
     /// Retries until ZooKeeper answers.

@@ -1,12 +1,10 @@
 //! Starts and stops clusters, and tells the other parts of the server about them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio_util::task::TaskTracker;
-use zooscope_cluster::{
-    Cluster, Files, OpenFilesError, Options, Services, label_recording, select_recording,
-    set_recording_aside,
-};
+use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services};
 use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
@@ -15,7 +13,7 @@ use crate::access::authorizer::ClusterRules;
 use crate::access::policy::Policy;
 use crate::actions::Actions;
 use crate::app::{App, MirroredCluster};
-use crate::{clock, config, open};
+use crate::{config, open};
 
 /// Why a cluster did not start.
 #[derive(Debug, thiserror::Error)]
@@ -106,10 +104,22 @@ impl RunningClusters {
             .extract_if(.., |running| !wanted.contains(running.config()))
             .collect();
         for running in outdated {
-            let successor = wanted
-                .iter()
-                .find(|config| config.name == running.config().name);
-            self.stop(running, successor).await;
+            // A successor for the same tree continues the incidents, as after a restart.
+            let old = running.config();
+            let is_continued = wanted.iter().any(|new| {
+                new.name == old.name
+                    && new
+                        .mirror_access
+                        .connect
+                        .names_same_tree(&old.mirror_access.connect)
+            });
+
+            let cluster = self.stop(running).await;
+            if !is_continued {
+                tokio::task::spawn_blocking(move || cluster.monitor().close_incidents())
+                    .await
+                    .ok();
+            }
         }
 
         let mut result = Ok(());
@@ -145,15 +155,50 @@ impl RunningClusters {
         });
     }
 
-    /// Keeps a name that is not in use from passing on its past.
-    pub(super) fn forget(&self, name: &str) {
-        if self.all.iter().any(|running| running.config().name == name) {
-            return;
-        }
+    /// Starts the clusters again that have found another ensemble than that of their recording. A running action delays that.
+    pub(super) async fn change_recordings(&mut self) -> Result<(), StartError> {
+        let wanted: Vec<_> = self
+            .all
+            .iter()
+            .map(|running| running.config().clone())
+            .collect();
+        let is_ready = |running: &mut RunningCluster| {
+            let name = running.config().name.as_str();
+            running.cluster.needs_other_recording()
+                && self.actions.withdraw_clusters(&[name]).is_ok()
+        };
 
-        if let Err(error) = set_recording_aside(&self.app.config.data_dir, name, clock::now()) {
-            tracing::error!(cluster = name, %error, "cannot set the recording aside, so it may show another ensemble");
+        let outdated: Vec<_> = self.all.extract_if(.., is_ready).collect();
+        if outdated.is_empty() {
+            return Ok(());
         }
+        for running in outdated {
+            let cluster = self.stop(running).await;
+            tokio::task::spawn_blocking(move || cluster.change_recording())
+                .await
+                .ok();
+        }
+        self.switch_to(&wanted, None).await
+    }
+
+    /// Deletes what has expired in the recordings of the clusters that don't run.
+    pub(super) async fn expire_recordings(&self) {
+        let running: Vec<_> = self
+            .all
+            .iter()
+            .map(|running| running.config().name.clone())
+            .collect();
+        let recordings = self.services.recordings.clone();
+        let keep_days = self.app.config.history.keep_days;
+        let now = self.services.retention.now();
+
+        let expire = move || recordings.expire(&running, keep_days, now);
+        tokio::task::spawn_blocking(expire).await.ok();
+    }
+
+    /// Call it before [`Self::switch_to`], with the names of all known clusters.
+    pub(super) fn reserve_recordings(&self, names: BTreeSet<String>) {
+        self.services.recordings.reserve(names);
     }
 
     /// The cluster at the default address, if a server has ever answered there.
@@ -177,13 +222,6 @@ impl RunningClusters {
 
     async fn start(&mut self, config: &config::Cluster) -> Result<(), StartError> {
         let app = &self.app;
-        let connect = &config.mirror_access.connect;
-        if let Err(error) =
-            select_recording(&app.config.data_dir, &config.name, connect, clock::now())
-        {
-            tracing::error!(cluster = config.name, %error, "cannot select the recording, so it may show another ensemble");
-        }
-
         let services = Services {
             tasks: TaskTracker::new(),
             stop: self.services.stop.child_token(),
@@ -251,29 +289,14 @@ impl RunningClusters {
         });
     }
 
-    /// A successor for the same tree continues the recording and the incidents, as after a restart.
-    async fn stop(&self, running: RunningCluster, successor: Option<&config::Cluster>) {
+    async fn stop(&self, running: RunningCluster) -> Cluster {
         running.services.stop.cancel();
         running.services.tasks.wait().await;
 
-        let config = running.mirrored.config.clone();
-        self.app.recipes.remove_mirror(&config.name);
-        self.app.authorizer.remove_cluster(&config.name);
-
-        let connect = &config.mirror_access.connect;
-        if let Err(error) = label_recording(&self.app.config.data_dir, &config.name, connect) {
-            tracing::error!(cluster = config.name, %error, "cannot note the address of the recording");
-        }
-        if successor.is_some_and(|next| next.mirror_access.connect.names_same_tree(connect)) {
-            return;
-        }
-
-        tokio::task::spawn_blocking(move || running.cluster.monitor().close_incidents())
-            .await
-            .ok();
-        if successor.is_some() {
-            self.forget(&config.name);
-        }
+        let name = &running.config().name;
+        self.app.recipes.remove_mirror(name);
+        self.app.authorizer.remove_cluster(name);
+        running.cluster
     }
 }
 

@@ -19,6 +19,7 @@ use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
 use crate::problems::{IncidentListener, Monitor};
 use crate::recorder::Recorder;
+use crate::recordings::{ActiveRecording, Recordings};
 use crate::replay_recorder::ReplayRecorder;
 use crate::servers::{self, QueryCounts, SessionPoller};
 
@@ -32,6 +33,7 @@ pub struct Services {
     pub clock: Clock,
     /// Decides when recorded data expires.
     pub retention: Arc<RetentionClock>,
+    pub recordings: Arc<Recordings>,
     /// With `None`, incidents stay unannounced, so a listener after the next start hears of the open ones.
     pub incident_listener: Option<Arc<dyn IncidentListener>>,
     pub session_queries: Arc<QueryCounts>,
@@ -49,6 +51,8 @@ pub struct Cluster {
     recorder: Arc<Recorder>,
     ensemble: EnsembleWatcher,
     monitor: Arc<Monitor>,
+    /// `None` for a data directory.
+    recording: Option<Arc<ActiveRecording>>,
 }
 
 impl Cluster {
@@ -68,8 +72,14 @@ impl Cluster {
         } = services;
         let options = Arc::new(options);
         let demand = Demand::default();
+        let recording = Self::select_recording(&options, services)?;
 
         let (writer, mirror) = mirror::create(&options, services.clock.clone());
+        tasks.spawn(
+            recording
+                .clone()
+                .follow_landmarks(mirror.clone(), stop.clone()),
+        );
         let recorder = Recorder::start(&options, &mirror, &demand, retention, tasks, stop);
 
         let (poller, session_reports) = SessionPoller::new(
@@ -105,6 +115,7 @@ impl Cluster {
             writer,
             demand.clone(),
             session_reports,
+            Some(recording.clone()),
             stop.clone(),
         ));
 
@@ -114,7 +125,54 @@ impl Cluster {
             recorder,
             ensemble,
             monitor,
+            recording: Some(recording),
         })
+    }
+
+    fn select_recording(
+        options: &Options,
+        services: &Services,
+    ) -> rusqlite::Result<Arc<ActiveRecording>> {
+        let (name, connect) = (&options.name, &options.access.connect);
+
+        if services.recordings.is_from_elsewhere(name, connect) {
+            // The new recording numbers its incidents from 1, so receivers must first hear the end of the old ones.
+            let (_, mirror) = mirror::create(options, services.clock.clone());
+            let listener = services.incident_listener.clone();
+            Self::without_tasks(options, services, mirror, None, listener)?
+                .monitor
+                .close_incidents();
+            services.recordings.set_aside(name);
+        }
+        Ok(Arc::new(services.recordings.open(name, connect)))
+    }
+
+    /// Whether ZooKeeper has turned out to be another ensemble than that of the recording. The mirror then stands still: stop the
+    /// cluster, call [`Self::change_recording`], and start it again.
+    pub fn needs_other_recording(&self) -> bool {
+        self.recording
+            .as_ref()
+            .is_some_and(|recording| recording.has_successor())
+    }
+
+    /// Ends the incidents of a stopped cluster, and gives its name the recording of the ensemble that it has found. Blocks.
+    pub fn change_recording(&self) {
+        self.monitor.close_incidents();
+        if let Some(recording) = &self.recording {
+            recording.hand_over();
+        }
+    }
+
+    /// Waits for the first tree, and returns since when the cluster's name has stood for that ensemble.
+    pub async fn same_ensemble_since(&self) -> Timestamp {
+        let mut changes = self.mirror.changes();
+        while self.mirror.stats().stale_ms.is_none() {
+            changes.changed(false).await;
+        }
+        self.recording
+            .as_ref()
+            .map(|recording| recording.since())
+            .unwrap_or_default()
     }
 
     /// Replays a data directory through the model, the recorder and the monitor, and then stands still at its end. Blocks until then,
@@ -141,7 +199,8 @@ impl Cluster {
         let (mut writer, mirror) = mirror::create(&options, clock.clock());
         writer.expect_files(next_stage);
 
-        let cluster = Self::without_tasks(&options, services, mirror, Some(files.clone()))?;
+        let cluster = Self::without_tasks(&options, services, mirror, Some(files.clone()), None)
+            .map_err(OpenFilesError::recording)?;
         let recording = ReplayRecorder::new(
             &options,
             &cluster.mirror,
@@ -170,7 +229,8 @@ impl Cluster {
     pub fn expect_files(options: &Options, services: &Services) -> Result<Self, OpenFilesError> {
         let (mut writer, mirror) = mirror::create(options, services.clock.clone());
         writer.expect_files(Some(OpeningStage::NewestFiles));
-        Self::without_tasks(options, services, mirror, None)
+        Self::without_tasks(options, services, mirror, None, None)
+            .map_err(OpenFilesError::recording)
     }
 
     fn without_tasks(
@@ -178,7 +238,8 @@ impl Cluster {
         services: &Services,
         mirror: Mirror,
         files: Option<Arc<FilesReader>>,
-    ) -> Result<Self, OpenFilesError> {
+        listener: Option<Arc<dyn IncidentListener>>,
+    ) -> rusqlite::Result<Self> {
         let recorder = Recorder::open(options, &mirror, &services.retention, files);
         let demand = Demand::default();
         let ensemble = EnsembleWatcher::default();
@@ -186,11 +247,11 @@ impl Cluster {
             options,
             mirror.clone(),
             demand.clone(),
-            None,
+            listener,
             recorder.clone(),
             ensemble.clone(),
         );
-        let monitor = Arc::new(monitor.map_err(OpenFilesError::recording)?);
+        let monitor = Arc::new(monitor?);
 
         Ok(Self {
             mirror,
@@ -198,6 +259,7 @@ impl Cluster {
             recorder,
             ensemble,
             monitor,
+            recording: None,
         })
     }
 

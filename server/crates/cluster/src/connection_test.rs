@@ -243,6 +243,7 @@ async fn scan(options: Arc<Options>, clock: Clock) -> Arc<Revision> {
         writer,
         Demand::default(),
         reports,
+        None,
         stop,
     ));
 

@@ -9,7 +9,7 @@ mod mirror;
 mod options;
 mod problems;
 mod recorder;
-mod recording_folders;
+mod recordings;
 mod replay_recorder;
 mod servers;
 pub mod zookeeper;
@@ -26,8 +26,6 @@ pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
 };
-pub use recorder::{
-    ChangesQuery, ContentionQuery, LockRecords, Recorder, check_recording_versions,
-};
-pub use recording_folders::{label_recording, select_recording, set_recording_aside};
+pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, Recorder};
+pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};

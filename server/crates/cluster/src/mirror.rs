@@ -18,8 +18,9 @@ mod updater;
 mod values;
 
 pub use catch_up::Reread;
-pub(crate) use follower::follow;
+pub(crate) use follower::{TreeCheck, follow};
 pub use identity::Landmark;
+pub(crate) use identity::{Likeness, TreeIdentity, existed_before};
 pub use journal::Journal;
 pub use reader::Reader;
 pub use store::{ChangeReceiver, Mirror, MirrorStats};

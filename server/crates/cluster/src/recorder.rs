@@ -34,7 +34,6 @@ use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
-use zooscope_host::storage::list_folder;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::cluster::MirrorError;
@@ -50,6 +49,7 @@ use crate::options::{HistoryLimits, Options};
 
 pub use changes::ChangesQuery;
 pub use contention::ContentionQuery;
+pub(crate) use periods::is_period_file;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
 
@@ -452,25 +452,18 @@ impl Recorder {
     }
 }
 
-/// Reads the versions of all recordings in a data folder, and changes nothing.
-///
-/// # Errors
-/// If a file is newer than this program. Files that are too old pass, because the history then starts again.
-pub fn check_recording_versions(data_dir: &Path) -> Result<(), VersionError> {
-    let folders = list_folder(&data_dir.join("history"));
-    let files = folders.iter().flat_map(|folder| list_folder(folder));
+/// Fails if a file of a recording is newer than this program.
+pub(crate) fn check_file_version(path: &Path) -> Result<(), VersionError> {
+    let checked = match path.extension() {
+        _ if path.ends_with(summary::FILE) => summary::SCHEMA.check_file(path),
+        Some(extension) if extension == "db" => file::SCHEMA.check_file(path),
+        _ => Ok(()),
+    };
 
-    for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "db")) {
-        let schema = if path.ends_with(summary::FILE) {
-            summary::SCHEMA
-        } else {
-            file::SCHEMA
-        };
-        if let Err(error @ VersionError::Newer(_)) = schema.check_file(&path) {
-            return Err(error);
-        }
+    match checked {
+        Err(VersionError::Older(_)) => Ok(()),
+        checked => checked,
     }
-    Ok(())
 }
 
 /// Sets a file aside if a read has found it damaged. The result is then `None`.

@@ -40,6 +40,7 @@ fn open(name: &str, server: &str) -> Fixture {
 
     let clock = Clock::new(Timestamp::default);
     let services = Services {
+        recordings: Arc::new(crate::Recordings::new(folder.path(), clock.clone())),
         retention: Arc::new(RetentionClock::open(folder.path(), clock.clone())),
         clock,
         incident_listener: None,

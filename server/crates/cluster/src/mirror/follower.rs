@@ -39,12 +39,20 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a cluster that stays disconnected is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Follows one cluster until cancelled. `session_reports` are published while it is connected.
+/// Decides whether the tree of a scan continues what the cluster has shown so far.
+pub(crate) trait TreeCheck: std::fmt::Debug + Send + Sync {
+    /// `lost_at` is when the previous session ended. It is `None` for the first tree.
+    fn admits(&self, tree: &Tree, lost_at: Option<Timestamp>) -> bool;
+}
+
+/// Follows one cluster until cancelled. `session_reports` are published while it is connected. A tree that `check` refuses is never
+/// published, and the mirror then stands still.
 pub(crate) async fn follow(
     options: Arc<Options>,
     writer: Writer,
     demand: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
+    check: Option<Arc<dyn TreeCheck>>,
     cancel: CancellationToken,
 ) {
     let mut follower = Follower {
@@ -52,6 +60,7 @@ pub(crate) async fn follow(
         writer,
         demand,
         session_reports,
+        check,
         has_tree: false,
         failed_scans: 0,
         disconnected_since: None,
@@ -67,6 +76,7 @@ struct Follower {
     writer: Writer,
     demand: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
+    check: Option<Arc<dyn TreeCheck>>,
     /// Whether a scan has completed. After that, a lost connection only makes the mirror stale.
     has_tree: bool,
     /// Failed scans since the last complete one.
@@ -257,6 +267,18 @@ impl Follower {
                 }
             })
             .await?;
+
+        let clock = self.writer.mirror.clock();
+        let lost_at = self
+            .disconnected_since
+            .map(|since| clock.ago(since.elapsed()));
+        if self
+            .check
+            .as_ref()
+            .is_some_and(|check| !check.admits(&tree, lost_at))
+        {
+            return std::future::pending().await;
+        }
 
         if let Some(since) = self.disconnected_since.take() {
             self.report_gap(active, &before, &tree, since);

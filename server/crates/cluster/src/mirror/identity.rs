@@ -1,27 +1,121 @@
 //! Tells ensembles apart without writing to them. ZooKeeper has no identifier for an ensemble, and a cluster's name proves nothing.
 
+use serde::{Deserialize, Serialize};
 use zooscope_model::Tree;
-use zooscope_protocol::{Stat, ZnodePath, Zxid};
+use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
 use super::Mirror;
 use super::health::sync_server;
 use crate::zookeeper::{Error, SessionHandle};
 
 const MAX_OLD_LANDMARKS: usize = 4;
+const MAX_EARLIER_LANDMARKS: usize = 64;
 const MAX_CANDIDATES: usize = 1_000;
 /// A leader can apply a transaction a moment later than its followers.
 const ZXID_ATTEMPTS: usize = 3;
 
 /// A znode that is unlikely to be deleted. Only its own ensemble has a znode with the same path, czxid and ctime, and so does one
 /// that was started from a copy of its files.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Landmark {
     /// Relative to the chroot.
     pub path: ZnodePath,
     pub stat: Stat,
 }
 
+/// Recognises a tree later, also after a restore from a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TreeIdentity {
+    root: Stat,
+    landmarks: Vec<Landmark>,
+    /// Deleted landmarks, the newest last. A backup may still have them.
+    earlier: Vec<Landmark>,
+}
+
+/// What a tree shows about a [`TreeIdentity`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Likeness {
+    Same,
+    Unknown,
+    Other,
+}
+
+impl TreeIdentity {
+    pub(crate) fn of(tree: &Tree) -> Self {
+        Self {
+            root: *tree.root().stat(),
+            landmarks: landmarks(tree),
+            earlier: Vec::new(),
+        }
+    }
+
+    /// Follows a later state of the tree. Returns whether the landmarks have changed.
+    pub(crate) fn update(&mut self, tree: &Tree) -> bool {
+        let mut new = Self::of(tree);
+        let is_kept = |old: &Landmark| new.landmarks.iter().any(|kept| kept.is_same(old));
+        if self.landmarks.len() == new.landmarks.len() && self.landmarks.iter().all(is_kept) {
+            return false;
+        }
+
+        let known = self.earlier.iter().chain(&self.landmarks);
+        let gone: Vec<_> = known.filter(|old| !is_kept(old)).cloned().collect();
+        new.earlier = gone[gone.len().saturating_sub(MAX_EARLIER_LANDMARKS)..].to_vec();
+        *self = new;
+        true
+    }
+
+    pub(crate) fn compare(&self, tree: &Tree) -> Likeness {
+        let mut known = self.landmarks.iter().chain(&self.earlier);
+        if known.any(|landmark| landmark.is_in(tree)) {
+            return Likeness::Same;
+        }
+
+        let is_private = |landmark: &Landmark| {
+            let znode = tree.get(&landmark.path);
+            znode.is_some_and(|znode| !znode.stat().is_known())
+        };
+        if self.landmarks.is_empty()
+            || self.landmarks.iter().any(is_private)
+            || self.may_have_become(tree)
+        {
+            Likeness::Unknown
+        } else {
+            Likeness::Other
+        }
+    }
+
+    /// Whether clients could have deleted all landmarks, as when a container goes with its last lock.
+    fn may_have_become(&self, tree: &Tree) -> bool {
+        let is_newer = |new: &Landmark| {
+            let mut old = self.landmarks.iter();
+            old.all(|old| new.stat.czxid > old.stat.czxid && new.stat.ctime >= old.stat.ctime)
+        };
+
+        // The counter has 31 bits, and starts at -1 for `/`. A chroot that was created again has a new one.
+        let root = tree.root().stat();
+        let deletions = (root
+            .children_deleted()
+            .wrapping_sub(self.root.children_deleted())
+            << 1) as i32
+            >> 1;
+        let has_counted = root.czxid != Zxid(0) || deletions >= self.landmarks.len() as i32;
+
+        has_counted && landmarks(tree).iter().all(is_newer)
+    }
+}
+
+/// Whether a tree has a landmark that is older than a time. A ZooKeeper that has lost its data since then has none.
+pub(crate) fn existed_before(tree: &Tree, time: Timestamp) -> bool {
+    landmarks(tree)
+        .iter()
+        .any(|landmark| landmark.stat.ctime < time)
+}
+
 impl Landmark {
+    fn is_same(&self, other: &Self) -> bool {
+        self.path == other.path && self.matches(&other.stat)
+    }
+
     pub fn is_in(&self, tree: &Tree) -> bool {
         let znode = tree.get(&self.path);
         znode.is_some_and(|znode| self.matches(znode.stat()))
@@ -52,23 +146,7 @@ impl Landmark {
 impl Mirror {
     /// The chroot, its oldest children, and `/zooscope`. Empty for a new ensemble, because ZooKeeper's own znodes have no czxid.
     pub fn landmarks(&self) -> Vec<Landmark> {
-        let tree = &self.current().tree;
-        let landmark = |path: ZnodePath| {
-            let stat = *tree.get(&path)?.stat();
-            let is_lasting = stat.is_known() && stat.czxid != Zxid(0) && stat.owner().is_none();
-            is_lasting.then_some(Landmark { path, stat })
-        };
-        let child = |name: &str| landmark(ZnodePath::root().child(name).ok()?);
-
-        let names = tree.root().children().map(|(name, _)| name);
-        let names = names.filter(|name| *name != "zooscope");
-        let mut landmarks: Vec<_> = names.take(MAX_CANDIDATES).filter_map(child).collect();
-        landmarks.sort_by_key(|landmark| landmark.stat.czxid);
-        landmarks.truncate(MAX_OLD_LANDMARKS);
-
-        landmarks.extend(landmark(ZnodePath::root()));
-        landmarks.extend(child("zooscope"));
-        landmarks
+        landmarks(&self.current().tree)
     }
 
     /// `false` only with evidence that the other mirror follows another ensemble. Takes a few requests to each.
@@ -107,6 +185,25 @@ impl Mirror {
 
         Ok(false)
     }
+}
+
+fn landmarks(tree: &Tree) -> Vec<Landmark> {
+    let landmark = |path: ZnodePath| {
+        let stat = *tree.get(&path)?.stat();
+        let is_lasting = stat.is_known() && stat.czxid != Zxid(0) && stat.owner().is_none();
+        is_lasting.then_some(Landmark { path, stat })
+    };
+    let child = |name: &str| landmark(ZnodePath::root().child(name).ok()?);
+
+    let names = tree.root().children().map(|(name, _)| name);
+    let names = names.filter(|name| *name != "zooscope");
+    let mut landmarks: Vec<_> = names.take(MAX_CANDIDATES).filter_map(child).collect();
+    landmarks.sort_by_key(|landmark| landmark.stat.czxid);
+    landmarks.truncate(MAX_OLD_LANDMARKS);
+
+    landmarks.extend(landmark(ZnodePath::root()));
+    landmarks.extend(child("zooscope"));
+    landmarks
 }
 
 /// In one ensemble, a zxid lies between one that was read before it and one that was read after it. This also tells apart two

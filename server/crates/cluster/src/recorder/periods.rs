@@ -316,6 +316,11 @@ fn file_path(folder: &Path, number: u32) -> PathBuf {
     folder.join(format!("{number:06}.db"))
 }
 
+/// Also true for its journal, and after it was set aside.
+pub(crate) fn is_period_file(path: &Path) -> bool {
+    number(path) > 0
+}
+
 /// 0 if the name is not a number.
 fn number(path: &Path) -> u32 {
     path.file_stem()

@@ -1,0 +1,390 @@
+//! Keeps each recording with its ensemble, while the names and addresses of clusters change.
+//!
+//! A cluster records in `history/NAME`, whose label has the address and the landmarks of its tree. Recordings that must give way are
+//! renamed to `NAME~TIME`. The address selects a recording at the start, so that the past is there even if ZooKeeper is down. Each
+//! scan then confirms that choice, or asks for another.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+use zooscope_host::clock::{Clock, ticks};
+use zooscope_host::error_chain;
+use zooscope_host::schema::{DocumentSchema, VersionError};
+use zooscope_host::storage::{create_private_folder, list_folder, write_atomic_unsynced};
+use zooscope_model::Tree;
+use zooscope_protocol::{ClusterStatus, Timestamp};
+
+use crate::mirror::{Likeness, Mirror, TreeCheck, TreeIdentity, existed_before};
+use crate::recorder::summary::KEEP_MS;
+use crate::recorder::{check_file_version, is_period_file};
+use crate::zookeeper::ConnectString;
+
+const LABEL_FILE: &str = "label.json";
+const LABEL_SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
+const LABEL_INTERVAL: Duration = Duration::from_secs(1);
+const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// The recordings of all clusters in a data folder.
+#[derive(Debug)]
+pub struct Recordings {
+    history: PathBuf,
+    clock: Clock,
+    /// No cluster may take the folder of one of these names.
+    reserved: Mutex<BTreeSet<String>>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct Label {
+    /// The connect string with which it was last written.
+    address: String,
+    /// Since when the name of its folder has stood for this tree.
+    since: Timestamp,
+    /// `None` until ZooKeeper has answered.
+    identity: Option<TreeIdentity>,
+}
+
+/// The recording of a running cluster.
+#[derive(Debug)]
+pub(crate) struct ActiveRecording {
+    all: Arc<Recordings>,
+    name: String,
+    connect: ConnectString,
+    label: Mutex<Label>,
+    successor: Mutex<Option<Successor>>,
+}
+
+/// The recording that a tree needs instead of the active one.
+#[derive(Debug)]
+struct Successor {
+    /// `None` for a new recording.
+    folder: Option<PathBuf>,
+    identity: TreeIdentity,
+}
+
+impl Label {
+    fn read(folder: &Path) -> Option<Self> {
+        LABEL_SCHEMA.read_or_default(&folder.join(LABEL_FILE))
+    }
+
+    fn write(&self, folder: &Path) {
+        let written = create_private_folder(folder).and_then(|()| {
+            write_atomic_unsynced(&folder.join(LABEL_FILE), &LABEL_SCHEMA.encode(self))
+        });
+        if let Err(error) = written {
+            tracing::warn!(
+                error = error_chain(&error),
+                "cannot note to which ensemble a recording belongs"
+            );
+        }
+    }
+
+    fn connect(&self) -> Option<ConnectString> {
+        ConnectString::parse(&self.address).ok()
+    }
+
+    fn is_at(&self, connect: &ConnectString) -> bool {
+        self.connect()
+            .is_some_and(|own| own.names_same_tree(connect))
+    }
+
+    fn compare(&self, tree: &Tree) -> Likeness {
+        let identity = self.identity.as_ref();
+        identity.map_or(Likeness::Unknown, |identity| identity.compare(tree))
+    }
+}
+
+impl Recordings {
+    /// Reads nothing yet.
+    pub fn new(data_dir: &Path, clock: Clock) -> Self {
+        Self {
+            history: data_dir.join("history"),
+            clock,
+            reserved: Mutex::default(),
+        }
+    }
+
+    /// Reads the versions of all recordings in a data folder, and changes nothing.
+    ///
+    /// # Errors
+    /// If a file is newer than this program. Files that are too old pass, because the history then starts again.
+    pub fn check_versions(data_dir: &Path) -> Result<(), VersionError> {
+        for folder in list_folder(&data_dir.join("history")) {
+            LABEL_SCHEMA.check_file(&folder.join(LABEL_FILE))?;
+            list_folder(&folder)
+                .iter()
+                .try_for_each(|file| check_file_version(file))?;
+        }
+        Ok(())
+    }
+
+    /// Names all known clusters, running or not. Call it before they start: a recording under any other name goes to the next cluster
+    /// at its address.
+    pub fn reserve(&self, names: BTreeSet<String>) {
+        *self.reserved.lock() = names;
+    }
+
+    /// Deletes what has expired by `now` in the recordings that no cluster in `running` writes. Blocks.
+    pub fn expire(&self, running: &[String], keep_days: u32, now: Timestamp) {
+        let keep_ms = i64::from(keep_days) * DAY_MS;
+        let is_older = |file: &Path, age_ms: i64| {
+            let modified = file.metadata().and_then(|file| file.modified()).ok();
+            let modified = modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+            modified.is_some_and(|time| (time.as_millis() as i64) <= now.0 - age_ms)
+        };
+
+        for folder in list_folder(&self.history) {
+            if running.iter().any(|name| folder.ends_with(name)) {
+                continue;
+            }
+
+            let files = list_folder(&folder);
+            if files
+                .iter()
+                .all(|file| is_older(file, keep_ms.max(KEEP_MS)))
+            {
+                fs::remove_dir_all(&folder).ok();
+            }
+            for file in files
+                .iter()
+                .filter(|file| is_period_file(file) && is_older(file, keep_ms))
+            {
+                fs::remove_file(file).ok();
+            }
+        }
+    }
+
+    /// Whether the recording of this name was made at another address. One without a label goes on.
+    pub(crate) fn is_from_elsewhere(&self, name: &str, connect: &ConnectString) -> bool {
+        Label::read(&self.history.join(name)).is_some_and(|label| !label.is_at(connect))
+    }
+
+    pub(crate) fn set_aside(&self, name: &str) {
+        let aside = format!("{name}~{}", self.clock.now().0);
+        tracing::info!(
+            cluster = name,
+            folder = aside,
+            "set a recording aside, because it may be that of another ensemble"
+        );
+        rename(&self.history.join(name), &self.history.join(aside));
+    }
+
+    /// If the name has no recording, it takes the newest unused one of its address.
+    pub(crate) fn open(self: &Arc<Self>, name: &str, connect: &ConnectString) -> ActiveRecording {
+        let folder = self.history.join(name);
+        let is_continued = folder.exists();
+        let at_address = self.unused().filter(|(_, label)| label.is_at(connect));
+        if !is_continued && let Some(found) = newest(at_address) {
+            rename(&found, &folder);
+        }
+
+        let saved = Label::read(&folder);
+        let since = match &saved {
+            _ if !is_continued => self.clock.now(),
+            Some(saved) => saved.since,
+            None => Timestamp::default(),
+        };
+        let label = Label {
+            address: connect.to_string(),
+            since,
+            identity: saved.and_then(|saved| saved.identity),
+        };
+        label.write(&folder);
+
+        ActiveRecording {
+            all: self.clone(),
+            name: name.to_owned(),
+            connect: connect.clone(),
+            label: Mutex::new(label),
+            successor: Mutex::default(),
+        }
+    }
+
+    fn unused(&self) -> impl Iterator<Item = (PathBuf, Label)> {
+        let reserved = self.reserved.lock().clone();
+        let folders = list_folder(&self.history).into_iter();
+
+        let unused =
+            folders.filter(move |folder| !reserved.iter().any(|name| folder.ends_with(name)));
+        unused.filter_map(|folder| Label::read(&folder).map(|label| (folder, label)))
+    }
+}
+
+impl ActiveRecording {
+    /// Since when the cluster's name has stood for its present tree.
+    pub(crate) fn since(&self) -> Timestamp {
+        self.label.lock().since
+    }
+
+    pub(crate) fn has_successor(&self) -> bool {
+        self.successor.lock().is_some()
+    }
+
+    /// Puts the successor in place, for the next start of the cluster. The cluster must have stopped.
+    pub(crate) fn hand_over(&self) {
+        let Some(Successor { folder, identity }) = self.successor.lock().take() else {
+            return;
+        };
+
+        let own = self.folder();
+        self.all.set_aside(&self.name);
+        if let Some(folder) = folder {
+            rename(&folder, &own);
+        }
+
+        let label = Label {
+            address: self.connect.to_string(),
+            since: self.all.clock.now(),
+            identity: Some(identity),
+        };
+        label.write(&own);
+    }
+
+    /// Keeps the landmarks in the label current, also for the changes just before `stop`.
+    pub(crate) async fn follow_landmarks(self: Arc<Self>, mirror: Mirror, stop: CancellationToken) {
+        let mut ticks = ticks(LABEL_INTERVAL);
+
+        while !stop.is_cancelled() {
+            stop.run_until_cancelled(ticks.tick()).await;
+            let revision = mirror.current();
+            if revision.info.status == ClusterStatus::Live {
+                let recording = self.clone();
+                tokio::task::spawn_blocking(move || recording.note(&revision.tree))
+                    .await
+                    .ok();
+            }
+        }
+    }
+
+    fn note(&self, tree: &Tree) {
+        let mut label = self.label.lock();
+        let has_changed = match &mut label.identity {
+            Some(identity) => identity.update(tree),
+            None => label.identity.replace(TreeIdentity::of(tree)).is_none(),
+        };
+
+        if has_changed {
+            label.write(&self.folder());
+        }
+    }
+
+    /// A copy of an ensemble has the same landmarks, so the name or the address must agree too. Otherwise a staging system that was
+    /// restored from production would take its past.
+    fn find_earlier(&self, tree: &Tree) -> Option<PathBuf> {
+        let prefix = format!("{}~", self.name);
+        let fits = |(folder, label): &(PathBuf, Label)| {
+            let has_name = folder
+                .file_name()
+                .is_some_and(|name| name.to_string_lossy().starts_with(&prefix));
+            let has_chroot = label
+                .connect()
+                .is_some_and(|own| own.chroot() == self.connect.chroot());
+            (has_name && has_chroot || label.is_at(&self.connect))
+                && label.compare(tree) == Likeness::Same
+        };
+        newest(self.all.unused().filter(fits))
+    }
+
+    fn folder(&self) -> PathBuf {
+        self.all.history.join(&self.name)
+    }
+}
+
+impl TreeCheck for ActiveRecording {
+    fn admits(&self, tree: &Tree, lost_at: Option<Timestamp>) -> bool {
+        let likeness = self.label.lock().compare(tree);
+        let earlier = (likeness != Likeness::Same)
+            .then(|| self.find_earlier(tree))
+            .flatten();
+
+        // If ZooKeeper loses all its data while the console watches, that belongs to its history.
+        let is_other =
+            likeness == Likeness::Other && lost_at.is_none_or(|at| existed_before(tree, at));
+        if earlier.is_none() && !is_other {
+            self.note(tree);
+            return true;
+        }
+
+        let known = earlier
+            .as_deref()
+            .and_then(Label::read)
+            .and_then(|label| label.identity);
+        *self.successor.lock() = Some(Successor {
+            folder: earlier,
+            identity: known.unwrap_or_else(|| TreeIdentity::of(tree)),
+        });
+        false
+    }
+}
+
+/// Prefers those whose ZooKeeper has ever answered.
+fn newest(recordings: impl Iterator<Item = (PathBuf, Label)>) -> Option<PathBuf> {
+    let found = recordings.max_by_key(|(_, label)| (label.identity.is_some(), label.since));
+    found.map(|(folder, _)| folder)
+}
+
+fn rename(from: &Path, to: &Path) {
+    if let Err(error) = fs::rename(from, to) {
+        tracing::error!(folder = %from.display(), %error, "cannot rename a recording, so the history may show another ensemble");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn recordings(data_dir: &Path, now: i64) -> Arc<Recordings> {
+        let recordings = Recordings::new(data_dir, Clock::new(move || Timestamp(now)));
+        recordings.reserve(["shop".to_owned()].into());
+        Arc::new(recordings)
+    }
+
+    #[test]
+    fn recording_returns_after_a_mistyped_address() {
+        let data = tempfile::tempdir().unwrap();
+        let past = data.path().join("history/shop/past");
+        let run = |address, now| {
+            let connect = ConnectString::parse(address).unwrap();
+            let recordings = recordings(data.path(), now);
+            if recordings.is_from_elsewhere("shop", &connect) {
+                recordings.set_aside("shop");
+            }
+            recordings.open("shop", &connect);
+
+            let inherited = fs::read_to_string(&past).ok();
+            fs::write(&past, address).unwrap();
+            inherited
+        };
+
+        assert_eq!(run("zk1:2181", 1), None);
+        assert_eq!(run("zk1:2118", 2), None);
+        assert_eq!(run("zk1:2181,zk2:2181", 3).as_deref(), Some("zk1:2181"));
+        assert_eq!(run("zk1:2181/app", 4), None);
+    }
+
+    #[test]
+    fn unused_recordings_expire() {
+        let data = tempfile::tempdir().unwrap();
+        let history = data.path().join("history");
+        for folder in ["shop", "shop~1"] {
+            fs::create_dir_all(history.join(folder)).unwrap();
+            for file in ["000001.db", "summary.db"] {
+                let file = fs::File::create(history.join(folder).join(file)).unwrap();
+                file.set_modified(UNIX_EPOCH).unwrap();
+            }
+        }
+
+        let count_on_day = |day: i64| {
+            recordings(data.path(), 0).expire(&["shop".to_owned()], 2, Timestamp(day * DAY_MS));
+            ["shop", "shop~1"].map(|folder| list_folder(&history.join(folder)).len())
+        };
+        assert_eq!(count_on_day(1), [2, 2]);
+        assert_eq!(count_on_day(3), [2, 1]);
+        assert_eq!(count_on_day(15), [2, 0]);
+    }
+}
