@@ -1,9 +1,13 @@
 //! Decides which clusters run: those of the configuration, and those that administrators have saved in the browser.
 
+mod known;
+mod overlap;
 mod running;
 pub(crate) mod saved;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,24 +24,28 @@ use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::cluster_settings::{
     ClusterForm, ClusterList, ClusterOrigin, ClusterSettings, ListedCluster,
 };
-use zooscope_protocol::connection_test::ConnectionTest;
+use zooscope_protocol::connection_test::{ConnectionCheck, ConnectionTest};
 use zooscope_protocol::fact::Verbatim;
 
+use self::known::overlap_refusal;
+use self::overlap::{Candidate, OverlapWatch, find_overlap};
 use self::running::RunningClusters;
 use self::saved::SavedCluster;
 use crate::access::Principal;
 use crate::actions::{Actions, digest_id};
 use crate::app::App;
 use crate::app::read::internal_error;
+use crate::audit::{AuditLog, Author};
 use crate::config::{self, Config};
 use crate::quota::SharedQuota;
 use crate::{audit, clock};
 
+pub use known::KnownClusters;
 pub use running::{Source, StartError};
 pub use saved::LoadError;
 
-const MAX_SAVED: u32 = 32;
 const SUPERVISION_INTERVAL: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug)]
@@ -54,97 +62,12 @@ struct State {
     running: RunningClusters,
 }
 
-#[derive(Debug, Clone)]
-struct KnownClusters {
-    configured: Vec<config::Cluster>,
-    saved: Vec<SavedCluster>,
-    editing: Result<(), ClusterRefusal>,
-}
-
 /// A change of the saved clusters.
 #[derive(Debug)]
 pub enum Edit {
     Add(ClusterForm),
     Change { name: String, form: ClusterForm },
     Remove { name: String },
-}
-
-impl KnownClusters {
-    /// Never empty, and with different names.
-    fn wanted(&self) -> Vec<config::Cluster> {
-        let mut wanted = self.configured.clone();
-        for saved in self.saved.iter().filter(|_| self.editing.is_ok()) {
-            wanted.retain(|cluster| cluster.origin != ClusterOrigin::Default);
-            if wanted.iter().all(|cluster| cluster.name != saved.name()) {
-                wanted.push(saved.config.clone());
-            }
-        }
-        wanted
-    }
-
-    fn names(&self) -> BTreeSet<String> {
-        let wanted = self.wanted().into_iter().map(|cluster| cluster.name);
-        wanted
-            .chain(self.saved.iter().map(|saved| saved.name().to_owned()))
-            .collect()
-    }
-
-    fn warn_of_unused(&self) {
-        let wanted = self.wanted();
-        for saved in self
-            .saved
-            .iter()
-            .filter(|saved| !wanted.contains(&saved.config))
-        {
-            let reason = self
-                .editing
-                .clone()
-                .err()
-                .unwrap_or(ClusterRefusal::ClusterNameTaken);
-            tracing::warn!(cluster = saved.name(), reason = %Refusal::from(reason), "a saved cluster is not used");
-        }
-    }
-
-    fn is_configured(&self, name: &str) -> bool {
-        self.configured
-            .iter()
-            .any(|cluster| cluster.name == name && cluster.origin == ClusterOrigin::Configuration)
-    }
-
-    fn position_of_saved(&self, name: &str) -> Result<usize, Refusal> {
-        match self.saved.iter().position(|saved| saved.name() == name) {
-            Some(index) => Ok(index),
-            None if self.is_configured(name) => Err(ClusterRefusal::ClusterInConfiguration.into()),
-            None => Err(ReadRefusal::NoSuchCluster {
-                cluster: Verbatim::new(name),
-            }
-            .into()),
-        }
-    }
-
-    fn add(&mut self, form: ClusterForm) -> Result<SavedCluster, Refusal> {
-        let cluster = SavedCluster::new(form, None)?;
-        if self.is_configured(cluster.name()) || self.position_of_saved(cluster.name()).is_ok() {
-            return Err(ClusterRefusal::ClusterNameTaken.into());
-        }
-        if self.saved.len() >= MAX_SAVED as usize {
-            return Err(ClusterRefusal::TooManyClusters { max: MAX_SAVED }.into());
-        }
-
-        self.saved.push(cluster.clone());
-        Ok(cluster)
-    }
-
-    fn change(&mut self, name: &str, form: ClusterForm) -> Result<SavedCluster, Refusal> {
-        let index = self.position_of_saved(name)?;
-        if form.settings.name != name {
-            return Err(ClusterRefusal::ClusterRenamed.into());
-        }
-
-        let saved = &mut self.saved[index];
-        *saved = SavedCluster::new(form, Some(saved))?;
-        Ok(saved.clone())
-    }
 }
 
 impl ClusterManager {
@@ -155,11 +78,7 @@ impl ClusterManager {
         services: Services,
         source: Source,
     ) -> Result<Self, LoadError> {
-        let known = KnownClusters {
-            configured: app.config.clusters.clone(),
-            saved: saved::load(&app.config.data_dir)?,
-            editing: app.config.check_cluster_editing(),
-        };
+        let known = KnownClusters::load(&app.config)?;
         let running = RunningClusters::new(app.clone(), actions, services, source);
 
         Ok(Self {
@@ -180,12 +99,16 @@ impl ClusterManager {
     pub async fn supervise(self: Arc<Self>) {
         let mut checks = ticks(SUPERVISION_INTERVAL);
         let mut expiries = ticks(EXPIRY_INTERVAL);
+        let mut overlaps = OverlapWatch::default();
 
         loop {
             tokio::select! {
                 () = self.app.stop.cancelled() => return,
                 _ = expiries.tick() => self.state.lock().await.running.expire_recordings().await,
-                _ = checks.tick() => self.change_recordings().await,
+                _ = checks.tick() => {
+                    self.change_recordings().await;
+                    self.stop_overlapping(&mut overlaps).await;
+                }
             }
         }
     }
@@ -193,6 +116,45 @@ impl ClusterManager {
     async fn change_recordings(&self) {
         if let Err(error) = self.state.lock().await.running.change_recordings().await {
             tracing::error!(error = error_chain(&error), "cannot start a cluster");
+        }
+    }
+
+    async fn stop_overlapping(&self, overlaps: &mut OverlapWatch) {
+        let running = self.state.lock().await.running.candidates();
+        let found = self
+            .app
+            .stop
+            .run_until_cancelled(overlaps.find(&running))
+            .await;
+        let Some((saved, earlier)) = found.flatten() else {
+            return;
+        };
+
+        // Both may have been changed in the meantime.
+        let mut state = self.state.lock().await;
+        let mut known = state.known.clone();
+        let is_wanted = known.wanted().contains(&earlier.config);
+        let Some(cluster) = known
+            .saved
+            .iter_mut()
+            .find(|cluster| is_wanted && cluster.config == *saved.config)
+        else {
+            return;
+        };
+        cluster.overlaps = Some(earlier.config.name.clone());
+
+        // It must stop even if the disk is full. If an action is running there, the next check tries again.
+        let store = |known: &KnownClusters| {
+            self.store(known).ok();
+            known.warn_of_unused();
+            Ok(())
+        };
+        if Self::switch(&mut state, known, store).await.is_err() {
+            drop(state);
+            self.app
+                .stop
+                .run_until_cancelled(tokio::time::sleep(RETRY_DELAY))
+                .await;
         }
     }
 
@@ -221,11 +183,7 @@ impl ClusterManager {
         commit: impl FnOnce() -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         let mut state = self.state.lock().await;
-        let known = KnownClusters {
-            configured: config.clusters.clone(),
-            saved: state.known.saved.clone(),
-            editing: config.check_cluster_editing(),
-        };
+        let known = KnownClusters::new(config, state.known.saved.clone())?;
 
         let wanted = known.wanted();
         let committed = state.running.prepare(&wanted, commit)?;
@@ -254,16 +212,18 @@ impl ClusterManager {
         let configured = configured.map(|cluster| ListedCluster {
             origin: cluster.origin,
             settings: public_settings(cluster),
-            is_used: true,
+            unused: None,
         });
+        let unused: BTreeMap<_, _> = known.unused().into_iter().collect();
         let saved = known.saved.iter().map(|saved| ListedCluster {
             origin: ClusterOrigin::Saved,
             settings: saved.settings.clone(),
-            is_used: wanted.contains(&saved.config),
+            unused: unused.get(saved.name()).cloned(),
         });
 
         Ok(ClusterList {
             refusal: self.check_editing(known).err(),
+            hides_saved: self.app.config.hides_saved_clusters(),
             items: configured.chain(saved).collect(),
         })
     }
@@ -278,14 +238,15 @@ impl ClusterManager {
         app.require_administrator(principal, AuditKind::Cluster)
             .await?;
 
-        let cluster = {
-            let known = &self.state.lock().await.known;
+        let (cluster, others) = {
+            let State { known, running } = &*self.state.lock().await;
             self.check_editing(known)?;
-            let earlier = known
-                .saved
-                .iter()
-                .find(|saved| saved.name() == form.settings.name);
-            SavedCluster::new(form, earlier)?
+
+            let mut visible = known.saved.iter().filter(|saved| !saved.is_hidden);
+            let earlier = visible.find(|saved| saved.name() == form.settings.name);
+            let cluster = SavedCluster::new(form, earlier)?;
+            let others = other_clusters(running, &cluster);
+            (cluster, others)
         };
 
         let _permit = self
@@ -316,7 +277,15 @@ impl ClusterManager {
             _ => None,
         };
 
-        let checks = test_connection(options, digest_id.as_deref(), Clock::new(clock::now)).await;
+        let (mut checks, overlap) = tokio::join!(
+            test_connection(options, digest_id.as_deref(), Clock::new(clock::now)),
+            find_overlap(&cluster.config, others),
+        );
+        if let Some(known) = overlap.filter(|known| !known.gives_way_to(&cluster.config)) {
+            let cluster = Verbatim::new(&known.config.name);
+            checks.insert(0, ConnectionCheck::KnownCluster { cluster });
+        }
+
         Ok(ConnectionTest {
             checks: checks.into_iter().map(Into::into).collect(),
         })
@@ -335,66 +304,105 @@ impl ClusterManager {
     }
 
     async fn apply(&self, principal: &Principal, edit: Edit) -> Result<(), Refusal> {
-        let mut state = self.state.lock().await;
+        let state = &mut *self.state.lock().await;
+
+        match edit {
+            Edit::Add(form) => self.add(state, principal, form).await,
+            Edit::Change { name, form } => self.change(state, principal, &name, form).await,
+            Edit::Remove { name } => self.remove(state, principal, &name).await,
+        }
+    }
+
+    async fn add(
+        &self,
+        state: &mut State,
+        principal: &Principal,
+        form: ClusterForm,
+    ) -> Result<(), Refusal> {
         self.check_editing(&state.known)?;
+        let added = state.known.clone().add(form.clone())?;
+        let replaced = self.check_servers(state, principal, &added).await?;
+
+        // The first saved cluster ends the default one, which may be in use.
+        let default = state
+            .running
+            .working_default()
+            .filter(|_| replaced.is_none());
+        let kept = default.map(|default| ClusterForm {
+            settings: public_settings(default),
+            ..ClusterForm::default()
+        });
 
         let mut known = state.known.clone();
-        let mut kept_default = None;
-        let (detail, _) = match edit {
-            Edit::Add(form) => {
-                // The first saved cluster replaces the default one, which may be in use.
-                if let Some(default) = state.running.working_default() {
-                    kept_default = Some(
-                        known
-                            .add(ClusterForm {
-                                settings: public_settings(default),
-                                ..ClusterForm::default()
-                            })?
-                            .audited(),
-                    );
-                }
+        let mut details = Vec::new();
+        for form in kept.into_iter().chain([form]) {
+            let cluster = known.add(form)?.audited();
+            details.push(AuditDetail::ClusterAdded { cluster });
+        }
+        self.save_audited(state, known, principal, details).await
+    }
 
-                let added = known.add(form)?;
-                self.check_servers(principal, &added).await?;
-                (
-                    AuditDetail::ClusterAdded {
-                        cluster: added.audited(),
-                    },
-                    added.config.name,
-                )
-            }
-            Edit::Change { name, form } => {
-                let changed = known.change(&name, form)?;
-                self.check_servers(principal, &changed).await?;
-                (
-                    AuditDetail::ClusterChanged {
-                        cluster: changed.audited(),
-                    },
-                    name,
-                )
-            }
-            Edit::Remove { name } => {
-                let removed = known.saved.remove(known.position_of_saved(&name)?);
-                (
-                    AuditDetail::ClusterRemoved {
-                        cluster: removed.audited(),
-                    },
-                    name,
-                )
-            }
-        };
+    async fn change(
+        &self,
+        state: &mut State,
+        principal: &Principal,
+        name: &str,
+        form: ClusterForm,
+    ) -> Result<(), Refusal> {
+        self.check_editing(&state.known)?;
+        let mut known = state.known.clone();
+        let changed = known.change(name, form)?;
+        self.check_servers(state, principal, &changed).await?;
+
+        let cluster = changed.audited();
+        self.save_audited(
+            state,
+            known,
+            principal,
+            vec![AuditDetail::ClusterChanged { cluster }],
+        )
+        .await
+    }
+
+    /// Neither a setting nor a freeze nor the audit log may keep a password on the disk.
+    async fn remove(
+        &self,
+        state: &mut State,
+        principal: &Principal,
+        name: &str,
+    ) -> Result<(), Refusal> {
+        let mut known = state.known.clone();
+        let cluster = known.saved.remove(known.position_of_saved(name)?).audited();
 
         let log = &self.app.audit;
-        let default_detail = kept_default.map(|cluster| AuditDetail::ClusterAdded { cluster });
+        let detail = AuditDetail::ClusterRemoved { cluster };
+        let event = log
+            .try_event_intent(principal, AuditKind::Cluster, detail)
+            .await;
+
+        let result = Self::switch(state, known, |known| self.store(known)).await;
+        log.record_event_outcome(event, result.as_ref().err().map(audit::failure))
+            .await;
+        result
+    }
+
+    async fn save_audited(
+        &self,
+        state: &mut State,
+        known: KnownClusters,
+        principal: &Principal,
+        details: Vec<AuditDetail>,
+    ) -> Result<(), Refusal> {
+        let log = &self.app.audit;
         let mut events = Vec::new();
-        for detail in default_detail.into_iter().chain([detail]) {
+        for detail in details {
             events.push(
                 log.record_event_intent(principal, AuditKind::Cluster, detail)
                     .await?,
             );
         }
 
-        let result = self.save(&mut state, known).await;
+        let result = Self::switch(state, known, |known| self.store(known)).await;
         for event in events {
             log.record_event_outcome(event, result.as_ref().err().map(audit::failure))
                 .await;
@@ -402,17 +410,24 @@ impl ClusterManager {
         result
     }
 
-    async fn save(&self, state: &mut State, known: KnownClusters) -> Result<(), Refusal> {
+    /// Runs the clusters of `known`, unless an action is in the way or `store` fails.
+    async fn switch(
+        state: &mut State,
+        known: KnownClusters,
+        store: impl FnOnce(&KnownClusters) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
         let wanted = known.wanted();
-        state.running.prepare(&wanted, || {
-            let stored = saved::store(&self.app.config.data_dir, &known.saved);
-            stored.map_err(|error| internal_error("cannot save the clusters", &error))
-        })?;
+        state.running.prepare(&wanted, || store(&known))?;
+        state.running.reserve_recordings(known.names());
         state.known = known;
 
-        state.running.reserve_recordings(state.known.names());
         let switched = state.running.switch_to(&wanted, None).await;
         switched.map_err(|error| internal_error("cannot start a cluster", &error))
+    }
+
+    fn store(&self, known: &KnownClusters) -> Result<(), Refusal> {
+        let stored = saved::store(&self.app.config.data_dir, &known.saved);
+        stored.map_err(|error| internal_error("cannot save the clusters", &error))
     }
 
     fn check_editing(&self, known: &KnownClusters) -> Result<(), Refusal> {
@@ -420,27 +435,67 @@ impl ClusterManager {
         Ok(known.editing.clone()?)
     }
 
+    /// Returns the default cluster if this one takes its place.
     async fn check_servers(
         &self,
+        state: &State,
         principal: &Principal,
         cluster: &SavedCluster,
-    ) -> Result<(), Refusal> {
+    ) -> Result<Option<Candidate>, Refusal> {
         self.app.authorizer.count_connection_test(principal)?;
 
         let connect = &cluster.config.mirror_access.connect;
         let are_link_local = join_all(connect.servers().map(Server::has_link_local_address)).await;
-        match connect
+        if let Some((server, _)) = connect
             .servers()
             .zip(are_link_local)
             .find(|(_, is_link_local)| *is_link_local)
         {
-            Some((server, _)) => Err(ClusterRefusal::LinkLocalServer {
-                server: Verbatim::new(server.to_string()),
+            let server = Verbatim::new(server.to_string());
+            return Err(ClusterRefusal::LinkLocalServer { server }.into());
+        }
+
+        match find_overlap(&cluster.config, other_clusters(&state.running, cluster)).await {
+            Some(known) if !known.gives_way_to(&cluster.config) => {
+                Err(overlap_refusal(&known.config).into())
             }
-            .into()),
-            None => Ok(()),
+            replaced => Ok(replaced),
         }
     }
+}
+
+/// Removes a saved cluster while no console runs. The caller must have locked the data folder.
+///
+/// # Errors
+/// If there is no such cluster, or the file cannot be read or written.
+pub async fn remove_saved(data_dir: &Path, name: &str) -> anyhow::Result<()> {
+    let mut clusters = saved::load(data_dir)?;
+    let Some(index) = clusters.iter().position(|saved| saved.name() == name) else {
+        let cluster = Verbatim::new(name);
+        return Err(Refusal::from(ReadRefusal::NoSuchCluster { cluster }).into());
+    };
+
+    let log = AuditLog::open(data_dir, &config::Audit::default())?;
+    let cluster = clusters.remove(index).audited();
+    saved::store(data_dir, &clusters)?;
+
+    let author = Author::unauthenticated("the command line", Ipv4Addr::LOCALHOST.into());
+    log.record_event(
+        author,
+        AuditKind::Cluster,
+        AuditDetail::ClusterRemoved { cluster },
+    )
+    .await;
+    Ok(())
+}
+
+/// Without the earlier settings of the same saved cluster.
+fn other_clusters(running: &RunningClusters, cluster: &SavedCluster) -> Vec<Candidate> {
+    let mut others = running.candidates();
+    others.retain(|other| {
+        other.config.origin != ClusterOrigin::Saved || other.config.name != cluster.name()
+    });
+    others
 }
 
 fn public_settings(cluster: &config::Cluster) -> ClusterSettings {

@@ -41,7 +41,7 @@ pub use sources::Setting;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct Flags {
     /// A ZooKeeper ensemble, as [NAME=]HOST:PORT[,HOST:PORT…][/chroot]. Repeat the flag for several ensembles. The default name is
-    /// `default`, and the default address 127.0.0.1:2181.
+    /// `default`, and the default address 127.0.0.1:2181. It replaces the configured clusters, and hides the saved ones.
     #[arg(
         long,
         value_name = "CONNECT",
@@ -293,6 +293,11 @@ impl Config {
             flags: flags.clone(),
             hash: String::new(),
         })
+    }
+
+    /// `--zookeeper` names all clusters of a run.
+    pub fn hides_saved_clusters(&self) -> bool {
+        !self.flags.zookeeper.is_empty()
     }
 
     /// Fails if clusters may come only from the configuration.

@@ -98,7 +98,7 @@ pub enum Error {
     Auth(#[from] access::authenticator::Error),
     #[error("alert: {0}")]
     Alerts(String),
-    #[error("data_dir: cannot load the saved clusters")]
+    #[error(transparent)]
     SavedClusters(#[from] clusters::LoadError),
     #[error(transparent)]
     Certificate(#[from] config::Error),

@@ -16,7 +16,7 @@ use std::fs::Permissions;
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -30,15 +30,18 @@ use zooscope::access::password::Phc;
 use zooscope::alerts::send_test;
 use zooscope::app::App;
 use zooscope::audit::ExpectedEntry;
+use zooscope::clusters::{self, KnownClusters};
 use zooscope::config::{self, Config, Setting};
 use zooscope::recipes::Recipes;
-use zooscope::{invitations, telemetry};
+use zooscope::{data_dir, invitations, telemetry};
 use zooscope_demo::ClientLog;
 use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::zookeeper;
 use zooscope_host::secret::Secret;
+use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
+use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_replay::DirectoryListing;
 
 use crate::cli::{Failure, print};
@@ -89,8 +92,15 @@ enum Command {
         #[command(flatten)]
         console: DataDirFlags,
     },
-    /// Check and summarize the configuration.
+    /// Check the configuration and the data folder, and list the clusters that a start would serve.
     CheckConfig(config::Flags),
+    /// Remove a cluster that was added in the browser, with its password, while the console is stopped.
+    RemoveCluster {
+        /// The name of the saved cluster, as `check-config` lists it.
+        name: String,
+        #[command(flatten)]
+        console: DataDirFlags,
+    },
     /// Send a test alert to each receiver in `[[alert]]`. Exits with 1 if one does not accept it.
     TestAlert(config::Flags),
     /// Work with the audit log.
@@ -229,7 +239,10 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Invite { flags, console } => {
             block_on(cli::invite::run(flags, &console.resolve()?))?;
         }
-        Command::CheckConfig(flags) => print_summary(&Config::load(&flags)?),
+        Command::CheckConfig(flags) => check_config(&Config::load(&flags)?)?,
+        Command::RemoveCluster { name, console } => {
+            block_on(remove_cluster(&name, &console.resolve()?))?;
+        }
         Command::TestAlert(flags) => {
             let config = Config::load(&flags)?;
             if config.alerts.is_empty() {
@@ -269,18 +282,22 @@ fn protect_memory() {
     }
 }
 
-fn print_summary(config: &Config) {
+fn check_config(config: &Config) -> Result<(), Failure> {
+    data_dir::check_versions(&config.data_dir).map_err(zooscope::Error::from)?;
+    let clusters = KnownClusters::load(config).map_err(zooscope::Error::from)?;
+
     println!("listen on {}", config.listen.url(config.listen.address));
     println!("{}", describe_auth_mode(config));
 
-    for cluster in &config.clusters {
-        println!(
-            "cluster `{}` at {}",
-            cluster.name, cluster.mirror_access.connect
-        );
-        if let Some(server) = cluster.unencrypted_server() {
-            println!("its password travels unencrypted to {server}");
-        }
+    print(
+        clusters
+            .wanted()
+            .iter()
+            .map(describe_cluster)
+            .collect::<String>(),
+    )?;
+    for (name, reason) in clusters.unused() {
+        println!("the saved cluster `{name}` is not used: {reason}");
     }
 
     if config.read_only {
@@ -293,6 +310,45 @@ fn print_summary(config: &Config) {
     for recipe in config.recipes.iter() {
         println!("recipe `declared.{}` at {}", recipe.name, recipe.path);
     }
+    Ok(())
+}
+
+/// One or two lines.
+fn describe_cluster(cluster: &config::Cluster) -> String {
+    let origin = match cluster.origin {
+        ClusterOrigin::Saved => ", saved in the browser",
+        ClusterOrigin::Configuration | ClusterOrigin::Default => "",
+    };
+
+    let mut text = format!(
+        "cluster `{}` at {}{origin}\n",
+        cluster.name, cluster.mirror_access.connect
+    );
+    if let Some(server) = cluster.unencrypted_server() {
+        text += &format!("its password travels unencrypted to {server}\n");
+    }
+    text
+}
+
+async fn remove_cluster(name: &str, folder: &Path) -> Result<(), Failure> {
+    if !data_dir::is_own(folder) {
+        return Err(Failure::usage(format!(
+            "`{}` is not a data folder of this user; run this as the console's user, with its --data-dir or --config",
+            folder.display()
+        )));
+    }
+
+    let _lock = match data_dir::open(folder) {
+        Err(data_dir::Error::Storage(storage::Error::InUse(_))) => {
+            return Err(Failure::usage(
+                "the console is running; remove the cluster on its page Clusters, or stop it first",
+            ));
+        }
+        opened => opened.map_err(zooscope::Error::from)?,
+    };
+
+    clusters::remove_saved(folder, name).await?;
+    print(format!("removed the cluster `{name}`\n")).map(drop)
 }
 
 fn print_settings(config: &Config) -> Result<(), Failure> {
@@ -443,6 +499,16 @@ async fn purge_free_memory() {
 fn announce(app: &App, address: SocketAddr) {
     let listen = &app.config.listen;
     println!("listening on {}", listen.url(address));
+    if !app.shows_files() {
+        let clusters = app.clusters();
+        print(
+            clusters
+                .iter()
+                .map(|cluster| describe_cluster(&cluster.config))
+                .collect::<String>(),
+        )
+        .ok();
+    }
     println!("{}", describe_auth_mode(&app.config));
 
     if let Some(key) = &app.authenticator.access_key {

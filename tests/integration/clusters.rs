@@ -4,12 +4,13 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use harness::api::{Reply, confirmation};
-use harness::console::NO_ZOOKEEPER;
+use harness::console::{NO_ZOOKEEPER, run_command};
 use harness::private::contend;
 use harness::proxy::Proxy;
 use harness::queue_fixture::{create_items, requeue_action};
 use harness::stream::StreamClient;
 use harness::tls_server::CertificateAuthority;
+use harness::two_clusters::wait_until_all_live;
 use harness::zookeeper::{self, ProtectedZooKeeper, options};
 use harness::{Console, TIMEOUT};
 use serde_json::{Value, json};
@@ -24,6 +25,8 @@ use crate::zookeeper_errors::start_other_server;
 
 const ALL: &str = "/cluster-settings";
 const SAVED: &str = "/cluster-settings/test";
+/// Like [`NO_ZOOKEEPER`], which a second cluster may not share.
+const OTHER_ADDRESS: &str = "127.0.0.1:2";
 const TESTS: &str = "/connection-tests";
 
 fn table(name: &str, address: &str) -> String {
@@ -31,7 +34,7 @@ fn table(name: &str, address: &str) -> String {
 }
 
 async fn start_console() -> Console {
-    Console::start_configured(&table("file", NO_ZOOKEEPER)).await
+    Console::start_configured(&table("file", OTHER_ADDRESS)).await
 }
 
 fn form(address: &str) -> Value {
@@ -399,23 +402,55 @@ async fn invalid_or_configured_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn rules_or_a_setting_switch_saved_clusters_off() {
+async fn configuration_must_say_that_it_drops_saved_clusters() {
     let console = start_console().await;
     assert_done(&console.post(ALL, &form(NO_ZOOKEEPER)).await);
+    let check = async || {
+        let folder = console.data_dir();
+        let file = folder.with_file_name("zooscope.toml");
+        run_command(&[
+            "check-config",
+            "--config",
+            file.to_str().unwrap(),
+            "--data-dir",
+            folder.to_str().unwrap(),
+        ])
+        .await
+    };
+
+    for (config, advice) in [
+        ("mask = [{ path = '/a' }]\n".to_owned(), "edit_clusters"),
+        (
+            "policy = [{ path = '/a', deny = { viewer = ['view'] } }]\n".to_owned(),
+            "edit_clusters",
+        ),
+        (table("test", "127.0.0.1:3"), "remove-cluster test"),
+        (
+            table("second", &format!("{NO_ZOOKEEPER}/app")),
+            "remove-cluster test",
+        ),
+    ] {
+        console.write_config(&config);
+        console.add_rules(&table("file", OTHER_ADDRESS)).await;
+        assert_eq!(names(&console).await, ["file", "test"], "{config}");
+
+        let (code, output) = check().await;
+        assert!(code == Some(2) && output.contains(advice), "{output}");
+        assert!(console.log().contains(advice));
+    }
 
     for (config, is_on) in [
-        ("mask = [{ path = '/a' }]", false),
         ("mask = [{ path = '/a' }]\nedit_clusters = true", true),
-        (
-            "policy = [{ path = '/a', deny = { viewer = ['view'] } }]",
-            false,
-        ),
         ("", true),
-        ("edit_clusters = false", false),
+        ("mask = [{ path = '/a' }]\nedit_clusters = false", false),
     ] {
         console.write_config(&format!("{config}\n"));
-        console.add_rules(&table("file", NO_ZOOKEEPER)).await;
+        console.add_rules(&table("file", OTHER_ADDRESS)).await;
         assert_eq!(names(&console).await == ["file", "test"], is_on, "{config}");
+
+        let (code, output) = check().await;
+        assert_eq!(code, Some(0), "{output}");
+        assert_eq!(output.contains("cluster `test` at"), is_on, "{output}");
 
         let form = form(NO_ZOOKEEPER);
         for reply in [
@@ -425,6 +460,135 @@ async fn rules_or_a_setting_switch_saved_clusters_off() {
             assert_eq!(reply.status < 300, is_on, "{config}: {}", reply.text);
         }
     }
+
+    let freeze = json!({"on": true, "reason": "an incident"});
+    assert_eq!(console.post("/freeze", &freeze).await.status, 200);
+    assert_done(&console.delete(SAVED).await);
+}
+
+#[tokio::test]
+async fn flag_hides_saved_clusters_for_one_run() {
+    let mut console = start_console().await;
+    let saved = password_form(NO_ZOOKEEPER, "digest", "ann", "canary");
+    assert_done(&console.post(ALL, &saved).await);
+
+    console.restart_with(&["flag=127.0.0.1:3"], &[]).await;
+    assert_eq!(names(&console).await, ["flag"]);
+    assert!(console.log().contains("hides the saved clusters"));
+    let without_password = password_form(NO_ZOOKEEPER, "digest", "ann", "");
+    assert_refused(
+        &console.put(SAVED, &without_password).await,
+        RefusalCode::NotAllowed,
+        "hides",
+    );
+    assert_refused(
+        &console.post(TESTS, &without_password).await,
+        RefusalCode::BadCluster,
+        "enter the password",
+    );
+
+    assert_done(
+        &console
+            .post(ALL, &with(form("127.0.0.1:4"), "name", "new"))
+            .await,
+    );
+    assert_eq!(names(&console).await, ["flag", "new"]);
+    console.restart_with(&[], &[]).await;
+    assert_eq!(names(&console).await, ["file", "test", "new"]);
+
+    let folder = console.data_dir();
+    let remove = [
+        "remove-cluster",
+        "test",
+        "--data-dir",
+        folder.to_str().unwrap(),
+    ];
+    assert_eq!(run_command(&remove).await.0, Some(2));
+    console.kill();
+    assert_eq!(run_command(&remove).await.0, Some(0));
+    assert!(
+        !fs::read_to_string(folder.join("clusters.json"))
+            .unwrap()
+            .contains("canary")
+    );
+
+    console.restart().await;
+    assert_eq!(names(&console).await, ["file", "new"]);
+    assert!(
+        console
+            .get("/audit")
+            .await
+            .text
+            .contains("remove the cluster `test`")
+    );
+}
+
+#[tokio::test]
+async fn second_name_or_chroot_of_a_known_cluster_is_refused() {
+    let server = zookeeper::start(options()).await;
+    let client = zookeeper::client(&server.connect()).await;
+    for path in ["/kafka/config/users/ann", "/shop"] {
+        zookeeper::put(&client, path, b"").await;
+    }
+
+    // A copy of the files is another ensemble, although it has the same znodes.
+    let mut copy = zookeeper::start(options()).await;
+    copy.kill9();
+    fs::remove_dir_all(copy.directory().join("data")).unwrap();
+    harness::run(
+        harness::command("cp")
+            .arg("-a")
+            .arg(server.directory().join("data"))
+            .arg(copy.directory()),
+    );
+    copy.restart().await.unwrap();
+
+    let config = table("file", &format!("{}/kafka", server.connect()));
+    let console = Console::start_configured(&config).await;
+    wait_until_all_live(&console, TIMEOUT).await;
+    let alias = Proxy::start(&server.connect()).await;
+
+    for address in [server.connect(), alias.connect()] {
+        for chroot in ["", "/kafka", "/kafka/config"] {
+            let reply = console
+                .post(ALL, &with(form(&address), "chroot", chroot))
+                .await;
+            assert_refused(&reply, RefusalCode::ClusterExists, "the cluster `file`");
+        }
+    }
+    assert!(
+        checks(&console, &form(&alias.connect()))
+            .await
+            .starts_with("known_cluster")
+    );
+
+    assert_done(
+        &console
+            .post(ALL, &with(form(&copy.connect()), "name", "copy"))
+            .await,
+    );
+    let beside = with(form(&alias.connect()), "chroot", "/shop");
+    assert_done(&console.post(ALL, &beside).await);
+    let moved = with(beside, "chroot", "/kafka/config");
+    assert_refused(
+        &console.put(SAVED, &moved).await,
+        RefusalCode::ClusterExists,
+        "`file`",
+    );
+
+    // Without an answer there is no evidence, until the address works.
+    alias.cut();
+    assert_done(&console.put(SAVED, &moved).await);
+    alias.heal();
+    console.wait_for_log("a saved cluster is not used", 1).await;
+    console
+        .wait_for_json("/clusters", |all: &Vec<ClusterBody>| all.len() == 2)
+        .await;
+
+    let mut console = console;
+    alias.cut();
+    console.restart().await;
+    assert_eq!(names(&console).await, ["file", "copy"]);
 }
 
 #[tokio::test]

@@ -25,6 +25,7 @@ use crate::state::{CurrentUser, Fetch, Toasts, use_fetch};
 use crate::text;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+const HIDES_SAVED: &str = "This console was started with `--zookeeper`. A cluster that you add stays saved, but the next such start hides it.";
 
 #[derive(Clone, Copy)]
 struct Clusters {
@@ -136,9 +137,12 @@ fn cluster_list(list: &ClusterList, clusters: Clusters) -> AnyView {
         .items
         .iter()
         .map(|cluster| row(cluster, list.refusal.is_none(), clusters));
-    let refusal = list.refusal.as_ref().map(|refusal| {
-        let sentence = prose(&text::as_sentence(&refusal.to_string()));
-        view! { <p class="cluster-note" data-testid="editing-off">{level_mark(Level::Info)} <span>{sentence}</span></p> }
+    let note = match &list.refusal {
+        Some(refusal) => Some(text::as_sentence(&refusal.to_string())),
+        None => list.hides_saved.then(|| HIDES_SAVED.to_owned()),
+    };
+    let refusal = note.map(|note| {
+        view! { <p class="cluster-note" data-testid="editing-off">{level_mark(Level::Info)} <span>{prose(&note)}</span></p> }
     });
 
     view! { <h1>"Clusters"</h1> <ul class="panel">{rows.collect_view()}</ul> {refusal} }.into_any()
@@ -153,7 +157,11 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
         ..
     } = &cluster.settings;
     let settings = StoredValue::new(cluster.settings.clone());
-    let is_used = cluster.is_used;
+    let unused = cluster
+        .unused
+        .as_ref()
+        .map(|reason| text::as_sentence(&reason.to_string()));
+    let is_used = unused.is_none();
     let href = is_used.then(|| Route::new(name, Page::Overview).href());
 
     let summary = Memo::new(move |_| {
@@ -179,20 +187,22 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
         view! { <span class=class>{label}</span> }
     };
     let error = move || {
-        let error = prose(&summary.get()?.error?.to_string());
+        let error = unused
+            .clone()
+            .or_else(|| Some(summary.get()?.error?.to_string()));
+        let error = prose(&error?);
         Some(view! { <p class="cluster-error soft">{error}</p> })
     };
 
     let note = |text: &'static str| view! { <span class="quiet">{text}</span> }.into_any();
     let tools = match cluster.origin {
-        ClusterOrigin::Saved if can_edit => view! {
+        ClusterOrigin::Saved => view! {
             <span class="row-buttons">
-                {button("cluster-edit", "Edit", move || clusters.edited.set(Some(settings.get_value())))}
+                {can_edit.then(|| button("cluster-edit", "Edit", move || clusters.edited.set(Some(settings.get_value()))))}
                 {button("cluster-remove", "Remove…", move || clusters.removal.set(Some(settings.get_value().name)))}
             </span>
         }
         .into_any(),
-        ClusterOrigin::Saved => note("added in the browser"),
         ClusterOrigin::Configuration => note("from the configuration"),
         ClusterOrigin::Default => note("the default address"),
     };
@@ -234,7 +244,7 @@ fn removal_dialog(name: String, clusters: Clusters) -> AnyView {
 
     let content = view! {
         <p>{prose(&effect)}</p>
-        <p class="soft">"Nothing changes in ZooKeeper. The audit log stays, and the recording is set aside."</p>
+        <p class="soft">"Nothing changes in ZooKeeper. The audit log stays, and the recording expires as usual."</p>
         <div role="alert">{submission.error_view()}</div>
         <div class="sheet-actions">
             <button type="button" class="button danger" data-testid="cluster-remove-confirm" on:click=remove>"Remove cluster"</button>

@@ -9,6 +9,7 @@ use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 
+use super::overlap::Candidate;
 use crate::access::authorizer::ClusterRules;
 use crate::access::policy::Policy;
 use crate::actions::Actions;
@@ -199,6 +200,14 @@ impl RunningClusters {
     /// Call it before [`Self::switch_to`], with the names of all known clusters.
     pub(super) fn reserve_recordings(&self, names: BTreeSet<String>) {
         self.services.recordings.reserve(names);
+    }
+
+    pub(super) fn candidates(&self) -> Vec<Candidate> {
+        let candidate = |running: &RunningCluster| Candidate {
+            config: running.mirrored.config.clone(),
+            mirror: running.cluster.mirror().clone(),
+        };
+        self.all.iter().map(candidate).collect()
     }
 
     /// The cluster at the default address, if a server has ever answered there.

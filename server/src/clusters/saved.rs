@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 use zooscope_host::schema::{DocumentError, DocumentSchema};
 use zooscope_host::secret::Secret;
@@ -21,22 +21,28 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
 pub(super) struct SavedCluster {
     pub(super) settings: ClusterSettings,
     pub(super) config: config::Cluster,
+    /// The cluster whose znodes this one has turned out to show, after it was saved.
+    pub(super) overlaps: Option<String>,
+    /// It was saved before a start with `--zookeeper`.
+    pub(super) is_hidden: bool,
     password: Option<Secret>,
     key: Option<Secret>,
 }
 
-/// A [`ClusterForm`] that makes no copies of its secrets.
-#[derive(Serialize)]
-struct BorrowedForm<'a> {
-    settings: &'a ClusterSettings,
-    password: Option<&'a str>,
-    key: Option<&'a str>,
+/// A cluster in the file. `T` is borrowed for writing, so that no copies of the secrets remain.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry<T> {
+    settings: ClusterSettings,
+    password: Option<T>,
+    key: Option<T>,
+    overlaps: Option<T>,
 }
 
-/// Why `clusters.json` cannot be used.
+/// Why the saved clusters cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    #[error(transparent)]
+    #[error("data_dir: cannot load the saved clusters")]
     File(#[from] DocumentError),
     #[error("`{path}`: the cluster `{name}` is invalid; correct or delete it")]
     Cluster {
@@ -44,6 +50,14 @@ pub enum LoadError {
         name: String,
         source: Refusal,
     },
+    #[error(
+        "edit_clusters: a policy, a mask or a read-only cluster would end the watch of the saved cluster `{0}`; write `edit_clusters = true` to keep the saved clusters, or `false` to disconnect them"
+    )]
+    DroppedByRules(String),
+    #[error(
+        "cluster: `{configured}` would end the watch of the saved cluster `{saved}`; remove that one first, in the browser or with `zooscope remove-cluster {saved}`"
+    )]
+    DroppedByCluster { saved: String, configured: String },
 }
 
 impl SavedCluster {
@@ -67,6 +81,8 @@ impl SavedCluster {
         Ok(Self {
             settings,
             config,
+            overlaps: None,
+            is_hidden: false,
             password,
             key,
         })
@@ -94,9 +110,10 @@ impl SavedCluster {
         }
     }
 
-    fn as_form(&self) -> BorrowedForm<'_> {
-        BorrowedForm {
-            settings: &self.settings,
+    fn as_entry(&self) -> Entry<&str> {
+        Entry {
+            settings: self.settings.clone(),
+            overlaps: self.overlaps.as_deref(),
             password: self.password.as_ref().map(Secret::expose),
             key: self.key.as_ref().map(Secret::expose),
         }
@@ -105,21 +122,39 @@ impl SavedCluster {
 
 pub(super) fn load(data_dir: &Path) -> Result<Vec<SavedCluster>, LoadError> {
     let path = data_dir.join(FILE);
-    let forms: Vec<ClusterForm> = SCHEMA.read(&path)?.unwrap_or_default();
+    let entries: Vec<Entry<String>> = SCHEMA.read(&path)?.unwrap_or_default();
 
-    let parse = |form: ClusterForm| {
-        let name = form.settings.name.clone();
-        SavedCluster::new(form, None).map_err(|source| LoadError::Cluster {
-            path: path.clone(),
-            name,
-            source,
-        })
+    let parse = |Entry {
+                     settings,
+                     password,
+                     key,
+                     overlaps,
+                 }: Entry<String>| {
+        let name = settings.name.clone();
+        match SavedCluster::new(
+            ClusterForm {
+                settings,
+                password,
+                key,
+            },
+            None,
+        ) {
+            Ok(cluster) => Ok(SavedCluster {
+                overlaps,
+                ..cluster
+            }),
+            Err(source) => Err(LoadError::Cluster {
+                path: path.clone(),
+                name,
+                source,
+            }),
+        }
     };
-    forms.into_iter().map(parse).collect()
+    entries.into_iter().map(parse).collect()
 }
 
 pub(super) fn store(data_dir: &Path, clusters: &[SavedCluster]) -> Result<(), FileError> {
     let path = data_dir.join(FILE);
-    let forms: Vec<_> = clusters.iter().map(SavedCluster::as_form).collect();
-    write_atomic(&path, &Zeroizing::new(SCHEMA.encode(&forms)))
+    let entries: Vec<_> = clusters.iter().map(SavedCluster::as_entry).collect();
+    write_atomic(&path, &Zeroizing::new(SCHEMA.encode(&entries)))
 }

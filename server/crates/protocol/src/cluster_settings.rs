@@ -71,8 +71,10 @@ pub struct ClusterForm {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterList {
-    /// Why clusters cannot be added, changed or removed.
+    /// Why clusters cannot be added or changed. A saved one can always be removed.
     pub refusal: Option<Refusal>,
+    /// The console was started with `--zookeeper`, so the next such start hides a cluster that is added now.
+    pub hides_saved: bool,
     pub items: Vec<ListedCluster>,
 }
 
@@ -82,8 +84,8 @@ pub struct ListedCluster {
     pub origin: ClusterOrigin,
     /// Sign-in and TLS are set only for a saved cluster.
     pub settings: ClusterSettings,
-    /// A saved cluster is not used while `edit_clusters` is off, or while the configuration has one with its name.
-    pub is_used: bool,
+    /// Why a saved cluster is not used. `None` for a cluster that runs.
+    pub unused: Option<Refusal>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

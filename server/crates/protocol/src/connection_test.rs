@@ -69,6 +69,10 @@ fact!(
         PrivateZnodes,
         /// The four-letter word `cons` is not in the whitelist.
         ClientsUnknown,
+        /// The same ensemble as that of `cluster`, and one chroot contains the other.
+        KnownCluster {
+            cluster: Verbatim,
+        },
     }
 );
 
@@ -119,6 +123,7 @@ impl ConnectionCheck {
             | Self::DigestUnconfirmed
             | Self::PrivateZnodes => Some(Severity::Warn),
             Self::ServersFail { is_fatal: true, .. }
+            | Self::KnownCluster { .. }
             | Self::ChrootMissing { .. }
             | Self::ChrootUnreadable { .. } => Some(Severity::Critical),
         }

@@ -1,18 +1,26 @@
 //! Tells ensembles apart without writing to them. ZooKeeper has no identifier for an ensemble, and a cluster's name proves nothing.
 
+use std::time::Duration;
+
+use futures::future::join_all;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 use zooscope_model::Tree;
 use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
 use super::Mirror;
 use super::health::sync_server;
-use crate::zookeeper::{Error, SessionHandle};
+use crate::zookeeper::{ConnectOptions, Error, SessionHandle};
 
 const MAX_OLD_LANDMARKS: usize = 4;
 const MAX_EARLIER_LANDMARKS: usize = 64;
 const MAX_CANDIDATES: usize = 1_000;
 /// A leader can apply a transaction a moment later than its followers.
 const ZXID_ATTEMPTS: usize = 3;
+/// An idle copy of an ensemble can have the right zxid once, but each new session moves it on.
+const PROBE_ROUNDS: usize = 2;
+/// For each step of a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A znode that is unlikely to be deleted. Only its own ensemble has a znode with the same path, czxid and ctime, and so does one
 /// that was started from a copy of its files.
@@ -165,6 +173,28 @@ impl Mirror {
         is_different.await != Ok(true)
     }
 
+    /// Whether a session that was opened after this ensemble had reached `before` belongs to it.
+    async fn has_new_session(&self, before: Zxid, probe: &SessionHandle) -> Result<bool, Error> {
+        let own = self.session().ok_or(Error::NotConnected)?;
+        if has_other_transactions(&own, probe).await? || self.has_own_landmark(&own, probe).await? {
+            return Ok(false);
+        }
+
+        // Opening a session is a transaction, unless the servers have `localSessionsEnabled`.
+        let mut has_evidence = own.last_zxid() > before;
+        for landmark in self.landmarks() {
+            has_evidence =
+                has_evidence || landmark.is_seen_by(probe, own.chroot()).await? == Some(true);
+        }
+        Ok(has_evidence)
+    }
+
+    async fn synced_zxid(&self) -> Option<Zxid> {
+        let session = self.session()?;
+        timeout(PROBE_TIMEOUT, session.sync()).await.ok()?.ok()?;
+        Some(session.last_zxid())
+    }
+
     /// Whether a landmark still exists that the other session does not find.
     async fn has_own_landmark(
         &self,
@@ -185,6 +215,33 @@ impl Mirror {
 
         Ok(false)
     }
+}
+
+/// The index of the first mirror whose ensemble `access` is shown to reach. A copy of an ensemble is another one. Opens up to two
+/// sessions, and takes seconds if a side does not answer.
+pub async fn find_ensemble(access: &ConnectOptions, mirrors: &[Mirror]) -> Option<usize> {
+    let mut candidates: Vec<usize> = (0..mirrors.len()).collect();
+
+    for _ in 0..PROBE_ROUNDS {
+        let zxids = join_all(candidates.iter().map(|index| mirrors[*index].synced_zxid())).await;
+        if zxids.iter().all(Option::is_none) {
+            return None;
+        }
+        let probe = SessionHandle::probe(access, PROBE_TIMEOUT).await.ok()?;
+
+        let confirm = async |(index, before): (usize, Option<Zxid>)| {
+            let is_same = timeout(
+                PROBE_TIMEOUT,
+                mirrors[index].has_new_session(before?, &probe),
+            )
+            .await;
+            (is_same == Ok(Ok(true))).then_some(index)
+        };
+        let confirmed = join_all(candidates.into_iter().zip(zxids).map(confirm)).await;
+        candidates = confirmed.into_iter().flatten().collect();
+    }
+
+    candidates.first().copied()
 }
 
 fn landmarks(tree: &Tree) -> Vec<Landmark> {

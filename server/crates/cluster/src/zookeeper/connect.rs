@@ -186,12 +186,22 @@ impl ConnectString {
 
     /// Whether both have the same chroot and a server in common.
     pub fn names_same_tree(&self, other: &Self) -> bool {
-        let is_shared = |own: &Server| {
-            other.servers().any(|server| {
+        self.chroot == other.chroot && self.shares_server(other)
+    }
+
+    /// Whether both name the same host and port, whatever their chroots are.
+    pub fn shares_server(&self, other: &Self) -> bool {
+        self.servers().any(|own| {
+            let mut others = other.servers();
+            others.any(|server| {
                 server.host.eq_ignore_ascii_case(&own.host) && server.port == own.port
             })
-        };
-        self.chroot == other.chroot && self.servers().any(is_shared)
+        })
+    }
+
+    /// Whether one chroot is the other, or below it.
+    pub fn has_overlapping_chroot(&self, other: &Self) -> bool {
+        self.chroot.is_within(&other.chroot) || other.chroot.is_within(&self.chroot)
     }
 
     /// The path that the console uses as `/`.

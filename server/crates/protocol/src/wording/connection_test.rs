@@ -23,6 +23,7 @@ impl ConnectionCheck {
             Self::TreePartlyRead { .. } => "The root is readable".into(),
             Self::PrivateZnodes => "Some znodes are not readable".into(),
             Self::ClientsUnknown => "Hosts of clients may stay unknown".into(),
+            Self::KnownCluster { cluster } => format!("This is the cluster {} again", cluster.text()),
         }
     }
 }
@@ -45,6 +46,7 @@ impl Wording for ConnectionCheck {
             Self::TreePartlyRead { znodes } => format!("The test stopped after {}. The console reads the rest later.", counted(*znodes, "znode")),
             Self::PrivateZnodes => "Their ACLs refuse the console, so it misses what is below them. Check the sign-in.".into(),
             Self::ClientsUnknown => "They need an AdminServer, or `cons` in `zoo.cfg`.".into(),
+            Self::KnownCluster { .. } => "A second name or a chroot would escape its protection and its masks, so it cannot be saved.".into(),
         }
     }
 }

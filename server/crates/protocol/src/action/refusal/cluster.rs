@@ -11,6 +11,9 @@ reasons!(
         DemoSavesNothing => NotAllowed,
         ClusterInConfiguration => NotAllowed,
         ClusterNameTaken => ClusterExists,
+        /// The same ensemble, and one chroot contains the other.
+        OverlapsCluster { cluster: Verbatim } => ClusterExists,
+        HiddenByFlag => NotAllowed,
         ClusterRenamed => BadCluster,
         InvalidCluster { field: Verbatim, error: Verbatim } => BadCluster,
         LinkLocalServer { server: Verbatim } => BadCluster,

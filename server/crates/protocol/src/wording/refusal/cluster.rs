@@ -13,6 +13,8 @@ impl Wording for ClusterRefusal {
             Self::DemoSavesNothing => "the demo is open to every user of this machine, so it saves no clusters; run `zooscope` to add your own".into(),
             Self::ClusterInConfiguration => "this cluster comes from the configuration; change it there, and reload the console".into(),
             Self::ClusterNameTaken => "a cluster has this name already; choose another".into(),
+            Self::OverlapsCluster { cluster } => format!("this leads to znodes of the cluster `{}`, and would escape its protection; use that cluster instead", cluster.text()),
+            Self::HiddenByFlag => "`--zookeeper` hides the saved clusters; start the console without it to use this one".into(),
             Self::ClusterRenamed => "the name of a cluster cannot be changed; add a new cluster instead".into(),
             Self::InvalidCluster { field, error } => format!("{}: {}", field.text(), error.text()),
             Self::LinkLocalServer { server } => format!("`{}` has a link-local address; only the configuration can name such a server", server.text()),

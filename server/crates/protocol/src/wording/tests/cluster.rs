@@ -19,6 +19,10 @@ fn cluster_refusals() {
         DemoSavesNothing,
         ClusterInConfiguration,
         ClusterNameTaken,
+        OverlapsCluster {
+            cluster: text("prod"),
+        },
+        HiddenByFlag,
         ClusterRenamed,
         InvalidCluster {
             field: text("address"),
@@ -82,6 +86,9 @@ fn connection_checks() {
         TreePartlyRead { znodes: 80_000 },
         PrivateZnodes,
         ClientsUnknown,
+        KnownCluster {
+            cluster: text("prod"),
+        },
     ];
     examples.extend(ConnectCause::iter().map(|cause| ServersFail {
         servers: vec![text("zk1:2181")],

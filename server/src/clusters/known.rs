@@ -1,0 +1,212 @@
+//! The configured and the saved clusters together, and which of them run. It needs no connection to ZooKeeper.
+
+use std::collections::BTreeSet;
+
+use zooscope_protocol::Refusal;
+use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
+use zooscope_protocol::cluster_settings::{ClusterForm, ClusterOrigin};
+use zooscope_protocol::fact::Verbatim;
+
+use super::saved::{self, LoadError, SavedCluster};
+use crate::config::{self, Config};
+
+const MAX_SAVED: u32 = 32;
+
+#[derive(Debug, Clone)]
+pub struct KnownClusters {
+    configured: Vec<config::Cluster>,
+    pub(super) saved: Vec<SavedCluster>,
+    pub(super) editing: Result<(), ClusterRefusal>,
+}
+
+impl KnownClusters {
+    /// Reads the saved clusters.
+    ///
+    /// # Errors
+    /// If their file is unreadable, or the configuration would drop one without saying so.
+    pub fn load(config: &Config) -> Result<Self, LoadError> {
+        let mut saved = match config.flags.demo {
+            true => Vec::new(),
+            false => saved::load(&config.data_dir)?,
+        };
+        for cluster in &mut saved {
+            cluster.is_hidden = config.hides_saved_clusters();
+        }
+
+        Self::new(config, saved)
+    }
+
+    pub(super) fn new(config: &Config, saved: Vec<SavedCluster>) -> Result<Self, LoadError> {
+        let known = Self {
+            configured: config.clusters.clone(),
+            saved,
+            editing: config.check_cluster_editing(),
+        };
+
+        if config.edit_clusters != Some(false) {
+            let mut watched = known
+                .saved
+                .iter()
+                .filter(|saved| !saved.is_hidden && saved.overlaps.is_none());
+            watched.try_for_each(|saved| known.check_kept(saved))?;
+        }
+        Ok(known)
+    }
+
+    /// A `[[cluster]]` with the name and the address of a saved one continues its watch.
+    fn check_kept(&self, saved: &SavedCluster) -> Result<(), LoadError> {
+        let own = &saved.config;
+        let configured = || {
+            self.configured
+                .iter()
+                .filter(|cluster| cluster.origin == ClusterOrigin::Configuration)
+        };
+
+        let is_successor = |cluster: &config::Cluster| {
+            cluster.name == own.name
+                && cluster
+                    .mirror_access
+                    .connect
+                    .names_same_tree(&own.mirror_access.connect)
+        };
+        if configured().any(is_successor) {
+            return Ok(());
+        }
+
+        if let Some(other) = configured()
+            .find(|cluster| cluster.name == own.name || overlaps_by_address(cluster, own))
+        {
+            return Err(LoadError::DroppedByCluster {
+                saved: own.name.clone(),
+                configured: other.name.clone(),
+            });
+        }
+        if self.editing.is_err() {
+            return Err(LoadError::DroppedByRules(own.name.clone()));
+        }
+        Ok(())
+    }
+
+    /// The clusters that run. Never empty, and with different names.
+    pub fn wanted(&self) -> Vec<config::Cluster> {
+        self.select().0
+    }
+
+    /// The names of the saved clusters that don't run, each with the reason.
+    pub fn unused(&self) -> Vec<(&str, Refusal)> {
+        self.select().1
+    }
+
+    fn select(&self) -> (Vec<config::Cluster>, Vec<(&str, Refusal)>) {
+        let mut wanted = self.configured.clone();
+        wanted.retain(|cluster| cluster.origin != ClusterOrigin::Default);
+
+        let mut unused = Vec::new();
+        for saved in &self.saved {
+            match self.check_usable(saved, &wanted) {
+                Ok(()) => wanted.push(saved.config.clone()),
+                Err(reason) => unused.push((saved.name(), reason.into())),
+            }
+        }
+
+        if wanted.is_empty() {
+            wanted.clone_from(&self.configured);
+        }
+        (wanted, unused)
+    }
+
+    fn check_usable(
+        &self,
+        saved: &SavedCluster,
+        earlier: &[config::Cluster],
+    ) -> Result<(), ClusterRefusal> {
+        if saved.is_hidden {
+            return Err(ClusterRefusal::HiddenByFlag);
+        }
+        if self.is_configured(saved.name()) {
+            return Err(ClusterRefusal::ClusterInConfiguration);
+        }
+        self.editing.clone()?;
+
+        let overlaps = |cluster: &&config::Cluster| {
+            saved.overlaps.as_ref() == Some(&cluster.name)
+                || overlaps_by_address(cluster, &saved.config)
+        };
+        match earlier.iter().find(overlaps) {
+            Some(cluster) => Err(overlap_refusal(cluster)),
+            None => Ok(()),
+        }
+    }
+
+    /// Of the running clusters, and of all saved ones.
+    pub(super) fn names(&self) -> BTreeSet<String> {
+        let wanted = self.wanted().into_iter().map(|cluster| cluster.name);
+        wanted
+            .chain(self.saved.iter().map(|saved| saved.name().to_owned()))
+            .collect()
+    }
+
+    pub(super) fn warn_of_unused(&self) {
+        for (cluster, reason) in self.unused() {
+            tracing::warn!(cluster, %reason, "a saved cluster is not used");
+        }
+    }
+
+    fn is_configured(&self, name: &str) -> bool {
+        self.configured
+            .iter()
+            .any(|cluster| cluster.name == name && cluster.origin == ClusterOrigin::Configuration)
+    }
+
+    pub(super) fn position_of_saved(&self, name: &str) -> Result<usize, Refusal> {
+        match self.saved.iter().position(|saved| saved.name() == name) {
+            Some(index) => Ok(index),
+            None if self.is_configured(name) => Err(ClusterRefusal::ClusterInConfiguration.into()),
+            None => Err(ReadRefusal::NoSuchCluster {
+                cluster: Verbatim::new(name),
+            }
+            .into()),
+        }
+    }
+
+    pub(super) fn add(&mut self, form: ClusterForm) -> Result<SavedCluster, Refusal> {
+        let cluster = SavedCluster::new(form, None)?;
+        if self.is_configured(cluster.name()) || self.position_of_saved(cluster.name()).is_ok() {
+            return Err(ClusterRefusal::ClusterNameTaken.into());
+        }
+        if self.saved.len() >= MAX_SAVED as usize {
+            return Err(ClusterRefusal::TooManyClusters { max: MAX_SAVED }.into());
+        }
+
+        self.saved.push(cluster.clone());
+        Ok(cluster)
+    }
+
+    pub(super) fn change(
+        &mut self,
+        name: &str,
+        form: ClusterForm,
+    ) -> Result<SavedCluster, Refusal> {
+        let index = self.position_of_saved(name)?;
+        if form.settings.name != name {
+            return Err(ClusterRefusal::ClusterRenamed.into());
+        }
+
+        let saved = &mut self.saved[index];
+        if saved.is_hidden {
+            return Err(ClusterRefusal::HiddenByFlag.into());
+        }
+        *saved = SavedCluster::new(form, Some(saved))?;
+        Ok(saved.clone())
+    }
+}
+
+pub(super) fn overlaps_by_address(one: &config::Cluster, other: &config::Cluster) -> bool {
+    let (one, other) = (&one.mirror_access.connect, &other.mirror_access.connect);
+    one.shares_server(other) && one.has_overlapping_chroot(other)
+}
+
+pub(super) fn overlap_refusal(known: &config::Cluster) -> ClusterRefusal {
+    let cluster = Verbatim::new(&known.name);
+    ClusterRefusal::OverlapsCluster { cluster }
+}

@@ -1,0 +1,112 @@
+//! Finds saved clusters that show znodes of another cluster. Rules, masks and `production` belong to a name, and a system is recognised
+//! by its root, so a second name or a chroot would escape them.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use zooscope_cluster::{Mirror, find_ensemble};
+use zooscope_model::system_warning;
+use zooscope_protocol::SessionId;
+use zooscope_protocol::cluster_settings::ClusterOrigin;
+
+use super::known::overlaps_by_address;
+use crate::config;
+
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A running cluster.
+#[derive(Debug, Clone)]
+pub(super) struct Candidate {
+    pub(super) config: Arc<config::Cluster>,
+    pub(super) mirror: Mirror,
+}
+
+/// Compares the running clusters, once for each pair of sessions. One of two may have been unreachable when the other was saved.
+#[derive(Debug, Default)]
+pub(super) struct OverlapWatch {
+    distinct: HashSet<[(String, SessionId); 2]>,
+}
+
+impl Candidate {
+    /// The console only tries the default address, so a saved cluster may take its place. A chroot inside a known system may not.
+    pub(super) fn gives_way_to(&self, saved: &config::Cluster) -> bool {
+        let chroot = saved.mirror_access.connect.chroot();
+        let is_inside_system =
+            !chroot.is_root() && system_warning(&self.mirror.current(), chroot).is_some();
+        self.config.origin == ClusterOrigin::Default && !is_inside_system
+    }
+
+    fn session(&self) -> Option<(String, SessionId)> {
+        Some((self.config.name.clone(), self.mirror.session()?.id()))
+    }
+
+    fn has_overlapping_chroot(&self, other: &config::Cluster) -> bool {
+        let own = &self.config.mirror_access.connect;
+        own.has_overlapping_chroot(&other.mirror_access.connect)
+    }
+}
+
+/// The running cluster whose znodes `cluster` would show, as far as there is evidence. It may take seconds.
+pub(super) async fn find_overlap(
+    cluster: &config::Cluster,
+    mut running: Vec<Candidate>,
+) -> Option<Candidate> {
+    running.retain(|other| other.has_overlapping_chroot(cluster));
+    if let Some(found) = running
+        .iter()
+        .find(|other| overlaps_by_address(&other.config, cluster))
+    {
+        return Some(found.clone());
+    }
+
+    let mirrors: Vec<_> = running.iter().map(|other| other.mirror.clone()).collect();
+    let index = find_ensemble(&cluster.mirror_access, &mirrors).await?;
+    Some(running.swap_remove(index))
+}
+
+impl OverlapWatch {
+    /// A saved cluster, and the earlier one that it overlaps.
+    pub(super) async fn find<'a>(
+        &mut self,
+        running: &'a [Candidate],
+    ) -> Option<(&'a Candidate, &'a Candidate)> {
+        let known = std::mem::take(&mut self.distinct);
+        let saved = running
+            .iter()
+            .enumerate()
+            .filter(|(_, cluster)| cluster.config.origin == ClusterOrigin::Saved);
+
+        for (index, saved) in saved {
+            for earlier in running[..index]
+                .iter()
+                .filter(|earlier| earlier.has_overlapping_chroot(&saved.config))
+            {
+                let Some(pair) = saved.session().zip(earlier.session()).map(Into::into) else {
+                    continue;
+                };
+                if !known.contains(&pair) && is_same_ensemble(saved, earlier).await {
+                    return Some((saved, earlier));
+                }
+                self.distinct.insert(pair);
+            }
+        }
+        None
+    }
+}
+
+async fn is_same_ensemble(saved: &Candidate, earlier: &Candidate) -> bool {
+    // This tells most ensembles apart without a new session.
+    let may_share = timeout(
+        COMPARISON_TIMEOUT,
+        saved.mirror.may_share_ensemble(&earlier.mirror),
+    )
+    .await;
+    let mirrors = std::slice::from_ref(&earlier.mirror);
+
+    may_share != Ok(false)
+        && find_ensemble(&saved.config.mirror_access, mirrors)
+            .await
+            .is_some()
+}
