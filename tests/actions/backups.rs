@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use harness::console::{FILES_CLUSTER, run_command, run_command_with_env};
+use harness::console::{FILES_CLUSTER, run_command_with_env};
 use harness::exact_tree::{ALL, ExactZnode, OWNER, TreeClient, digest_entry, exact_tree};
 use harness::operation::{import, transfer};
 use harness::zookeeper::{Options, options, put, walk};
@@ -397,26 +397,5 @@ async fn export_of_files_records_how_certain_its_moment_is() {
             .review(&import(&upload, "/restored", json!({})))
             .await;
         assert_eq!(review.has_warning(WarningCode::UncertainMoment), !is_exact);
-    }
-
-    // Commands that read files don't follow the rules of a configuration, and say so.
-    let folder = tempfile::tempdir().unwrap();
-    for (rules, has_note) in [
-        ("[[mask]]\npath = '/**'\nunless = 'admin'\n", true),
-        ("", false),
-    ] {
-        let users = harness::user::users_config(&harness::user::USERS);
-        let config = harness::write_private_file(
-            folder.path(),
-            &format!("{has_note}.toml"),
-            &format!("{users}{rules}"),
-        );
-        let (code, output) =
-            run_command(&["ls", "--from", text(&server), "--config", text(&config)]).await;
-        assert_eq!(
-            (code, output.contains("that the configuration hides")),
-            (Some(0), has_note),
-            "{output}"
-        );
     }
 }

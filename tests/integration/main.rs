@@ -17,6 +17,7 @@ mod demo;
 mod deployment;
 mod documents;
 mod files_commands;
+mod files_masks;
 mod flow_control;
 mod freshness;
 mod generated_pages;

@@ -32,15 +32,15 @@ impl SystemSecrets {
         if let Some(cluster) = self.0.lock().get_mut(cluster)
             && let Some(mirror) = cluster.mirror.take()
         {
-            cluster.remember(&mirror.current());
+            cluster.remember(&mirror);
         }
     }
 
     /// Notes the systems that exist now, in case they are deleted before the next request.
     pub(super) fn remember(&self) {
         for cluster in self.0.lock().values_mut() {
-            if let Some(revision) = cluster.mirror.as_ref().map(Mirror::current) {
-                cluster.remember(&revision);
+            if let Some(mirror) = cluster.mirror.clone() {
+                cluster.remember(&mirror);
             }
         }
     }
@@ -62,25 +62,27 @@ impl SystemSecrets {
 impl ClusterSecrets {
     /// The order is stable, because callers with equal masks share their revisions.
     fn paths(&mut self) -> Vec<PathPattern> {
-        let Some(revision) = self.mirror.as_ref().map(Mirror::current) else {
+        let Some(mirror) = self.mirror.clone() else {
             return self.remembered.clone();
         };
 
-        // A znode can be read from ZooKeeper before the scan has found its system.
-        if revision.info.status == ClusterStatus::Scanning {
+        // A znode can be read from ZooKeeper before the scan has found its system, and from files before they are all replayed.
+        let info = &mirror.current().info;
+        if info.status == ClusterStatus::Scanning || info.opening.is_some() {
             return ClusterState::possible_secrets().collect();
         }
 
-        self.remember(&revision);
+        self.remember(&mirror);
         self.remembered.clone()
     }
 
-    fn remember(&mut self, state: &ClusterState) {
-        let current: Vec<PathPattern> = state.system_secrets().collect();
-        let known: HashSet<&PathPattern> = self.remembered.iter().collect();
+    fn remember(&mut self, mirror: &Mirror) {
+        let mut current = mirror.past_secrets();
+        current.extend(mirror.current().system_secrets());
+        let mut known: HashSet<&PathPattern> = self.remembered.iter().collect();
         let new: Vec<PathPattern> = current
             .iter()
-            .filter(|path| !known.contains(path))
+            .filter(|path| known.insert(path))
             .cloned()
             .collect();
         self.remembered.extend(new);

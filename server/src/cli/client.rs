@@ -28,7 +28,7 @@ use zooscope_protocol::api::{
 };
 use zooscope_protocol::files::FilesInfo;
 use zooscope_protocol::request::{self, ClustersRequest, Download};
-use zooscope_protocol::{ClusterStatus, Timestamp};
+use zooscope_protocol::{ClusterStatus, Role, Timestamp};
 
 use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};
@@ -59,7 +59,7 @@ pub(super) struct ConnectionFlags {
     zookeeper: Option<String>,
     #[command(flatten)]
     login: config::LoginFlags,
-    /// Read ZooKeeper directly, with the address, credentials and recipes in this configuration.
+    /// Read ZooKeeper directly, with the address, credentials and recipes in this configuration. With --from, show only what it lets viewers see.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// The cluster, if there are several.
@@ -227,6 +227,14 @@ impl Client {
         source_cluster: Option<&str>,
     ) -> Result<Self, Failure> {
         let mut config = Config::load_for_reading(source)?;
+        if source.config.is_some()
+            && !Config::load_policy_for_files(source)?.is_unrestricted(Role::Viewer)
+        {
+            note!(
+                "This reads ZooKeeper directly, so it also shows the znodes and data that the configuration hides."
+            );
+        }
+
         let cluster = choose_cluster(
             flags.cluster.as_deref(),
             config.clusters.iter().map(|cluster| &*cluster.name),
@@ -244,16 +252,13 @@ impl Client {
             config: flags.config.clone(),
             ..config::Flags::default()
         };
-        let config = Config::load_for_reading(&source)?.into_files()?;
+        let mut config = Config::load_for_reading(&source)?.into_files()?;
 
-        let has_rules = |config: Config| {
-            !config
-                .policy
-                .is_unrestricted(zooscope_protocol::Role::Viewer)
-        };
-        if flags.config.is_some() && Config::load_for_files(&source).is_ok_and(has_rules) {
+        if flags.config.is_some() {
+            config.policy = Config::load_policy_for_files(&source)?;
+            config.auth.loopback_role = Role::Viewer;
             note!(
-                "The output includes the znodes and data that the configuration hides. Only `log` and `open` follow its rules."
+                "This is what the configuration lets a viewer see. Without --config, nothing is hidden or masked."
             );
         }
 

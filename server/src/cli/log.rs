@@ -10,8 +10,10 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use zooscope::access::Visibility;
+use zooscope::access::policy::Mask;
 use zooscope::config::{self, Config};
 use zooscope::open;
+use zooscope_model::ClusterState;
 use zooscope_protocol::{Role, SessionId, ZnodePath};
 
 use self::line::Kind;
@@ -93,12 +95,22 @@ impl Rules {
             return Ok(Self::default());
         }
 
-        let config = Config::load_for_files(&config::Flags {
+        let mut policy = Config::load_policy_for_files(&config::Flags {
             config: flags.config.clone(),
             ..config::Flags::default()
         })?;
 
-        Ok(Self(config.policy.visibility(Role::Viewer, open::CLUSTER)))
+        // This command builds no tree, so it cannot tell where the systems are.
+        if !policy.shows_system_secrets {
+            policy
+                .masks
+                .extend(ClusterState::possible_secrets().map(|path| Mask {
+                    cluster: open::CLUSTER.to_owned(),
+                    path,
+                    min_role: Role::Admin,
+                }));
+        }
+        Ok(Self(policy.visibility(Role::Viewer, open::CLUSTER)))
     }
 
     fn can_see(&self, path: &str) -> bool {

@@ -2,11 +2,12 @@
 
 use std::mem::take;
 
-use zooscope_protocol::PathPattern;
 use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::{AuthMode, PathPattern};
 
 use super::cluster::{ClusterTable, parse_clusters};
 use super::policy::parse_policy;
+use super::sources::Sources;
 use super::{Config, Error, File, Flags, parse_pattern};
 use crate::access::policy::{Mask, Policy, Rule};
 use crate::open::CLUSTER;
@@ -21,6 +22,14 @@ impl Config {
     /// If a setting is wrong. The credentials of the configured clusters are not read.
     pub fn load_for_files(flags: &Flags) -> Result<Self, Error> {
         Self::load_with(flags, Self::merge_for_files)
+    }
+
+    /// Only the rules and masks, for the cluster of files. It reads no other file, so it needs no access to certificates or passwords.
+    ///
+    /// # Errors
+    /// If the configuration is unreadable, or a rule is wrong.
+    pub fn load_policy_for_files(flags: &Flags) -> Result<Policy, Error> {
+        take_policy(flags, &mut Sources::read(flags)?.parse()?)
     }
 
     /// Replaces the clusters with the one for files, and turns off actions, alerts and the second listener.
@@ -40,26 +49,35 @@ impl Config {
     }
 
     fn merge_for_files(flags: &Flags, mut file: File) -> Result<Self, Error> {
-        let mut clusters = take(&mut file.cluster);
-        clusters.extend(
-            flags
-                .zookeeper
-                .iter()
-                .map(|text| ClusterTable::from_flag(text)),
-        );
-        let chroots: Vec<Chroot> = clusters.iter().filter_map(ClusterTable::chroot).collect();
-
-        let rules = take(&mut file.policy);
-        let masks = take(&mut file.mask);
+        let policy = take_policy(flags, &mut file)?;
         file.alert.clear();
-        let config = Self::merge(flags, file)?.into_files()?;
 
-        let policy = parse_policy(rules, masks, config.auth.mode)?;
-        Ok(Self {
-            policy: policy_for_files(policy, &chroots)?,
-            ..config
-        })
+        let config = Self::merge(flags, file)?.into_files()?;
+        Ok(Self { policy, ..config })
     }
+}
+
+/// Removes the clusters, the rules and the masks from a file.
+fn take_policy(flags: &Flags, file: &mut File) -> Result<Policy, Error> {
+    let mut clusters = take(&mut file.cluster);
+    clusters.extend(
+        flags
+            .zookeeper
+            .iter()
+            .map(|text| ClusterTable::from_flag(text)),
+    );
+    let chroots: Vec<Chroot> = clusters.iter().filter_map(ClusterTable::chroot).collect();
+
+    // Files allow no actions, so it does not matter whether the mode could meet the requirements of a rule.
+    let policy = Policy {
+        shows_system_secrets: file.show_system_secrets,
+        ..parse_policy(
+            take(&mut file.policy),
+            take(&mut file.mask),
+            AuthMode::Static,
+        )?
+    };
+    policy_for_files(policy, &chroots)
 }
 
 /// Files don't say which cluster wrote them, so the rules of all clusters apply.

@@ -20,7 +20,7 @@ use zooscope_protocol::files::{FilesActivity, OpeningStage};
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::startup::StartCheck;
-use zooscope_protocol::{Bytes, ClusterStatus, Node, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Bytes, ClusterStatus, Node, PathPattern, Refusal, Timestamp, ZnodePath};
 use zooscope_replay::{DataDirectory, IndexError, Position};
 
 use self::checkpoints::Checkpoints;
@@ -105,6 +105,10 @@ impl FilesReader {
     /// The present of the cluster.
     pub fn until(&self) -> Position {
         self.timeline.until
+    }
+
+    pub(crate) fn past_secrets(&self) -> Vec<PathPattern> {
+        self.timeline.past_secrets()
     }
 
     pub fn start_checks(&self) -> &[StartCheck] {

@@ -36,7 +36,9 @@ pub use plan::{
     unchecked_locks,
 };
 pub use private_znodes::has_unique_name;
-pub use recipes::{RecipeAction, Software, built_in_recipes, known_software};
+pub use recipes::{
+    RecipeAction, Software, built_in_recipes, known_software, may_mark_secrets, secrets_marked_by,
+};
 pub use released_holders::ReleasedHolder;
 pub use revision::{
     LockRecipe, MissedContenders, MissedCount, RecordedChanges, RecordedMoment, RecordedZnode,

@@ -41,6 +41,7 @@ pub use software::{RecipeAction, Software, known_software};
 pub(crate) use systems::{
     Extent, Symptom, SymptomKind, System, SystemRoots, mapping_of, symptoms, within,
 };
+pub use systems::{may_mark_secrets, secrets_marked_by};
 
 /// The recipes that may be anywhere, in the order in which they are tried.
 /// Recipes that check subdirectories or siblings come before those that only check the

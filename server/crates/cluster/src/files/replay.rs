@@ -6,7 +6,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
-use zooscope_model::{PutResult, Revision, SessionReport, Tree, views};
+use zooscope_model::{
+    PutResult, Revision, SessionReport, Tree, may_mark_secrets, secrets_marked_by, views,
+};
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::files::Certainty;
@@ -165,6 +167,8 @@ impl<'a> Replay<'a> {
         }
 
         if is_replaced {
+            self.timeline
+                .remember_secrets(self.state.revision.system_secrets());
             self.deferred.clear();
             self.tree = self.timeline.whole_tree(self.state.position, &self.tree);
             self.work += self.tree.len();
@@ -277,6 +281,7 @@ impl<'a> Replay<'a> {
             }
 
             if let Effect::Deleted(cause) = change.kind {
+                self.remember_secrets(&change.path);
                 ends.extend(
                     contender_end(cause, change.session).map(|end| (change.path.clone(), end)),
                 );
@@ -286,6 +291,15 @@ impl<'a> Replay<'a> {
             }
         }
         (urgency, ends)
+    }
+
+    /// A system can come and go between two revisions, so this looks at the tree before each deletion that may end one.
+    fn remember_secrets(&mut self, deleted: &ZnodePath) {
+        if may_mark_secrets(deleted) {
+            self.apply_deferred();
+            self.timeline
+                .remember_secrets(secrets_marked_by(&self.tree, deleted));
+        }
     }
 
     /// Returns the urgency, which it may raise.

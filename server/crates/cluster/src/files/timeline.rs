@@ -3,16 +3,19 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use zooscope_model::{Record, Tree};
-use zooscope_protocol::Timestamp;
+use parking_lot::Mutex;
+use zooscope_model::{ClusterState, Record, Tree};
 use zooscope_protocol::files::{Certainty, FilesInfo, OpeningStage};
 use zooscope_protocol::startup::StartCheck;
+use zooscope_protocol::{PathPattern, Timestamp};
 use zooscope_replay::{DataDirectory, DataReader, Position, Step, Version, pipe};
 
 /// Ticks are a second apart, unless the files would have more than this.
 const MAX_TICKS: u64 = 50_000;
 /// The journal would drop the events of earlier transactions.
 const JOURNAL_TRANSACTIONS: usize = 50_000;
+/// More masks would slow down each request.
+const MAX_PAST_SECRETS: usize = 200;
 
 /// The part of a data directory that a cluster shows.
 #[derive(Debug, Clone)]
@@ -42,6 +45,8 @@ pub(super) struct Timeline {
     pub(super) end: Timestamp,
     /// The shortest time between two ticks.
     pub(super) tick_ms: u64,
+    /// Those of the systems that were deleted during the replay.
+    past_secrets: Mutex<Vec<PathPattern>>,
 }
 
 impl Files {
@@ -71,6 +76,23 @@ impl Deref for Timeline {
 }
 
 impl Timeline {
+    pub(super) fn remember_secrets(&self, secrets: impl IntoIterator<Item = PathPattern>) {
+        let mut known = self.past_secrets.lock();
+        for secret in secrets {
+            if known.len() <= MAX_PAST_SECRETS && !known.contains(&secret) {
+                known.push(secret);
+            }
+        }
+    }
+
+    pub(super) fn past_secrets(&self) -> Vec<PathPattern> {
+        let known = self.past_secrets.lock();
+        if known.len() > MAX_PAST_SECRETS {
+            return ClusterState::possible_secrets().collect();
+        }
+        known.clone()
+    }
+
     pub(super) fn new(files: Files) -> Self {
         /// A longer pause needs about as many ticks as this one has seconds.
         const MAX_PAUSE_MS: u64 = 60_000;
@@ -97,6 +119,7 @@ impl Timeline {
                 .unwrap_or(last)
                 .min(time(Position(until.0 + 1)))
                 .max(last),
+            past_secrets: Mutex::default(),
             tick_ms: (busy_ms / MAX_TICKS).max(1_000),
             files: Files {
                 from,

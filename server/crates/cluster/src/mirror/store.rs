@@ -15,8 +15,8 @@ use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::{
-    Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, RevisionId, Stat, Timestamp, ZnodePath,
-    Zxid,
+    Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, PathPattern, RevisionId, Stat,
+    Timestamp, ZnodePath, Zxid,
 };
 
 use super::{EarlierValues, Journal, Reader};
@@ -166,6 +166,13 @@ impl Mirror {
 
     pub(crate) fn files(&self) -> Option<&Arc<FilesReader>> {
         self.state.files.get()
+    }
+
+    /// Where the systems kept keys or passwords that a data directory has lost before its present. Empty for a live cluster.
+    pub fn past_secrets(&self) -> Vec<PathPattern> {
+        self.files()
+            .map(|files| files.past_secrets())
+            .unwrap_or_default()
     }
 
     /// Changes of znodes and of the status, since the start.

@@ -41,6 +41,7 @@ mod zuul;
 
 pub(crate) use dubbo::mapping_of;
 pub(crate) use roots::{SystemRoots, within};
+pub use roots::{may_mark_secrets, secrets_marked_by};
 pub(crate) use symptoms::{Symptom, SymptomKind, symptoms};
 
 use symptoms::SystemRoot;
@@ -88,8 +89,10 @@ pub(crate) struct System {
     shares_root: bool,
     /// The siblings of the root that it owns, too.
     beside: &'static [&'static str],
-    /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree.
+    /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree, and begin with `../`.
     secrets: &'static [&'static str],
+    /// The signatures of the znode that has `secrets`, if that is not a root of the system.
+    secret_signatures: &'static [&'static [Mark]],
     /// Which of its roots are one program.
     pub(crate) extent: Extent,
     /// The other systems that it uses in its own znodes.
@@ -172,6 +175,7 @@ impl System {
         shares_root: false,
         beside: &[],
         secrets: &[],
+        secret_signatures: &[],
         extent: Extent::Root,
         embedded: &[],
         cure: "",
@@ -188,12 +192,24 @@ impl System {
             .any(|marks| Mark::are_all_in(marks, znode))
     }
 
-    /// False for a directory that is a root only because of its contenders, such as the lock of each server of Accumulo.
     fn keeps_secrets_in(&self, znode: &Znode) -> bool {
+        self.signatures_of_secrets()
+            .any(|marks| Mark::are_all_in(marks, znode))
+    }
+
+    /// Without those of a directory that is a root only because of its contenders, such as the lock of each server of Accumulo.
+    fn signatures_of_secrets(&self) -> impl Iterator<Item = &'static [Mark]> {
         let is_lock = |marks: &[Mark]| matches!(marks, [only] if only.pattern.ends_with('*') && !only.pattern.contains('/'));
 
-        let mut signatures = self.signatures.iter().filter(|marks| !is_lock(marks));
-        !self.secrets.is_empty() && signatures.any(|marks| Mark::are_all_in(marks, znode))
+        let signatures = match self.secret_signatures {
+            _ if self.secrets.is_empty() => &[],
+            [] => self.signatures,
+            own => own,
+        };
+        signatures
+            .iter()
+            .copied()
+            .filter(move |marks| !is_lock(marks))
     }
 
     /// Whether it owns only its `children` at this root.

@@ -50,6 +50,14 @@ pub(super) const SYSTEM: System = System {
         "table_shared_id",
         "temp",
     ],
+    // `ReplicatedAccessStorage`, usually at `/clickhouse/access`: each user and role as SQL, with password hashes. `U` indexes the users.
+    secrets: &["uuid/*"],
+    secret_signatures: &[
+        &[Mark::at("uuid"), Mark::at("U")],
+        &[Mark::with("uuid/*", |_, znode| {
+            znode.record().data.starts_with(b"ATTACH ")
+        })],
+    ],
     extent: Extent::Tree,
     cure: "It belongs to ClickHouse: a change here can make a table read-only or let its replicas diverge. Use SYSTEM RESTART \
            REPLICA, SYSTEM RESTORE REPLICA or SYSTEM DROP REPLICA.",

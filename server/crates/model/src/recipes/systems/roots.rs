@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::{PathPattern, ZnodePath};
 
-use super::{SYSTEMS, System, pattern};
+use super::{Mark, SYSTEMS, System, pattern};
 use crate::recipes::Recipe;
 use crate::set_entry;
 use crate::tree::{Difference, Tree, Znode};
@@ -23,8 +23,14 @@ struct Anchor {
 /// Anchors by the first byte of their patterns.
 struct Anchors(Vec<Vec<Anchor>>);
 
-static ALL_MARKS: LazyLock<Anchors> = LazyLock::new(|| Anchors::of_marks(usize::MAX));
-static FIRST_MARKS: LazyLock<Anchors> = LazyLock::new(|| Anchors::of_marks(1));
+static ALL_MARKS: LazyLock<Anchors> =
+    LazyLock::new(|| Anchors::of_marks(|system| signatures(system).flatten().collect()));
+static FIRST_MARKS: LazyLock<Anchors> = LazyLock::new(|| {
+    Anchors::of_marks(|system| signatures(system).filter_map(<[Mark]>::first).collect())
+});
+static MARKS_OF_SECRETS: LazyLock<Anchors> = LazyLock::new(|| {
+    Anchors::of_marks(|system| system.signatures_of_secrets().flatten().collect())
+});
 
 static NAMES_BESIDE: LazyLock<Vec<&str>> = LazyLock::new(|| {
     let names = SYSTEMS.iter().flat_map(|system| system.beside);
@@ -32,11 +38,10 @@ static NAMES_BESIDE: LazyLock<Vec<&str>> = LazyLock::new(|| {
 });
 
 impl Anchors {
-    fn of_marks(per_signature: usize) -> Self {
+    fn of_marks(select: fn(&'static System) -> Vec<&'static Mark>) -> Self {
         let mut by_byte: Vec<Vec<Anchor>> = (0..=u8::MAX).map(|_| Vec::new()).collect();
         for (system, description) in SYSTEMS.iter().enumerate() {
-            let signatures = description.signatures.iter();
-            for mark in signatures.flat_map(|marks| marks.iter().take(per_signature)) {
+            for mark in select(description) {
                 let segment = pattern::segments(mark.pattern).next().unwrap_or_default();
                 let pattern = mark.pattern;
                 by_byte[first_byte(segment)].push(Anchor {
@@ -53,6 +58,14 @@ impl Anchors {
         let anchors = self.0[first_byte(name)].iter();
         anchors.filter(move |anchor| pattern::matches_name(anchor.segment, name))
     }
+}
+
+fn signatures(system: &System) -> impl Iterator<Item = &'static [Mark]> {
+    system
+        .signatures
+        .iter()
+        .chain(system.secret_signatures)
+        .copied()
 }
 
 fn first_byte(name: &str) -> usize {
@@ -167,14 +180,8 @@ impl SystemRoots {
 
     /// The znodes in which the systems keep keys or passwords. They need not exist yet.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = PathPattern> {
-        self.with_secrets.iter().flat_map(|(root, system)| {
-            // A star in a name would be part of the pattern.
-            let names = root
-                .segments()
-                .map(|name| if name.contains('*') { "*" } else { name });
-            let root: String = names.flat_map(|name| ["/", name]).collect();
-            secrets_below(root, SYSTEMS[*system])
-        })
+        let roots = self.with_secrets.iter();
+        roots.flat_map(|(root, system)| secrets_at(root, SYSTEMS[*system]))
     }
 
     /// Like [`Self::secrets`], for all systems at any root.
@@ -264,9 +271,52 @@ impl SystemRoots {
     }
 }
 
+/// Whether a system with secrets could be recognised by this znode. It only compares names.
+pub fn may_mark_secrets(path: &ZnodePath) -> bool {
+    marked_roots(path).next().is_some()
+}
+
+/// The secrets of the systems that a znode of this tree helps to recognise. They may become unrecognisable when it is deleted.
+pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
+    let secrets = marked_roots(path).filter_map(|(root, system)| {
+        let root = ZnodePath::parse(root).ok()?;
+        system
+            .keeps_secrets_in(tree.get(&root)?)
+            .then(|| secrets_at(&root, system))
+    });
+    secrets.flatten().collect()
+}
+
+fn marked_roots(path: &ZnodePath) -> impl Iterator<Item = (&str, &'static System)> {
+    splits(path).flat_map(|(root, below)| {
+        let name = pattern::segments(below).next().unwrap_or_default();
+        let anchors = MARKS_OF_SECRETS.matching(name);
+        let marks = anchors.filter(move |anchor| pattern::matches(anchor.pattern, below));
+        marks.map(move |anchor| (root, SYSTEMS[anchor.system]))
+    })
+}
+
+fn secrets_at(
+    root: &ZnodePath,
+    system: &'static System,
+) -> impl Iterator<Item = PathPattern> + use<> {
+    // A star in a name would be part of the pattern.
+    let names = root
+        .segments()
+        .map(|name| if name.contains('*') { "*" } else { name });
+    secrets_below(names.flat_map(|name| ["/", name]).collect(), system)
+}
+
+/// `root` is a pattern, and empty for `/`.
 fn secrets_below(root: String, system: &'static System) -> impl Iterator<Item = PathPattern> {
-    let patterns = system.secrets.iter();
-    patterns.filter_map(move |secret| PathPattern::parse(&format!("{root}/{secret}")).ok())
+    system.secrets.iter().filter_map(move |secret| {
+        let pattern = match secret.strip_prefix("../") {
+            Some(secret) if root.ends_with("**") => format!("{root}/{secret}"),
+            Some(secret) => format!("{}/{secret}", root.rsplit_once('/')?.0),
+            None => format!("{root}/{secret}"),
+        };
+        PathPattern::parse(&pattern).ok()
+    })
 }
 
 /// Each ancestor of a path with the rest of the path.
