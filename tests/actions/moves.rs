@@ -483,3 +483,52 @@ async fn batch_is_halved_after_a_refusal() {
     transactions.dedup();
     assert_eq!(transactions.len(), 2, "{progress:?}");
 }
+
+#[tokio::test]
+async fn opposite_moves_of_two_consoles_lose_nothing() {
+    let clusters = TwoClusters::start(options()).await;
+    let addresses = [
+        clusters.own_server.connect(),
+        clusters.other_server.connect(),
+    ];
+    let mut clients = Vec::new();
+    for address in &addresses {
+        let client = zookeeper::client(address).await;
+        zookeeper::put(&client, "/both/a", b"only here").await;
+        clients.push(client);
+    }
+
+    let first = &clusters.console;
+    let second = harness::two_clusters::start_console(&addresses[1], &addresses[0]).await;
+    harness::two_clusters::wait_until_all_live(&second, TIMEOUT).await;
+    let request = transfer_from_other("move", "/both", "/both");
+    let reviews = [first.review(&request).await, second.review(&request).await];
+
+    // The first job has seen its copies, and is about to delete.
+    first.arm_failpoint("intent", 1);
+    first
+        .start_bulk(&reviews[0].digest, &reviews[0].confirmation())
+        .await
+        .unwrap();
+    first.wait_for_failpoint().await;
+
+    let stopped = second
+        .try_run(&reviews[1], &reviews[1].confirmation())
+        .await
+        .unwrap();
+    first.disarm_failpoint();
+    assert_eq!(first.wait_for_job(&reviews[0].digest).await.failure, None);
+
+    assert_eq!(
+        clients[0].get_data("/both/a").await.unwrap().0,
+        b"only here"
+    );
+    assert!(stopped.failure.unwrap().contains("another console"));
+
+    // The notice has ended with its job.
+    second.perform(&request).await;
+    assert_eq!(
+        clients[1].get_data("/both/a").await.unwrap().0,
+        b"only here"
+    );
+}

@@ -32,11 +32,22 @@ pub(super) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
 
 /// Creates the parent of the markers. Returns `false` if an ACL or a quota prevents that.
 pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error> {
-    if session.exists(&parent()).await? {
+    create_directory(session, parent()).await
+}
+
+/// Like [`create_parent`], for any child of `/zooscope`.
+pub(super) async fn create_directory(
+    session: &SessionHandle,
+    directory: ZnodePath,
+) -> Result<bool, Error> {
+    if session.exists(&directory).await? {
         return Ok(true);
     }
 
-    for path in [parent().parent().unwrap_or_else(ZnodePath::root), parent()] {
+    for path in [
+        directory.parent().unwrap_or_else(ZnodePath::root),
+        directory,
+    ] {
         match session.create(&path, b"").await {
             Ok(()) | Err(Error::NodeExists) => {}
             Err(Error::NoAuth | Error::QuotaExceeded) => return Ok(false),

@@ -5,6 +5,7 @@ mod builder;
 mod counters;
 mod draft;
 mod evidence;
+mod move_notice;
 mod moves;
 mod preflight;
 mod promise;

@@ -11,6 +11,7 @@ use zooscope_protocol::bulk::StopReason;
 use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 
 use super::evidence::{Evidence, Skipped, all_of, refused_changes};
+use super::move_notice::{CrossMove, PostedNotice};
 use crate::actions::ActionContext;
 use crate::actions::change::{Change, ChangeKind, MAX_BATCH_CHANGES, batch_len};
 use crate::actions::executor::open_session;
@@ -27,6 +28,8 @@ struct TreeRun<'a> {
     state: RunState,
     /// By cluster. They are replaced after a failure.
     sessions: HashMap<String, SessionHandle>,
+    cross_move: Option<&'a CrossMove>,
+    notice: Option<PostedNotice>,
     /// The znodes that were not created or changed.
     unwritten: HashSet<ZnodePath>,
     /// Those of them that don't exist.
@@ -39,23 +42,23 @@ struct TreeRun<'a> {
 
 impl BulkRun {
     pub(in crate::actions) async fn run_tree(&self, job: &TreeJob) -> Result<(), StopReason> {
+        let cross_move = CrossMove::of(job, &self.context.app);
         let mut run = TreeRun {
             run: self,
             job,
             state: RunState::new(MAX_BATCH_CHANGES),
             sessions: HashMap::new(),
+            cross_move: cross_move.as_ref(),
+            notice: None,
             unwritten: HashSet::new(),
             missing: HashSet::new(),
             vanished: HashSet::new(),
             not_empty: HashSet::new(),
         };
 
-        let mut result = Ok(());
-        for part in &job.parts {
-            result = run.run_part(part).await;
-            if result.is_err() {
-                break;
-            }
+        let result = run.run_parts().await;
+        if let Some(notice) = run.notice.take() {
+            notice.remove().await;
         }
 
         self.wait_for_mirrors(job).await;
@@ -75,6 +78,37 @@ impl BulkRun {
 }
 
 impl<'a> TreeRun<'a> {
+    async fn run_parts(&mut self) -> Result<(), StopReason> {
+        // A move that cannot delete must not begin to copy.
+        let announced = self.announce_move().await;
+        announced.map_err(|refusal| StopReason::Refused { refusal })?;
+
+        for part in &self.job.parts {
+            self.run_part(part).await?;
+        }
+        Ok(())
+    }
+
+    /// Does nothing while the session for the deletions has its notice.
+    async fn announce_move(&mut self) -> Result<(), Refusal> {
+        let Some(cross_move) = self.cross_move else {
+            return Ok(());
+        };
+
+        let source = self.session(&cross_move.source).await?;
+        if self
+            .notice
+            .as_ref()
+            .is_some_and(|notice| notice.session.id() == source.id())
+        {
+            return Ok(());
+        }
+
+        let target = self.session(&cross_move.target).await?;
+        self.notice = Some(cross_move.announce(&source, &target).await?);
+        Ok(())
+    }
+
     async fn run_part(&mut self, part: &'a Part) -> Result<(), StopReason> {
         let context = self.run.context.in_cluster(&part.cluster);
         let context = context.map_err(|refusal| StopReason::Refused { refusal })?;
@@ -169,6 +203,7 @@ impl<'a> TreeRun<'a> {
         part: &Part,
         batch: &[&Change],
     ) -> Result<(SessionHandle, Evidence), Refusal> {
+        self.announce_move().await?;
         let own = self.session(&part.cluster).await?;
         let other = match &part.other_cluster {
             Some(cluster) => self.session(cluster).await?,

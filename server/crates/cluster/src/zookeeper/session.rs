@@ -327,7 +327,7 @@ impl SessionHandle {
     }
 
     /// The same session, with paths from the root of the ensemble.
-    pub(crate) fn without_chroot(self) -> Self {
+    pub fn without_chroot(self) -> Self {
         let (Ok(client) | Err(client)) = self.client.clone().chroot("/");
         Self { client, ..self }
     }
@@ -611,7 +611,24 @@ impl SessionHandle {
     /// # Errors
     /// [`Error::NodeExists`]; [`Error::NoNode`] or [`Error::NoAuth`] about the parent.
     pub async fn create(&self, path: &ZnodePath, data: &[u8]) -> Result<(), Error> {
-        let options = zk::CreateMode::Persistent.with_acls(self.console_acl());
+        self.create_as(zk::CreateMode::Persistent, path, data).await
+    }
+
+    /// Like [`Self::create`], for a znode that ends with this session.
+    ///
+    /// # Errors
+    /// Those of [`Self::create`].
+    pub async fn create_ephemeral(&self, path: &ZnodePath, data: &[u8]) -> Result<(), Error> {
+        self.create_as(zk::CreateMode::Ephemeral, path, data).await
+    }
+
+    async fn create_as(
+        &self,
+        mode: zk::CreateMode,
+        path: &ZnodePath,
+        data: &[u8],
+    ) -> Result<(), Error> {
+        let options = mode.with_acls(self.console_acl());
         self.request(|| self.client.create(path.as_str(), data, &options))
             .await
             .map(drop)

@@ -41,6 +41,10 @@ reasons!(
         /// `path` is in the source, like the next ones.
         SourceChanged { path: FactPath } => Changed,
         SourceDeleted { path: FactPath } => NoNode,
+        /// Another console has announced that it deletes at `path`, where this job has its copies.
+        OppositeMove { path: FactPath } => Overlaps,
+        /// The console cannot announce a move between clusters in `cluster`.
+        MoveNotAnnounced { cluster: Verbatim } => NoAuth,
         CopyChanged { path: FactPath } => Changed,
         /// A move could not delete a source after its copy was written.
         AlreadyCopied { copy: FactPath, refusal: Refusal } => refusal.code,

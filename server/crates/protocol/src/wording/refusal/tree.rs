@@ -49,6 +49,14 @@ impl Wording for TreeRefusal {
             Self::SourceChanged { path } => format!("its source `{}` has changed since the plan; plan again", path.text()),
             Self::SourceDeleted { path } => format!("its source `{}` no longer exists", path.text()),
             Self::CopyChanged { path } => format!("`{}` stays, because its copy was changed or deleted", path.text()),
+            Self::OppositeMove { path } => format!(
+                "another console is moving `{}` away from the target, so both moves together could lose znodes; wait until it has ended",
+                path.text()
+            ),
+            Self::MoveNotAnnounced { cluster } => format!(
+                "an ACL or a quota in the cluster `{}` keeps the console from creating a znode below /zooscope/moves, which protects a move from other consoles; copy the znodes, and then delete them",
+                cluster.text()
+            ),
             Self::AlreadyCopied { copy, refusal } => format!("the target already has its copy `{}`, but {refusal}", copy.text()),
             Self::OtherEnsemble { path } => format!(
                 "`{}` stays, because nothing shows that the action ran on this ZooKeeper; connect the cluster to its earlier address and chroot",

@@ -362,6 +362,10 @@ fn tree_refusals() {
         SourceChanged { path: config() },
         SourceDeleted { path: config() },
         CopyChanged { path: config() },
+        OppositeMove { path: config() },
+        MoveNotAnnounced {
+            cluster: crate::fact::Verbatim::new("prod"),
+        },
         AlreadyCopied {
             copy: path("copy"),
             refusal: AlreadyDeleted { path: config() }.into(),
