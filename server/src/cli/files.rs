@@ -154,6 +154,7 @@ fn load(
         from,
         until,
         now,
+        has_contention_map: false,
         ..Files::new(directory)
     })
 }

@@ -207,7 +207,7 @@ impl Cluster {
             &cluster.recorder,
             &cluster.monitor,
             clock,
-            files.end(),
+            &files,
         );
         let last = recording.record(&files, |done, total| {
             progress(done, total);

@@ -150,6 +150,10 @@ impl FilesReader {
         self.timeline.computed_from
     }
 
+    pub(crate) fn has_contention_map(&self) -> bool {
+        self.timeline.has_contention_map
+    }
+
     pub(crate) fn end(&self) -> Timestamp {
         self.timeline.end
     }

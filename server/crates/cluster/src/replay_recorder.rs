@@ -33,20 +33,20 @@ pub(crate) struct ReplayRecorder {
     /// The monitor measures durations with instants. They are derived from the files' times and this pair.
     start: ClockReading,
     end: Timestamp,
+    has_contention_map: bool,
     newest: Arc<Revision>,
     queues_sampled_at: Timestamp,
     uncommitted: u32,
 }
 
 impl ReplayRecorder {
-    /// `end` is the time at which the replay stops.
     pub(crate) fn new(
         options: &Options,
         mirror: &Mirror,
         recorder: &Arc<Recorder>,
         monitor: &Arc<Monitor>,
         clock: ReplayClock,
-        end: Timestamp,
+        files: &FilesReader,
     ) -> Self {
         let masks = options.masks.clone();
         let start = mirror.clock().read();
@@ -63,7 +63,8 @@ impl ReplayRecorder {
             mirror: mirror.clone(),
             clock,
             start,
-            end,
+            end: files.end(),
+            has_contention_map: files.has_contention_map(),
             newest: mirror.current(),
             queues_sampled_at: start.time,
             uncommitted: 0,
@@ -77,13 +78,16 @@ impl ReplayRecorder {
 
     fn count_waits_until(&self, at: Timestamp) {
         // The contention map does not reach further back, so earlier minutes are skipped.
-        let oldest = Timestamp(self.end.0 - KEEP_MS);
+        let oldest = match self.has_contention_map {
+            true => Timestamp(self.end.0 - KEEP_MS),
+            false => self.end,
+        };
 
         let mut blocked = self.recorder.blocked.lock();
         if self.newest.at < oldest {
             blocked.advance(at.min(oldest));
         }
-        blocked.advance_by_minutes(at);
+        blocked.advance_by_columns(at, self.end);
     }
 
     fn instant(&self, at: Timestamp) -> Instant {

@@ -27,6 +27,8 @@ pub struct Files {
     pub until: Position,
     /// The time of the present, if it is between `until` and the next transaction. Ages count up to it.
     pub now: Option<Timestamp>,
+    /// Its cost grows with the time during which clients wait, even without transactions.
+    pub has_contention_map: bool,
     pub start_checks: Arc<[StartCheck]>,
     /// Set if a more complete cluster will replace this one.
     pub next_stage: Option<OpeningStage>,
@@ -60,6 +62,7 @@ impl Files {
             until: directory.last(),
             directory,
             now: None,
+            has_contention_map: true,
             start_checks: Arc::default(),
             next_stage: None,
             similar: Tree::default(),

@@ -206,11 +206,18 @@ impl Monitor {
 
     pub(crate) fn save_waits(&self, revision: &Revision, retention_time: Timestamp) {
         let minutes = self.recorder.blocked.lock().take();
-        for (minute, waits) in minutes {
-            let waits = contention::with_clients(waits, revision);
-            self.database
-                .write(|transaction| contention::save(transaction, &waits, minute, retention_time));
+        if minutes.is_empty() {
+            return;
         }
+
+        let with_clients = |(minute, waits)| (minute, contention::with_clients(waits, revision));
+        let minutes: Vec<_> = minutes.into_iter().map(with_clients).collect();
+        self.database.write(|transaction| {
+            let mut minutes = minutes.iter();
+            minutes.try_for_each(|(minute, waits)| {
+                contention::save(transaction, waits, *minute, retention_time)
+            })
+        });
     }
 
     fn save_holds(&self, revision: &Revision, sampling: &mut Sampling) {

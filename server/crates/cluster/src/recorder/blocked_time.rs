@@ -6,7 +6,7 @@ use std::sync::Arc;
 use zooscope_model::{RecordedChanges, Revision, views};
 use zooscope_protocol::{Member, MemberState, Timestamp, ZnodePath};
 
-use super::contention::{MINUTE_MS, OTHER_SESSIONS, WaitSums};
+use super::contention::{MINUTE_MS, OTHER_SESSIONS, WaitSums, narrowest_column};
 
 /// Limits the memory between two saves.
 const MAX_SUMS: usize = 100_000;
@@ -46,10 +46,13 @@ impl BlockedTime {
         self.now = to;
     }
 
-    /// Like [`Self::advance`], for a clock that may take long steps. Linear in the number of minutes, if clients wait.
-    pub(crate) fn advance_by_minutes(&mut self, to: Timestamp) {
+    /// Like [`Self::advance`], for a clock that may take long steps. If clients wait, it is linear in the number of columns that a map can
+    /// show at the time `end`.
+    pub(crate) fn advance_by_columns(&mut self, to: Timestamp, end: Timestamp) {
         while !self.open.is_empty() && minute_of(self.now) < minute_of(to) {
-            self.now = Timestamp(minute_of(self.now).0 + MINUTE_MS);
+            let width = narrowest_column(self.now, end);
+            self.now =
+                Timestamp(self.now.0 - self.now.0.rem_euclid(width) + width).min(minute_of(to));
             self.end_all(self.now);
             self.begin_all(self.now);
         }

@@ -54,6 +54,16 @@ pub struct ContentionQuery {
     pub limit: usize,
 }
 
+/// The width of the narrowest columns in which a map at the time `now` can show the time `at`.
+pub(super) fn narrowest_column(at: Timestamp, now: Timestamp) -> i64 {
+    // A map begins at the start of a column.
+    let is_shown = |(_, keep): &&(i64, i64)| at.0 >= now.0 - keep - HOUR_MS;
+    COLUMNS
+        .iter()
+        .find(is_shown)
+        .map_or(HOUR_MS, |(width, _)| *width)
+}
+
 /// The longest waits, with the addresses that the revision knows.
 pub(crate) fn with_clients(sums: WaitSums, revision: &Revision) -> Vec<Wait> {
     let wait = |((lock, session), blocked_ms)| Wait {
