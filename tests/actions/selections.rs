@@ -190,3 +190,32 @@ async fn left_over_locks_are_deleted_unless_used_meanwhile() {
     let mut warnings = plan.warnings.iter();
     assert!(warnings.any(|warning| warning.code() == WarningCode::LockMayBeReused));
 }
+
+#[tokio::test]
+async fn subtree_with_a_hidden_or_forbidden_znode_is_left_out() {
+    let rules = "[[policy]]\npath = '/app/**'\nallow = { operator = ['delete'] }\n\
+                 [[policy]]\npath = '/app/a/hidden'\ndeny = { operator = ['view'] }\n\
+                 [[policy]]\npath = '/app/b/kept'\ndeny = { operator = ['delete'] }\n";
+    let fixture = Fixture::start_with_rules(rules).await;
+    let client = fixture.client().await;
+    for path in ["/app/a/hidden", "/app/b/kept", "/app/c/child"] {
+        put(&client, path, b"").await;
+    }
+
+    let ann = fixture.console.sign_in("ann").await;
+    let select = json!({"trees": ["/app/a", "/app/b", "/app/c", "/app/gone"]});
+    let plan = ann.plan_bulk(&deletion(&select)).await.unwrap();
+    assert_eq!(selected(&plan), ["/app/c", "/app/c/child"]);
+
+    let reasons: Vec<_> = plan
+        .excluded
+        .iter()
+        .map(|znode| znode.refusal.to_string())
+        .collect();
+    let reasons = reasons.join("\n");
+    assert_eq!(plan.excluded.len(), 3, "{reasons}");
+    assert!(
+        !reasons.contains("admin") && !reasons.contains("/hidden"),
+        "{reasons}"
+    );
+}

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_model::{ClusterState, size_warning};
-use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_model::{ClusterState, Revision, size_warning};
+use zooscope_protocol::action::refusal::{AccessRefusal, ReadRefusal};
 use zooscope_protocol::action::{Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Warning};
 use zooscope_protocol::bulk::{Batches, BulkAction, BulkPlan};
 use zooscope_protocol::fact::{Fact as _, Statement, Verbatim};
@@ -182,6 +182,22 @@ impl ActionContext {
 
         let work = JobWork::Tree(draft.job);
         Ok(BulkJob::new(plan, work, needs, requirements, draft.regions))
+    }
+
+    /// Refuses a subtree with hidden znodes. The caller must be allowed to change its top.
+    pub(super) fn check_all_visible(
+        &self,
+        revision: &Revision,
+        top: &ZnodePath,
+    ) -> Result<(), Refusal> {
+        let visibility = self.visibility();
+        let mut znodes = revision.tree.subtree(top);
+        if !visibility.hides_znodes() || znodes.all(|(path, _)| visibility.can_see(&path)) {
+            return Ok(());
+        }
+
+        let role = self.principal.role;
+        Err(AccessRefusal::PathsHidden { role }.into())
     }
 
     /// Refuses to change protected znodes in this cluster, unless a rule allows it by name.

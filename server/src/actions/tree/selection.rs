@@ -126,18 +126,23 @@ impl ActionContext {
             session: stat.owner(),
         };
 
+        self.check_all_visible(revision, top)?;
         let tree = deletable_tree(revision, &target, TreeLimit::JOB)?;
         let paths = tree.znodes.iter().map(|(path, _)| path);
+        self.check_deletions(&paths.clone().cloned().collect())?;
         self.check_protected(Permission::Delete, paths, &tree.warnings)?;
         Ok(tree)
     }
 
     fn check_deletion(&self, path: &ZnodePath) -> Result<(), Refusal> {
+        self.check_deletions(&[path.clone()].into())
+    }
+
+    fn check_deletions(&self, paths: &BTreeSet<ZnodePath>) -> Result<(), Refusal> {
         let permissions = BTreeSet::from([Permission::Delete]);
-        let paths = BTreeSet::from([path.clone()]);
         let authorizer = &self.app.authorizer;
         authorizer
-            .check(&self.principal, &permissions, &paths, self.name())
+            .check(&self.principal, &permissions, paths, self.name())
             .map(drop)
     }
 }

@@ -912,15 +912,7 @@ fn deletions(
     check: for<'a> fn(&'a ClusterState, &Target, TreeLimit) -> Result<CheckedTree<'a>, Refusal>,
     delete: impl Fn(&ZnodePath, &Znode) -> Option<Change>,
 ) -> Result<Deletions, Refusal> {
-    let visibility = context.visibility();
-    if !revision
-        .tree
-        .subtree(top)
-        .all(|(path, _)| visibility.can_see(&path))
-    {
-        let role = context.principal.role;
-        return Err(AccessRefusal::PathsHidden { role }.into());
-    }
+    context.check_all_visible(revision, top)?;
 
     let znode = revision.tree.get(top).ok_or_else(|| unreadable(top))?;
     let tree = check(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
