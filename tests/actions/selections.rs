@@ -219,3 +219,22 @@ async fn subtree_with_a_hidden_or_forbidden_znode_is_left_out() {
         "{reasons}"
     );
 }
+
+#[tokio::test]
+async fn broad_rule_does_not_lift_the_protection_of_a_system() {
+    let rules = "[[policy]]\npath = '/s/**'\nallow = { operator = ['delete'] }\n\
+                 [[policy]]\npath = '/s/*/old-kafka/**'\nallow = { operator = ['delete'] }\n";
+    let fixture = Fixture::start_with_rules(rules).await;
+    let client = fixture.client().await;
+    let ann = fixture.console.sign_in("ann").await;
+
+    for (root, is_allowed) in [("/s/kafka", false), ("/s/eu/old-kafka", true)] {
+        let topic = format!("{root}/brokers/topics/orders");
+        put(&client, &format!("{root}/controller_epoch"), b"1").await;
+        put(&client, &topic, b"").await;
+
+        let review = ann.try_review(&deletion(&json!({"trees": [topic]}))).await;
+        let expected = (!is_allowed).then_some(RefusalCode::NotAllowed);
+        assert_eq!(review.err().map(|problem| problem.code), expected, "{root}");
+    }
+}

@@ -13,7 +13,7 @@ use zooscope_protocol::action::{Warning, WarningCode};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
-use zooscope_protocol::{Capabilities, Plan, Refusal, Step, ZnodePath};
+use zooscope_protocol::{Capabilities, Plan, Refusal, Role, Step, ZnodePath};
 
 use super::freeze::FreezeSwitch;
 use super::permission::{Permission, written_paths};
@@ -397,12 +397,12 @@ impl Authorizer {
             return Ok(());
         };
 
-        let policy = self.policy();
+        let policy = self.configured_policy();
         let role = principal.role;
         let denied = paths.find_map(|path| {
             let mut permissions = permissions.iter();
-            let denied =
-                permissions.find(|needed| !policy.allows_by_name(role, **needed, cluster, path))?;
+            let denied = permissions
+                .find(|needed| !self.allows_by_name(&policy, role, **needed, cluster, path))?;
             Some((denied, path))
         });
 
@@ -416,6 +416,20 @@ impl Authorizer {
             permission: *permission,
         }
         .into())
+    }
+
+    /// Whether a rule of `policy` lifts the protection of a znode.
+    pub fn allows_by_name(
+        &self,
+        policy: &Policy,
+        role: Role,
+        permission: Permission,
+        cluster: &str,
+        path: &ZnodePath,
+    ) -> bool {
+        let revision = self.system_secrets.revision(cluster);
+        let system_top = revision.and_then(|revision| revision.system_top(path));
+        policy.allows_by_name(role, permission, cluster, path, system_top.as_ref())
     }
 
     /// Refuses to move an item to a dead letter directory in which more roles could see it. Rules for a queue cover its default directory,

@@ -172,15 +172,20 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none.
+    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none. `system_top` is set if
+    /// the path belongs to a known system: a rule that also covers the parent of that was written for other znodes.
     pub fn allows_by_name(
         &self,
         role: Role,
         permission: Permission,
         cluster: &str,
         path: &ZnodePath,
+        system_top: Option<&ZnodePath>,
     ) -> bool {
+        let outside = system_top.and_then(ZnodePath::parent);
         let rule = self.most_specific(cluster, path, |rule| rule.allow.is_some());
+        let rule = rule.filter(|rule| outside.is_none_or(|outside| !rule.path.covers(&outside)));
+
         // `view` is in `allow` only through `*`.
         rule.is_some_and(|rule| {
             rule.allows(role, permission) && !rule.allows(role, Permission::View)

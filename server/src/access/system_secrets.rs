@@ -1,10 +1,11 @@
 //! Masks for the keys and passwords that known systems keep in ZooKeeper. They follow the roots that the mirrors recognise.
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use zooscope_cluster::Mirror;
-use zooscope_model::ClusterState;
+use zooscope_model::{ClusterState, Revision};
 use zooscope_protocol::{ClusterStatus, PathPattern, Role};
 
 use super::policy::Mask;
@@ -34,6 +35,11 @@ impl SystemSecrets {
         {
             cluster.remember(&mirror);
         }
+    }
+
+    /// `None` for a cluster that does not run.
+    pub(super) fn revision(&self, cluster: &str) -> Option<Arc<Revision>> {
+        Some(self.0.lock().get(cluster)?.mirror.as_ref()?.current())
     }
 
     /// Notes the systems that exist now, in case they are deleted before the next request.

@@ -127,7 +127,11 @@ impl ActionContext {
         // The undo of a job applies the protection of one subtree to all of them.
         if is_protected && let ReviewedPlan::Job(job) = plan {
             let mut paths = job.item_paths();
-            if !paths.all(|path| policy.allows_by_name(role, permission, self.name(), path)) {
+            if !paths.all(|path| {
+                self.app
+                    .authorizer
+                    .allows_by_name(policy, role, permission, self.name(), path)
+            }) {
                 return false;
             }
         }
@@ -139,7 +143,11 @@ impl ActionContext {
 
         writes.all(|need| {
             let mut paths = need.paths.iter();
-            let is_named = |path| policy.allows_by_name(role, permission, &need.cluster, path);
+            let is_named = |path| {
+                self.app
+                    .authorizer
+                    .allows_by_name(policy, role, permission, &need.cluster, path)
+            };
 
             paths.all(|path| policy.check(role, permission, &need.cluster, path).is_ok())
                 && (!is_protected || need.paths.iter().any(is_named))

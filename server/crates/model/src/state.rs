@@ -56,6 +56,14 @@ impl ClusterState {
         self.catalog.systems.secrets()
     }
 
+    /// The root of the known system that owns a path. At `/`, it is the child of `/` that leads to the path.
+    pub fn system_top(&self, path: &ZnodePath) -> Option<ZnodePath> {
+        self.catalog
+            .systems
+            .owner_with_top(path)
+            .map(|(_, top)| top)
+    }
+
     /// Those that any known system would have at any root, for the time before the tree is known.
     pub fn possible_secrets() -> impl Iterator<Item = PathPattern> {
         SystemRoots::possible_secrets()

@@ -215,14 +215,24 @@ impl SystemRoots {
 
     /// The system that owns a path, which need not exist. The nearest root decides.
     pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&'static System> {
-        let mut around = self.around(path);
-        let owner = around.find(|(root, below, system)| system.owns(root, below));
-        owner
-            .map(|(.., system)| system)
-            .or_else(|| self.owner_beside(path))
+        self.owner_with_top(path).map(|(system, _)| system)
     }
 
-    fn owner_beside(&self, path: &ZnodePath) -> Option<&'static System> {
+    /// Also returns the system's root. For the root `/` and for a znode beside the root, it returns the top of the owned subtree.
+    pub(crate) fn owner_with_top(&self, path: &ZnodePath) -> Option<(&'static System, ZnodePath)> {
+        let mut around = self.around(path);
+        let Some((root, below, system)) =
+            around.find(|(root, below, system)| system.owns(root, below))
+        else {
+            return self.owner_beside(path);
+        };
+
+        let first = pattern::segments(below).next().filter(|_| root.is_root());
+        let top = first.and_then(|name| root.child(name).ok());
+        Some((system, top.unwrap_or(root)))
+    }
+
+    fn owner_beside(&self, path: &ZnodePath) -> Option<(&'static System, ZnodePath)> {
         let mut named = splits(path).filter_map(|(parent, below)| {
             let name = pattern::segments(below).next()?;
             NAMES_BESIDE.contains(&name).then_some((parent, name))
@@ -232,9 +242,9 @@ impl SystemRoots {
             let parent = ZnodePath::parse(parent).ok()?;
             let is_sibling = |root: &ZnodePath| root.depth() == parent.depth() + 1;
             let mut roots = self.within(&parent);
-            let found =
-                roots.find(|(root, system)| system.beside.contains(&name) && is_sibling(root));
-            found.map(|(_, system)| system)
+            let (_, system) =
+                roots.find(|(root, system)| system.beside.contains(&name) && is_sibling(root))?;
+            Some((system, parent.child(name).ok()?))
         })
     }
 
