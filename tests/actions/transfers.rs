@@ -315,3 +315,35 @@ async fn rules_of_source_and_target_apply_to_move_and_undo() {
         trees.wait_for_mirror(&bob).await;
     }
 }
+
+#[tokio::test]
+async fn copy_of_a_systems_secrets_has_a_warning() {
+    let fixture = harness::Fixture::start().await;
+    let client = fixture.client().await;
+    for path in [
+        "/kafka/controller_epoch",
+        "/kafka/config/users/ann",
+        "/kafka/config/topics/orders",
+    ] {
+        harness::zookeeper::put(&client, path, b"1").await;
+    }
+    fixture
+        .console
+        .wait_for_znode("/kafka/config/topics/orders")
+        .await;
+
+    for (source, has_warning) in [
+        ("/kafka/config/users", true),
+        ("/kafka/config/topics", false),
+    ] {
+        let review = fixture
+            .console
+            .review(&transfer("copy", source, "/open", json!({})))
+            .await;
+        assert_eq!(
+            review.has_warning(WarningCode::CopiesSecrets),
+            has_warning,
+            "{source}"
+        );
+    }
+}

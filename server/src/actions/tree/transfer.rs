@@ -51,6 +51,8 @@ struct TransferPlanner<'a> {
     source: Option<SourceCluster>,
     keeps_acls: bool,
     exposure: Exposure,
+    /// Also by the masks of known systems, which only lead to a warning.
+    exposure_of_secrets: Exposure,
     builder: TreeBuilder,
     draft: TreeDraft,
     /// New znodes and new data, parents first.
@@ -195,6 +197,12 @@ impl<'a> TransferPlanner<'a> {
         let origin = side.cluster.as_deref();
         let origin = origin.filter(|name| context.app.cluster(name).is_some());
         let exposure = policy.exposure(origin, context.name(), audit_masks);
+        let exposure_of_secrets =
+            context
+                .app
+                .authorizer
+                .policy()
+                .exposure(origin, context.name(), &[]);
 
         Ok(Self {
             context,
@@ -203,6 +211,7 @@ impl<'a> TransferPlanner<'a> {
             source,
             keeps_acls: wants_acls && has_acls,
             exposure,
+            exposure_of_secrets,
             builder: TreeBuilder::new(Preflight::open(context).await?, revision, &request.to),
             draft,
             writes: Vec::new(),
@@ -762,6 +771,18 @@ impl<'a> TransferPlanner<'a> {
             effects.push(Effect::RestoredAsPersistent);
         }
         self.draft.effects.splice(0..0, effects);
+
+        let reveals_secret = |write: &&Change| {
+            let source = self
+                .source_path(&write.path)
+                .filter(|_| write.new_data().is_some_and(|data| data.len() > 0));
+            source.is_some_and(|source| self.exposure_of_secrets.reveals(&source, &write.path))
+        };
+        let secret = self.writes.iter().find(reveals_secret);
+        let warning = secret.map(|write| Warning::CopiesSecrets {
+            path: (&write.path).into(),
+        });
+        self.draft.warn(warning);
 
         let mut directories: Vec<_> = self.builder.directories.iter().collect();
         directories.sort_by_key(|(path, _)| *path);

@@ -157,6 +157,10 @@ fact!(
             more: u32,
             is_in_use: bool,
         },
+        /// `path` is the first copy of a key or a password of a known system that has no mask.
+        CopiesSecrets {
+            path: FactPath,
+        },
         /// ZooKeeper has no transaction that spans two sessions.
         MoveBetweenClusters,
         /// An undo creates znodes although nothing shows that the action ran on this ensemble, with this chroot.

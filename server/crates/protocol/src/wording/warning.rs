@@ -78,6 +78,8 @@ impl Wording for Warning {
                 counted(*count, "sequential znode")
             ),
             Self::MovesRecipes { named, more, is_in_use } => moves_recipes(named, *more, *is_in_use),
+            Self::CopiesSecrets { path } => format!("Keys or passwords may become visible. The source keeps them masked, but every user can read `{}` \
+                 unless the console recognises their system at the target, too.", path.text()),
             Self::MoveBetweenClusters => "Znodes can end up in both clusters. ZooKeeper has no transaction for two clusters, so each \
                  batch is first copied, and then deleted at the source. If the console stops in between, repeat the move. If a client \
                  changes or consumes a znode in between, its copy stays, and the result names it.".into(),

@@ -222,6 +222,7 @@ fn znode_warnings() -> Vec<Warning> {
             more: 2,
             is_in_use: true,
         },
+        Warning::CopiesSecrets { path: path("ann") },
         Warning::MoveBetweenClusters,
         Warning::EnsembleUnconfirmed,
         Warning::AboveDefaultMaxbuffer {
