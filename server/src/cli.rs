@@ -320,7 +320,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             matches!(other, ViewCommand::History { .. })
         }
     };
-    let client = Client::connect(&flags.connection, is_past).await?;
+    let client = until_interrupted(Client::connect(&flags.connection, is_past)).await?;
     if client.is_direct() && matches!(view, ViewCommand::Problems { .. }) && !flags.watch {
         note!(
             "Stalled queues and problems of the ensemble are found only with a running console or with --watch."
@@ -334,12 +334,14 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 }
 
 /// Unlike the default handling of Ctrl-C, this deletes temporary files.
-async fn until_interrupted(
-    command: impl Future<Output = Result<(), Failure>>,
-) -> Result<(), Failure> {
+async fn until_interrupted<T>(
+    command: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    // The handlers must be in place before the command creates a folder.
     tokio::select! {
-        result = command => result,
+        biased;
         () = zooscope::interrupted() => Err(Failure::runtime("interrupted")),
+        result = command => result,
     }
 }
 

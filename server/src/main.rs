@@ -23,6 +23,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
+use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use zooscope::access::access_key::{self, SavedAccess};
@@ -448,7 +449,7 @@ async fn serve(
 }
 
 fn run_open(flags: OpenFlags) -> Result<(), Failure> {
-    let mut config = Config::load_for_files(&config::Flags {
+    let config = Config::load_for_files(&config::Flags {
         listen: flags.listen,
         config: flags.config,
         zookeeper: flags.zookeeper,
@@ -459,30 +460,41 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
     let options = zooscope::open::select_all();
     cli::warn_of_shortages(&listing, &options);
 
-    // The recording has the data of locks and queues.
-    let folder = tempfile::Builder::new()
-        .prefix("zooscope-open-")
-        .permissions(Permissions::from_mode(0o700))
-        .tempdir_in(&options.folder)
-        .context("cannot create a temporary folder; set TMPDIR")?;
-    Recipes::copy_saved(&config.data_dir, folder.path());
-    config.data_dir = folder.path().to_owned();
-
-    block_on(serve_files(config, listing))
+    // The folder must outlive all tasks, which could create it again.
+    let mut folder = None;
+    block_on(serve_files(config, listing, &options.folder, &mut folder))
 }
 
 /// The server handles signals only when it listens. An earlier one must not end the process before its folder is removed.
-async fn serve_files(config: Config, files: DirectoryListing) -> Result<(), Failure> {
+async fn serve_files(
+    mut config: Config,
+    files: DirectoryListing,
+    parent: &Path,
+    folder: &mut Option<TempDir>,
+) -> Result<(), Failure> {
     let listening = CancellationToken::new();
     let ready = |app: &App, address| {
         listening.cancel();
         announce(app, address);
     };
 
+    let serving = async {
+        // The recording has the data of locks and queues.
+        let created = tempfile::Builder::new()
+            .prefix("zooscope-open-")
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir_in(parent)
+            .context("cannot create a temporary folder; set TMPDIR")?;
+        Recipes::copy_saved(&config.data_dir, created.path());
+        config.data_dir = folder.insert(created).path().to_owned();
+
+        Ok(serve(config, Some(files), ready).await?)
+    };
+
     tokio::select! {
         biased;
         Some(()) = listening.run_until_cancelled(zooscope::interrupted()) => Err(Failure::runtime("interrupted")),
-        result = serve(config, Some(files), ready) => result.map_err(Failure::from),
+        result = serving => result,
     }
 }
 
