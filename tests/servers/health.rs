@@ -2,16 +2,18 @@
 
 use std::time::{Duration, Instant};
 
+use harness::alert_receiver::AlertReceiver;
 use harness::ensemble::{Ensemble, Topology};
 use harness::history::LOCK;
 use harness::private::contend;
+use harness::service::unused_port;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options};
 use harness::{Console, TIMEOUT, eventually};
 use zooscope_protocol::ensemble::{
     Ensemble as Report, EnsembleHealth, EnsembleServer, MarkKind, ServerRole,
 };
 use zooscope_protocol::history::{ContentionMap, LockTimeline};
-use zooscope_protocol::problem::ProblemList;
+use zooscope_protocol::problem::{ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::{FindingCode, FindingScope, ZnodePath};
 
 use crate::sessions::{admin_url, wait_for_admin_server};
@@ -148,7 +150,38 @@ async fn each_fault_is_reported_and_cleared_in_ten_seconds() {
     wait_for_recovery(&console).await;
 
     assert_stays_without_lag(&console).await;
+    let problems: ProblemList = console.get_json("/clusters/test/problems").await;
+    let is_unwatched = |row: &ProblemRow| row.state == ProblemState::Unwatched;
+    assert!(!problems.items.iter().any(is_unwatched), "{problems:?}");
     assert_marks(&console, &names[other]).await;
+}
+
+#[tokio::test]
+async fn lost_server_is_not_resolved_by_turning_off_the_queries() {
+    let mut ensemble = Ensemble::start(Ensemble::options()).await;
+    let [own, other] = ensemble.followers().await;
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+
+    let connect = ensemble.servers[own].connect();
+    let config = |words: bool| {
+        format!(
+            "[[alert]]\nurl = 'http://127.0.0.1:{port}'\n\
+             [[cluster]]\nname = 'test'\nzookeeper = '{connect}'\nadmin = 'off'\nfour_letter_words = {words}\n"
+        )
+    };
+    let console = Console::start_configured(&config(true)).await;
+    console.wait_until_live(TIMEOUT).await;
+    wait_for_recovery(&console).await;
+
+    ensemble.kill(other);
+    receiver.wait_for_messages(1, TIMEOUT).await;
+    console.reload_config(&config(false));
+    let messages = receiver.wait_for_messages(2, TIMEOUT * 4).await;
+    assert_eq!(messages[1]["event"], "unwatched", "{messages:?}");
+
+    let problems: ProblemList = console.get_json("/clusters/test/problems").await;
+    assert_eq!(problems.items[0].state, ProblemState::Unwatched);
 }
 
 /// For longer than it takes to report a lag.

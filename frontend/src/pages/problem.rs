@@ -199,6 +199,7 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     problem_part(problem, state, move |(state, level)| match state {
         ProblemState::Open => to_do(level, dynamic(advice).into_any(), cure(problem)),
         ProblemState::Unconfirmed => footnote(text::PROBLEM_UNCONFIRMED),
+        ProblemState::Unwatched => footnote(text::PROBLEM_UNWATCHED),
         ProblemState::Resolved => ().into_any(),
     })
 }
@@ -324,6 +325,7 @@ fn step_line(step: &ProblemStep) -> AnyView {
         StepKind::Detected => (Icon::WARN, "warn"),
         StepKind::Action => (Icon::PERSON, "soft"),
         StepKind::HolderLeft => (Icon::LEAVE, "soft"),
+        StepKind::Unwatched => (Icon::INFO, "quiet"),
         StepKind::Resolved => (Icon::CHECK, "ok"),
     };
     let note = step

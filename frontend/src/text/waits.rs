@@ -34,6 +34,7 @@ pub const NO_PROBLEMS_BODY: &str =
 pub const PROBLEMS_NOT_LIVE: &str =
     "No live data. The problems of locks and queues may have changed.";
 pub const PROBLEM_UNCONFIRMED: &str = "Not detected now, but it is too early to call it resolved.";
+pub const PROBLEM_UNWATCHED: &str = "Zooscope can no longer see it, so it may still exist.";
 pub const PROBLEM_TOO_NEW: &str = "This problem is too new to cause alerts.";
 
 // Recipes.

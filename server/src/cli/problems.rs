@@ -75,6 +75,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool) -> String {
     let label = match problem.state {
         ProblemState::Open => severity(problem.finding.severity),
         ProblemState::Unconfirmed => "unconfirmed",
+        ProblemState::Unwatched => "unwatched",
         ProblemState::Resolved => "resolved",
     };
     let title = match problem.count {

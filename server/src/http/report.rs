@@ -140,6 +140,9 @@ impl Report {
         ];
 
         let end = match (problem.until, problem.state) {
+            (Some(until), ProblemState::Unwatched) => {
+                format!("unknown, not watched since {until:#}")
+            }
             (Some(until), _) => format!("{until:#}"),
             (None, ProblemState::Open) => "still open".to_owned(),
             (None, _) => "not confirmed yet".to_owned(),

@@ -36,13 +36,14 @@ pub(crate) fn page_of(problem: &ProblemRow) -> Page {
 /// The severity of an open problem, or that it has ended.
 pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
     let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
+    let unsure = |label: &'static str, reason: &'static str| {
+        view! { <span class="pill" title=reason>{label}</span> }.into_any()
+    };
 
-    problem_part(problem, state, |(state, level)| match state {
+    problem_part(problem, state, move |(state, level)| match state {
         ProblemState::Open => level_pill(level),
-        ProblemState::Unconfirmed => {
-            view! { <span class="pill" title=text::PROBLEM_UNCONFIRMED>"Not seen now"</span> }
-                .into_any()
-        }
+        ProblemState::Unconfirmed => unsure("Not seen now", text::PROBLEM_UNCONFIRMED),
+        ProblemState::Unwatched => unsure("Not watched", text::PROBLEM_UNWATCHED),
         ProblemState::Resolved => {
             view! { <span class="pill ok">{icon(Icon::CHECK)} "Resolved"</span> }.into_any()
         }
@@ -164,7 +165,9 @@ pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
             }
             ProblemState::Open if problem.cure.is_some() => MainAction::Cure,
             ProblemState::Open => MainAction::OpenScope,
-            ProblemState::Unconfirmed | ProblemState::Resolved => MainAction::CopyReport,
+            ProblemState::Unconfirmed | ProblemState::Unwatched | ProblemState::Resolved => {
+                MainAction::CopyReport
+            }
         }
     };
 

@@ -37,6 +37,7 @@ use crate::options::Options;
 use crate::servers::{DetailsRequest, Sampler};
 use crate::zookeeper::{Error, SessionHandle};
 
+pub(crate) use checks::has_no_evidence;
 pub use quotas::{HardQuota, hard_quotas};
 
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -143,6 +143,8 @@ pub enum ProblemState {
     Open,
     /// It is not detected now, but its end is not certain: it has just ended, or the console has just started.
     Unconfirmed,
+    /// The console can no longer see it, so it may still exist.
+    Unwatched,
     Resolved,
 }
 
@@ -244,6 +246,7 @@ pub enum StepKind {
     Action,
     /// A culprit's znode was deleted, but not with this console.
     HolderLeft,
+    Unwatched,
     Resolved,
 }
 

@@ -1,10 +1,10 @@
 //! Says for each check whether it has passed, has failed, or lacks evidence.
 
 use zooscope_protocol::ensemble::{
-    CheckGap, CheckResult, CheckTopic, EnsembleServer, HealthCheck, ServerRole,
+    CheckGap, CheckResult, CheckTopic, Ensemble, EnsembleServer, HealthCheck, ServerRole,
 };
 use zooscope_protocol::session::QueryError;
-use zooscope_protocol::{Finding, FindingCode};
+use zooscope_protocol::{Finding, FindingCode, FindingScope};
 
 use super::disk::DiskWatch;
 use super::round::Round;
@@ -85,6 +85,27 @@ pub(super) fn checks(
         HealthCheck { topic, result, gap }
     };
     TOPICS.map(check).into()
+}
+
+/// Whether the servers' answers cannot show a finding now, so that its absence proves nothing.
+pub(crate) fn has_no_evidence(ensemble: &Ensemble, finding: &Finding) -> bool {
+    // The console's own session proves that an outage is over.
+    let code = finding.code();
+    if code == FindingCode::EnsembleDown {
+        return false;
+    }
+
+    let is_silent = |server: &EnsembleServer| {
+        matches!(&finding.about, FindingScope::Server(name) if *name == server.name)
+            && !server.role.is_serving()
+    };
+    let topic = TOPICS.iter().find(|(_, codes)| codes.contains(&code));
+    let is_unchecked = |check: &HealthCheck| {
+        topic.is_some_and(|(topic, _)| check.topic == *topic)
+            && check.result == CheckResult::Unchecked
+            && check.gap != Some(CheckGap::Pending)
+    };
+    ensemble.servers.iter().any(is_silent) || ensemble.checks.iter().any(is_unchecked)
 }
 
 impl Coverage {

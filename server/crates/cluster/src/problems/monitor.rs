@@ -22,7 +22,7 @@ use zooscope_protocol::{
 use super::incident_record::IncidentRecord;
 use super::incidents::{self, DueAlert, Incidents};
 use crate::demand::Demand;
-use crate::ensemble::EnsembleWatcher;
+use crate::ensemble::{EnsembleWatcher, has_no_evidence};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::recorder::contention::{self, ContentionQuery, contention_map};
@@ -263,9 +263,10 @@ impl Monitor {
             incidents.follow_holds(is_held, now.time);
         }
         incidents.update(&causes, revision.is_some(), now);
-        if let Some(revision) = revision {
-            incidents.mark_unwatched(|record| is_out_of_sight(record, revision));
-        }
+        incidents.mark_unwatched(|record| {
+            has_no_evidence(&self.ensemble.current(), &record.finding)
+                || revision.is_some_and(|revision| is_out_of_sight(record, revision))
+        });
 
         let due = if self.listener.is_some() {
             incidents.take_due_alerts(now.time)

@@ -205,6 +205,7 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
     for (key, records) in by_key {
         let newest = records[0];
         let state = match newest.until {
+            Some(_) if newest.is_unwatched => ProblemState::Unwatched,
             Some(_) => ProblemState::Resolved,
             // It is a symptom in another row.
             None if absorbed.contains(&key) => continue,

@@ -7,7 +7,9 @@ use super::finding::growth_rate;
 use crate::event::EventNote;
 use crate::fact::{Client, Verbatim};
 use crate::finding::{DeadlockWait, FindingFact, RefusedHost, RetryEvidence};
-use crate::problem::{Culprit, HoldEnd, HoldStart, ProblemRow, ProblemStep, StepKind};
+use crate::problem::{
+    Culprit, HoldEnd, HoldStart, ProblemRow, ProblemState, ProblemStep, StepKind,
+};
 use crate::{Event, Finding, Timestamp};
 
 impl Finding {
@@ -145,10 +147,10 @@ impl ProblemRow {
                 .map(|at| step(at, StepKind::Detected, "Detected")),
         );
         steps.extend(actions.iter().filter_map(action_step));
-        steps.extend(
-            self.until
-                .map(|at| step(at, StepKind::Resolved, "Resolved")),
-        );
+        steps.extend(self.until.map(|at| match self.state {
+            ProblemState::Unwatched => step(at, StepKind::Unwatched, "No longer watched"),
+            _ => step(at, StepKind::Resolved, "Resolved"),
+        }));
 
         // An eviction has one event for each lock.
         steps.sort_by_key(|step| (step.at, step.kind));
