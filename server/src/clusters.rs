@@ -27,7 +27,7 @@ use zooscope_protocol::cluster_settings::{
 use zooscope_protocol::connection_test::{ConnectionCheck, ConnectionTest};
 use zooscope_protocol::fact::Verbatim;
 
-use self::known::overlap_refusal;
+use self::known::{overlap_refusal, overlaps_by_address};
 use self::overlap::{Candidate, OverlapWatch, find_overlap};
 use self::running::RunningClusters;
 use self::saved::SavedCluster;
@@ -453,6 +453,13 @@ impl ClusterManager {
         {
             let server = Verbatim::new(server.to_string());
             return Err(ClusterRefusal::LinkLocalServer { server }.into());
+        }
+
+        let mut hidden = state.known.saved.iter().filter(|saved| saved.is_hidden);
+        if let Some(known) =
+            hidden.find(|saved| overlaps_by_address(&saved.config, &cluster.config))
+        {
+            return Err(overlap_refusal(&known.config).into());
         }
 
         match find_overlap(&cluster.config, other_clusters(&state.running, cluster)).await {

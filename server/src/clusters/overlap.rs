@@ -1,12 +1,12 @@
 //! Finds saved clusters that show znodes of another cluster. Rules, masks and `production` belong to a name, and a system is recognised
 //! by its root, so a second name or a chroot would escape them.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
-use zooscope_cluster::{Mirror, find_ensemble};
+use zooscope_cluster::{Mirror, NoAnswer, find_ensemble};
 use zooscope_model::system_warning;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
@@ -15,6 +15,8 @@ use super::known::overlaps_by_address;
 use crate::config;
 
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(3);
+/// Each comparison may open two sessions.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A running cluster.
 #[derive(Debug, Clone)]
@@ -26,7 +28,8 @@ pub(super) struct Candidate {
 /// Compares the running clusters, once for each pair of sessions. One of two may have been unreachable when the other was saved.
 #[derive(Debug, Default)]
 pub(super) struct OverlapWatch {
-    distinct: HashSet<[(String, SessionId); 2]>,
+    /// With the time of the next attempt, if the last one had no answer.
+    compared: HashMap<[(String, SessionId); 2], Option<Instant>>,
 }
 
 impl Candidate {
@@ -62,7 +65,9 @@ pub(super) async fn find_overlap(
     }
 
     let mirrors: Vec<_> = running.iter().map(|other| other.mirror.clone()).collect();
-    let index = find_ensemble(&cluster.mirror_access, &mirrors).await?;
+    let index = find_ensemble(&cluster.mirror_access, &mirrors)
+        .await
+        .ok()??;
     Some(running.swap_remove(index))
 }
 
@@ -72,7 +77,7 @@ impl OverlapWatch {
         &mut self,
         running: &'a [Candidate],
     ) -> Option<(&'a Candidate, &'a Candidate)> {
-        let known = std::mem::take(&mut self.distinct);
+        let known = std::mem::take(&mut self.compared);
         let saved = running
             .iter()
             .enumerate()
@@ -86,27 +91,35 @@ impl OverlapWatch {
                 let Some(pair) = saved.session().zip(earlier.session()).map(Into::into) else {
                     continue;
                 };
-                if !known.contains(&pair) && is_same_ensemble(saved, earlier).await {
-                    return Some((saved, earlier));
-                }
-                self.distinct.insert(pair);
+                let is_waiting =
+                    |retry: &&Option<Instant>| retry.is_none_or(|at| at > Instant::now());
+                let retry = match known.get(&pair).filter(is_waiting) {
+                    Some(retry) => *retry,
+                    None => match is_same_ensemble(saved, earlier).await {
+                        Ok(true) => return Some((saved, earlier)),
+                        Ok(false) => None,
+                        Err(NoAnswer) => Some(Instant::now() + RETRY_INTERVAL),
+                    },
+                };
+                self.compared.insert(pair, retry);
             }
         }
         None
     }
 }
 
-async fn is_same_ensemble(saved: &Candidate, earlier: &Candidate) -> bool {
+async fn is_same_ensemble(saved: &Candidate, earlier: &Candidate) -> Result<bool, NoAnswer> {
     // This tells most ensembles apart without a new session.
     let may_share = timeout(
         COMPARISON_TIMEOUT,
         saved.mirror.may_share_ensemble(&earlier.mirror),
     )
     .await;
-    let mirrors = std::slice::from_ref(&earlier.mirror);
+    if may_share == Ok(false) {
+        return Ok(false);
+    }
 
-    may_share != Ok(false)
-        && find_ensemble(&saved.config.mirror_access, mirrors)
-            .await
-            .is_some()
+    let mirrors = std::slice::from_ref(&earlier.mirror);
+    let found = find_ensemble(&saved.config.mirror_access, mirrors).await?;
+    Ok(found.is_some())
 }

@@ -20,8 +20,8 @@ pub use demand::Demand;
 pub use ensemble::{EnsembleWatcher, HardQuota, hard_quotas};
 pub use files::{Files, FilesReader, OpenFilesError};
 pub use mirror::{
-    ChangeReceiver, EarlierValues, Journal, Landmark, Mirror, MirrorStats, Reader, Reread,
-    find_ensemble,
+    ChangeReceiver, EarlierValues, Journal, Landmark, Mirror, MirrorStats, NoAnswer, Reader,
+    Reread, find_ensemble,
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{

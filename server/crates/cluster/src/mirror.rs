@@ -19,7 +19,7 @@ mod values;
 
 pub use catch_up::Reread;
 pub(crate) use follower::{TreeCheck, follow};
-pub use identity::{Landmark, find_ensemble};
+pub use identity::{Landmark, NoAnswer, find_ensemble};
 pub(crate) use identity::{Likeness, TreeIdentity, existed_before};
 pub use journal::Journal;
 pub use reader::Reader;

@@ -217,31 +217,53 @@ impl Mirror {
     }
 }
 
+/// An ensemble has not answered in time, or has refused a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NoAnswer;
+
 /// The index of the first mirror whose ensemble `access` is shown to reach. A copy of an ensemble is another one. Opens up to two
 /// sessions, and takes seconds if a side does not answer.
-pub async fn find_ensemble(access: &ConnectOptions, mirrors: &[Mirror]) -> Option<usize> {
+///
+/// # Errors
+/// If none is found, but one cannot be ruled out.
+pub async fn find_ensemble(
+    access: &ConnectOptions,
+    mirrors: &[Mirror],
+) -> Result<Option<usize>, NoAnswer> {
     let mut candidates: Vec<usize> = (0..mirrors.len()).collect();
+    let mut has_all_answers = true;
 
     for _ in 0..PROBE_ROUNDS {
         let zxids = join_all(candidates.iter().map(|index| mirrors[*index].synced_zxid())).await;
         if zxids.iter().all(Option::is_none) {
-            return None;
+            return (candidates.is_empty() && has_all_answers)
+                .then_some(None)
+                .ok_or(NoAnswer);
         }
-        let probe = SessionHandle::probe(access, PROBE_TIMEOUT).await.ok()?;
+        let probe = SessionHandle::probe(access, PROBE_TIMEOUT)
+            .await
+            .map_err(|_| NoAnswer)?;
 
         let confirm = async |(index, before): (usize, Option<Zxid>)| {
             let is_same = timeout(
                 PROBE_TIMEOUT,
                 mirrors[index].has_new_session(before?, &probe),
-            )
-            .await;
-            (is_same == Ok(Ok(true))).then_some(index)
+            );
+            Some((index, is_same.await.ok()?.ok()?))
         };
-        let confirmed = join_all(candidates.into_iter().zip(zxids).map(confirm)).await;
-        candidates = confirmed.into_iter().flatten().collect();
+        let answers = join_all(candidates.into_iter().zip(zxids).map(confirm)).await;
+        has_all_answers &= answers.iter().all(Option::is_some);
+
+        let answers = answers.into_iter().flatten();
+        candidates = answers
+            .filter_map(|(index, is_same)| is_same.then_some(index))
+            .collect();
     }
 
-    candidates.first().copied()
+    let found = candidates.first().copied();
+    (found.is_some() || has_all_answers)
+        .then_some(found)
+        .ok_or(NoAnswer)
 }
 
 fn landmarks(tree: &Tree) -> Vec<Landmark> {
