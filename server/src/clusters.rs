@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use futures::future::join_all;
 use tokio::sync::Mutex;
 use zooscope_cluster::zookeeper::{Credentials, Server};
@@ -476,16 +477,13 @@ impl ClusterManager {
 /// # Errors
 /// If there is no such cluster, or the file cannot be read or written.
 pub async fn remove_saved(data_dir: &Path, name: &str) -> anyhow::Result<()> {
-    let mut clusters = saved::load(data_dir)?;
-    let Some(index) = clusters.iter().position(|saved| saved.name() == name) else {
+    let Some(cluster) = saved::remove(data_dir, name)? else {
         let cluster = Verbatim::new(name);
         return Err(Refusal::from(ReadRefusal::NoSuchCluster { cluster }).into());
     };
 
-    let log = AuditLog::open(data_dir, &config::Audit::default())?;
-    let cluster = clusters.remove(index).audited();
-    saved::store(data_dir, &clusters)?;
-
+    let log = AuditLog::open(data_dir, &config::Audit::default());
+    let log = log.context("the cluster was removed, but the audit log does not say so")?;
     let author = Author::unauthenticated("the command line", Ipv4Addr::LOCALHOST.into());
     log.record_event(
         author,

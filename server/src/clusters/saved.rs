@@ -1,12 +1,13 @@
 //! The clusters that were added in the browser. They are in `clusters.json` with their secrets, which only the console's user can read.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 use zooscope_host::schema::{DocumentError, DocumentSchema};
 use zooscope_host::secret::Secret;
-use zooscope_host::storage::{FileError, write_atomic};
+use zooscope_host::storage::{FileError, sync_folder, write_atomic};
 use zooscope_protocol::Refusal;
 use zooscope_protocol::audit::AuditedCluster;
 use zooscope_protocol::cluster_settings::{ClusterForm, ClusterSettings};
@@ -44,7 +45,9 @@ struct Entry<T> {
 pub enum LoadError {
     #[error("data_dir: cannot load the saved clusters")]
     File(#[from] DocumentError),
-    #[error("`{path}`: the cluster `{name}` is invalid; correct or delete it")]
+    #[error(
+        "`{path}`: the cluster `{name}` is invalid; correct it, or run `zooscope remove-cluster {name}`"
+    )]
     Cluster {
         path: PathBuf,
         name: String,
@@ -93,20 +96,10 @@ impl SavedCluster {
     }
 
     pub(super) fn audited(&self) -> AuditedCluster {
-        let Self {
-            settings, config, ..
-        } = self;
-
         AuditedCluster {
-            name: Verbatim::new(&config.name),
-            connect: Verbatim::new(config.mirror_access.connect.to_string()),
-            user: settings
-                .login
-                .as_ref()
-                .map(|login| Verbatim::new(&login.user)),
-            has_unencrypted_password: config.unencrypted_server().is_some(),
-            production: config.environment.production,
-            read_only: config.read_only,
+            connect: Verbatim::new(self.config.mirror_access.connect.to_string()),
+            has_unencrypted_password: self.config.unencrypted_server().is_some(),
+            ..audited(&self.settings)
         }
     }
 
@@ -154,7 +147,41 @@ pub(super) fn load(data_dir: &Path) -> Result<Vec<SavedCluster>, LoadError> {
 }
 
 pub(super) fn store(data_dir: &Path, clusters: &[SavedCluster]) -> Result<(), FileError> {
-    let path = data_dir.join(FILE);
     let entries: Vec<_> = clusters.iter().map(SavedCluster::as_entry).collect();
-    write_atomic(&path, &Zeroizing::new(SCHEMA.encode(&entries)))
+    write(&data_dir.join(FILE), &entries)
+}
+
+/// Also works if this cluster or another one is invalid. `None` if there is no such cluster.
+pub(super) fn remove(data_dir: &Path, name: &str) -> anyhow::Result<Option<AuditedCluster>> {
+    let path = data_dir.join(FILE);
+    let mut entries: Vec<Entry<String>> = SCHEMA.read(&path)?.unwrap_or_default();
+    let Some(index) = entries.iter().position(|entry| entry.settings.name == name) else {
+        return Ok(None);
+    };
+
+    let Entry { settings, .. } = entries.remove(index);
+    write(&path, &entries)?;
+    Ok(Some(audited(&settings)))
+}
+
+/// Without entries it deletes the file, which works on a full disk too.
+fn write<T: Serialize>(path: &Path, entries: &[Entry<T>]) -> Result<(), FileError> {
+    if entries.is_empty() {
+        let removed =
+            fs::remove_file(path).and_then(|()| path.parent().map_or(Ok(()), sync_folder));
+        return removed.map_err(|source| FileError::new("delete", path, source));
+    }
+    write_atomic(path, &Zeroizing::new(SCHEMA.encode(&entries)))
+}
+
+fn audited(settings: &ClusterSettings) -> AuditedCluster {
+    let login = settings.login.as_ref();
+    AuditedCluster {
+        name: Verbatim::new(&settings.name),
+        connect: Verbatim::new(&settings.address),
+        user: login.map(|login| Verbatim::new(&login.user)),
+        has_unencrypted_password: false,
+        production: settings.environment.production,
+        read_only: settings.read_only,
+    }
 }
