@@ -44,6 +44,9 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
     // The deletions must have a later time.
     while client.set_data("/lock", b"", None).await.unwrap().mtime == stat.ctime {}
 
+    let left_behind = "/kafka/config/users/bob";
+    put(&client, left_behind, b"canary").await;
+    put(&client, "/shop/plain", b"canary").await;
     for path in ["/kafka/controller_epoch", deleted] {
         client.delete(path, None).await.unwrap();
     }
@@ -83,12 +86,15 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
             !admin.get_json::<Node>(&url).await.data.0.is_empty(),
             "{path}"
         );
-        assert_eq!(
-            shows_canary(&["get", path, "--at", &at], true).await,
-            is_plain,
+    }
+
+    for path in secrets {
+        assert!(
+            !shows_canary(&["get", path, "--at", &at], true).await,
             "{path}"
         );
     }
+    assert!(shows_canary(&["get", "/shop/plain"], true).await);
 
     let changes = format!("/clusters/files/files/changes?path={deleted}");
     assert_ne!(
@@ -98,6 +104,7 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
 
     for command in [
         &["get", "/own/secret"][..],
+        &["get", left_behind],
         &["locks"],
         &["who", "/lock"],
         &["history", "/lock"],

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strum::IntoEnumIterator as _;
+use zooscope_model::ClusterState;
 use zooscope_protocol::action::refusal::AccessRefusal;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
@@ -136,6 +137,19 @@ impl Rule {
 }
 
 impl Policy {
+    /// Masks each path at which a known system could keep secrets. For readers of files that don't see where the systems were.
+    pub fn mask_possible_secrets(&mut self, cluster: &str) {
+        if self.shows_system_secrets {
+            return;
+        }
+        self.masks
+            .extend(ClusterState::possible_secrets().map(|path| Mask {
+                cluster: cluster.to_owned(),
+                path,
+                min_role: Role::Admin,
+            }));
+    }
+
     /// Returns the requirements, or why the role doesn't have the permission at this path.
     pub fn check(
         &self,

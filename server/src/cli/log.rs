@@ -10,10 +10,8 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use zooscope::access::Visibility;
-use zooscope::access::policy::Mask;
 use zooscope::config::{self, Config};
 use zooscope::open;
-use zooscope_model::ClusterState;
 use zooscope_protocol::{Role, SessionId, ZnodePath};
 
 use self::line::Kind;
@@ -100,16 +98,7 @@ impl Rules {
             ..config::Flags::default()
         })?;
 
-        // This command builds no tree, so it cannot tell where the systems are.
-        if !policy.shows_system_secrets {
-            policy
-                .masks
-                .extend(ClusterState::possible_secrets().map(|path| Mask {
-                    cluster: open::CLUSTER.to_owned(),
-                    path,
-                    min_role: Role::Admin,
-                }));
-        }
+        policy.mask_possible_secrets(open::CLUSTER);
         Ok(Self(policy.visibility(Role::Viewer, open::CLUSTER)))
     }
 
