@@ -1,14 +1,13 @@
 //! The key with which other users of the machine reach a console in the mode `none`. It is in the data folder, beside the console's
 //! address, so that commands and `zooscope link` find both.
 
-use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use reqwest::Url;
 use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
-use zooscope_host::socket_owner::has_other_listener;
+use zooscope_host::socket_owner::is_only_listener;
 use zooscope_host::storage::write_atomic_unsynced;
 
 const KEY_FILE: &str = "access-key";
@@ -19,7 +18,6 @@ const URL_FILE: &str = "console-url";
 pub struct SavedAccess {
     pub url: String,
     pub key: Secret,
-    key_file: PathBuf,
 }
 
 pub(super) fn load_or_create(data_dir: &Path) -> Secret {
@@ -46,7 +44,8 @@ pub fn link(url: &str, key: &Secret) -> String {
 
 impl SavedAccess {
     /// # Errors
-    /// Advice for the operator if the last console on this folder had no key, or if this user cannot read the files.
+    /// Advice for the operator if the last console on this folder had no key, if this user cannot read the files, or if the console
+    /// does not run. Another user could then listen at its address, and collect the key.
     pub fn read(data_dir: &Path) -> Result<Self, String> {
         let url = std::fs::read_to_string(data_dir.join(URL_FILE)).map_err(|error| {
             format!(
@@ -58,18 +57,29 @@ impl SavedAccess {
 
         let key_file = data_dir.join(KEY_FILE);
         let key = Secret::from_file(&key_file)?;
-        Ok(Self { url, key, key_file })
-    }
-
-    /// Whether the key may be sent to this address. While the console is stopped, another user could listen there.
-    pub fn is_for(&self, url: &Url) -> bool {
-        let is_same = Url::parse(&self.url).is_ok_and(|own| own.origin() == url.origin());
-        let address = url.authority().parse::<SocketAddr>();
-        let owner = self.key_file.metadata().map(|file| file.uid());
-
-        match (address, owner) {
-            (Ok(address), Ok(owner)) => is_same && !has_other_listener(address, owner),
-            _ => false,
+        if !is_served_by_owner(&url, &key_file) {
+            return Err(format!(
+                "the console of `{}` does not listen at {url}; start it first",
+                data_dir.display()
+            ));
         }
+        Ok(Self { url, key })
     }
+
+    /// Whether the key may be sent to this address.
+    pub fn is_for(&self, url: &Url) -> bool {
+        Url::parse(&self.url).is_ok_and(|own| own.origin() == url.origin())
+    }
+}
+
+/// Also on systems that don't tell, because nobody could get in there otherwise.
+fn is_served_by_owner(url: &str, key_file: &Path) -> bool {
+    let address = Url::parse(url)
+        .ok()
+        .and_then(|url| url.socket_addrs(|| None).ok()?.pop());
+    let owner = key_file.metadata().map(|file| file.uid()).ok();
+
+    address
+        .zip(owner)
+        .is_some_and(|(address, owner)| is_only_listener(address, owner).unwrap_or(true))
 }

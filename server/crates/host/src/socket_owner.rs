@@ -49,16 +49,20 @@ pub fn peer_user(peer: SocketAddr, local: SocketAddr) -> PeerUser {
     PeerUser::Other
 }
 
-/// Whether a socket of a user other than `user` is known to accept the connections to an address.
-pub fn has_other_listener(address: SocketAddr, user: u32) -> bool {
+/// Whether `user`, and nobody else, listens at an address.
+///
+/// # Errors
+/// On a system without the tables.
+pub fn is_only_listener(address: SocketAddr, user: u32) -> io::Result<bool> {
     let address = canonical(address);
     let accepts = |socket: &Socket| {
         let has_host = socket.local.ip() == address.ip() || socket.local.ip().is_unspecified();
         socket.remote.port() == 0 && socket.local.port() == address.port() && has_host
     };
 
-    let found = find_user(|socket| accepts(socket) && socket.user != user);
-    matches!(found, Ok(Some(_)))
+    let own = find_user(|socket| accepts(socket) && socket.user == user)?;
+    let other = find_user(|socket| accepts(socket) && socket.user != user)?;
+    Ok(own.is_some() && other.is_none())
 }
 
 /// The effective user id of this process.
@@ -153,11 +157,14 @@ mod tests {
     }
 
     #[test]
-    fn listener_of_another_user_is_found() {
+    fn listener_has_its_user_until_it_closes() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
 
-        assert!(!has_other_listener(address, own_user()));
-        assert!(has_other_listener(address, own_user() + 1));
+        assert!(is_only_listener(address, own_user()).unwrap());
+        assert!(!is_only_listener(address, own_user() + 1).unwrap());
+
+        drop(listener);
+        assert!(!is_only_listener(address, own_user()).unwrap());
     }
 }
