@@ -3,6 +3,7 @@
 //! A damaged log takes no more entries, so the console runs without actions until an operator sets it aside.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -52,7 +53,9 @@ impl Store {
     /// Opens the file at the start. Damage is reported, and is no error.
     pub(super) fn load(&self) -> Result<(), AuditError> {
         if is_set_aside_pending(&self.folder) {
-            return self.set_aside();
+            self.set_aside()
+                .unwrap_or_else(|error| self.report_damage(&error));
+            return Ok(());
         }
 
         match self.open_and_record_loss() {
@@ -72,7 +75,7 @@ impl Store {
         // SQLite would delete the journal of an empty file, with the last entries in it.
         let has_journal = self.path.with_extension("db-wal").exists();
         if is_empty && has_journal {
-            self.move_files()?;
+            self.move_files(clock::now().0)?;
         }
 
         let writer = super::open(&self.path)?;
@@ -152,25 +155,34 @@ impl Store {
 
         // Close the old file first, because SQLite then deletes the journal of that name.
         *writer = Connection::open_in_memory().map_err(self.database_error("open"))?;
-        let file = self.move_files()?;
-        tracing::warn!(file, "the damaged audit log was set aside");
+
+        // The request gives the file its name, so that an attempt after a failure finds it.
+        let request = self.folder.join(REQUEST_FILE);
+        let requested = request
+            .metadata()
+            .map_err(|source| FileError::new("read", &request, source))?;
+        let file =
+            self.move_files(requested.mtime() * 1_000 + requested.mtime_nsec() / 1_000_000)?;
 
         let mut new = super::open(&self.path)?;
         let detail = AuditDetail::LogSetAside {
-            file: Verbatim::new(file),
+            file: Verbatim::new(&file),
         };
         self.append_to(&mut new, loss_entry(detail), &[])?;
         *writer = new;
         self.damage.set(None);
+        tracing::warn!(file, "the damaged audit log was set aside");
 
-        let request = self.folder.join(REQUEST_FILE);
         let removed = fs::remove_file(&request).and_then(|()| sync_folder(&self.folder));
         Ok(removed.map_err(|source| FileError::new("delete", &request, source))?)
     }
 
-    /// Renames the database with its journal, and returns its new name.
-    fn move_files(&self) -> Result<String, FileError> {
-        let name = format!("audit-damaged-{}.db", clock::now().0);
+    /// Renames the database with its journal, and returns its new name. Does nothing if a file has that name already.
+    fn move_files(&self, time_ms: i64) -> Result<String, FileError> {
+        let name = format!("audit-damaged-{time_ms}.db");
+        if self.folder.join(&name).exists() {
+            return Ok(name);
+        }
 
         for suffix in ["-shm", "-wal", ""] {
             let from = self.folder.join(format!("{FILE}{suffix}"));
