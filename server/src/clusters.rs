@@ -93,7 +93,10 @@ impl ClusterManager {
         let State { known, running } = &mut *self.state.lock().await;
         known.warn_of_unused();
         running.reserve_recordings(known.names());
-        running.switch_to(&known.wanted(), None).await
+
+        let wanted = known.wanted();
+        running.end_earlier_alerts(&wanted)?;
+        running.switch_to(&wanted, None).await
     }
 
     /// Acts on what the clusters find out about their ensembles, and deletes old recordings. Runs until the console stops.

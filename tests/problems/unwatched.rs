@@ -7,7 +7,14 @@ use harness::history::block_lock;
 use harness::service::unused_port;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential, options};
 use harness::{Console, TIMEOUT, private};
-use serde_json::json;
+use serde_json::{Value, json};
+
+fn config(receiver_port: u16, name: &str, address: &str) -> String {
+    format!(
+        "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n[[alert]]\nurl = 'http://127.0.0.1:{receiver_port}'\n\
+         [[cluster]]\nname = '{name}'\nzookeeper = '{address}'\n"
+    )
+}
 
 #[tokio::test]
 async fn only_a_cured_lock_is_resolved() {
@@ -17,7 +24,7 @@ async fn only_a_cured_lock_is_resolved() {
         private::client(&connect).await,
         private::client(&connect).await,
     ];
-    for lock in ["/cured", "/hidden/lock", "/removed"] {
+    for lock in ["/cured", "/hidden", "/removed"] {
         block_lock(&clients, lock).await;
     }
     zookeeper::put(&clients[0], "/declared", b"").await;
@@ -27,13 +34,7 @@ async fn only_a_cured_lock_is_resolved() {
 
     let port = unused_port();
     let receiver = AlertReceiver::start(port).await;
-    let config = |name: &str, address: &str| {
-        format!(
-            "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n[[alert]]\nurl = 'http://127.0.0.1:{port}'\n\
-             [[cluster]]\nname = '{name}'\nzookeeper = '{address}'\n"
-        )
-    };
-    let console = Console::start_configured(&config("test", &connect)).await;
+    let console = Console::start_configured(&config(port, "test", &connect)).await;
     let recipe = json!({"name": "own", "path": "/declared", "kind": "mutex", "members": r"w-(?<sequence>\d+)"});
     assert_eq!(console.post("/recipes", &recipe).await.status, 200);
     receiver.wait_for_messages(4, TIMEOUT * 2).await;
@@ -41,12 +42,10 @@ async fn only_a_cured_lock_is_resolved() {
     let holder = console.wait_for_holder("/cured").await;
     clients[0].delete(holder.path.as_str(), None).await.unwrap();
     private::tighten(&clients[0], "/hidden").await;
-    // Opening a znode makes the console notice its new ACL.
-    console.node("/hidden").await;
     assert_eq!(console.delete("/recipes/own").await.status, 200);
     receiver.wait_for_messages(7, TIMEOUT * 2).await;
 
-    console.reload_config(&config("other", "127.0.0.1:1"));
+    console.reload_config(&config(port, "other", "127.0.0.1:1"));
     let messages = receiver.wait_for_messages(8, TIMEOUT).await;
     let ends = messages[4..8].iter().map(|message| {
         (
@@ -58,8 +57,41 @@ async fn only_a_cured_lock_is_resolved() {
     let expected = [
         ("/cured", "resolved"),
         ("/declared", "unwatched"),
-        ("/hidden/lock", "unwatched"),
+        ("/hidden", "unwatched"),
         ("/removed", "unwatched"),
     ];
     assert_eq!(ends.collect::<BTreeMap<_, _>>(), expected.into());
+}
+
+#[tokio::test]
+async fn alert_ends_if_its_cluster_is_gone_after_a_restart() {
+    let server = zookeeper::start(options()).await;
+    let connect = server.connect();
+    let clients = [
+        private::client(&connect).await,
+        private::client(&connect).await,
+    ];
+    block_lock(&clients, "/lock").await;
+
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let mut console = Console::start_configured(&config(port, "test", &connect)).await;
+    receiver.wait_for_messages(1, TIMEOUT * 2).await;
+
+    console.stop().await;
+    console.write_config(&config(port, "renamed", &connect));
+    console.restart().await;
+
+    let messages = receiver.wait_for_messages(3, TIMEOUT * 2).await;
+    let events = messages
+        .iter()
+        .map(|message| json!([message["cluster"], message["event"]]));
+    assert_eq!(
+        Value::from_iter(events),
+        json!([
+            ["test", "opened"],
+            ["test", "unwatched"],
+            ["renamed", "opened"]
+        ])
+    );
 }

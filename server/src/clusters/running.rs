@@ -182,6 +182,23 @@ impl RunningClusters {
         self.switch_to(&wanted, None).await
     }
 
+    /// Ends the alerts of the clusters that were watched in the last run, and are not in this one. Call it before the first start.
+    pub(super) fn end_earlier_alerts(&self, wanted: &[config::Cluster]) -> Result<(), StartError> {
+        // Without receivers, the alerts must wait for a run that can send their end.
+        let (Some(any), Some(_)) = (wanted.first(), &self.services.incident_listener) else {
+            return Ok(());
+        };
+
+        let mut options = self.app.config.cluster_options(any, Arc::default());
+        for name in self.services.recordings.names() {
+            if !wanted.iter().any(|cluster| cluster.name == name) {
+                options.name = name;
+                Cluster::close_recorded_incidents(&options, &self.services)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Deletes what has expired in the recordings of the clusters that don't run.
     pub(super) async fn expire_recordings(&self) {
         let running: Vec<_> = self

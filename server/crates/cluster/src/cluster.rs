@@ -133,18 +133,34 @@ impl Cluster {
         options: &Options,
         services: &Services,
     ) -> rusqlite::Result<Arc<ActiveRecording>> {
-        let (name, connect) = (&options.name, &options.access.connect);
-
-        if services.recordings.is_from_elsewhere(name, connect) {
+        if services
+            .recordings
+            .must_give_way(&options.name, &options.access)
+        {
             // The new recording numbers its incidents from 1, so receivers must first hear the end of the old ones.
-            let (_, mirror) = mirror::create(options, services.clock.clone());
-            let listener = services.incident_listener.clone();
-            Self::without_tasks(options, services, mirror, None, listener)?
-                .monitor
-                .close_incidents();
-            services.recordings.set_aside(name);
+            Self::close_recorded_incidents(options, services)?;
+            services.recordings.set_aside(&options.name);
         }
-        Ok(Arc::new(services.recordings.open(name, connect)))
+        Ok(Arc::new(services.recordings.open(options)))
+    }
+
+    /// Ends the open incidents in the recording of a cluster that does not run, and tells the listener. Blocks.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn close_recorded_incidents(
+        options: &Options,
+        services: &Services,
+    ) -> rusqlite::Result<()> {
+        // Opening a recording without days to keep would delete it.
+        let mut options = options.clone();
+        options.history.keep_days = options.history.keep_days.max(1);
+
+        let (_, mirror) = mirror::create(&options, services.clock.clone());
+        let listener = services.incident_listener.clone();
+        let cluster = Self::without_tasks(&options, services, mirror, None, listener)?;
+        cluster.monitor.close_incidents();
+        Ok(())
     }
 
     /// Whether ZooKeeper has turned out to be another ensemble than that of the recording. The mirror then stands still: stop the

@@ -21,9 +21,10 @@ use zooscope_model::Tree;
 use zooscope_protocol::{ClusterStatus, Timestamp};
 
 use crate::mirror::{Likeness, Mirror, TreeCheck, TreeIdentity, existed_before};
+use crate::options::Options;
 use crate::recorder::summary::KEEP_MS;
 use crate::recorder::{check_file_version, is_period_file};
-use crate::zookeeper::ConnectString;
+use crate::zookeeper::{ConnectOptions, ConnectString};
 
 const LABEL_FILE: &str = "label.json";
 const LABEL_SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
@@ -47,6 +48,10 @@ struct Label {
     since: Timestamp,
     /// `None` until ZooKeeper has answered.
     identity: Option<TreeIdentity>,
+    /// It was written with a password or a certificate, so it may have what ACLs hide from a cluster without one.
+    has_login: bool,
+    /// The setting with which it was last written.
+    keep_days: u32,
 }
 
 /// The recording of a running cluster.
@@ -93,6 +98,10 @@ impl Label {
             .is_some_and(|own| own.names_same_tree(connect))
     }
 
+    fn is_for(&self, access: &ConnectOptions) -> bool {
+        self.is_at(&access.connect) && (access.has_login() || !self.has_login)
+    }
+
     fn compare(&self, tree: &Tree) -> Likeness {
         let identity = self.identity.as_ref();
         identity.map_or(Likeness::Unknown, |identity| identity.compare(tree))
@@ -129,9 +138,17 @@ impl Recordings {
         *self.reserved.lock() = names;
     }
 
+    /// The names of the clusters that have a recording, whether they still exist or not.
+    pub fn names(&self) -> Vec<String> {
+        let folders = list_folder(&self.history).into_iter();
+        let names = folders.filter_map(|folder| Some(folder.file_name()?.to_str()?.to_owned()));
+        names.filter(|name| !name.contains('~')).collect()
+    }
+
     /// Deletes what has expired by `now` in the recordings that no cluster in `running` writes. Blocks.
+    ///
+    /// `keep_days` is only for recordings without a label, because a short run with other settings must not delete the others.
     pub fn expire(&self, running: &[String], keep_days: u32, now: Timestamp) {
-        let keep_ms = i64::from(keep_days) * DAY_MS;
         let is_older = |file: &Path, age_ms: i64| {
             let modified = file.metadata().and_then(|file| file.modified()).ok();
             let modified = modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
@@ -143,6 +160,8 @@ impl Recordings {
                 continue;
             }
 
+            let keep_days = Label::read(&folder).map_or(keep_days, |label| label.keep_days);
+            let keep_ms = i64::from(keep_days) * DAY_MS;
             let files = list_folder(&folder);
             if files
                 .iter()
@@ -159,9 +178,15 @@ impl Recordings {
         }
     }
 
-    /// Whether the recording of this name was made at another address. One without a label goes on.
-    pub(crate) fn is_from_elsewhere(&self, name: &str, connect: &ConnectString) -> bool {
-        Label::read(&self.history.join(name)).is_some_and(|label| !label.is_at(connect))
+    /// Whether the recording of this name was made at another address, or with a login that the cluster lacks. It also gives way to
+    /// the one that it has replaced for a run without the login. One without a label goes on.
+    pub(crate) fn must_give_way(&self, name: &str, access: &ConnectOptions) -> bool {
+        let has_fuller = || {
+            self.unused()
+                .any(|(_, label)| label.has_login && label.is_for(access))
+        };
+        let label = Label::read(&self.history.join(name));
+        label.is_some_and(|label| !label.is_for(access) || !label.has_login && has_fuller())
     }
 
     pub(crate) fn set_aside(&self, name: &str) {
@@ -175,10 +200,12 @@ impl Recordings {
     }
 
     /// If the name has no recording, it takes the newest unused one of its address.
-    pub(crate) fn open(self: &Arc<Self>, name: &str, connect: &ConnectString) -> ActiveRecording {
+    pub(crate) fn open(self: &Arc<Self>, options: &Options) -> ActiveRecording {
+        let Options { name, access, .. } = options;
+        let connect = &access.connect;
         let folder = self.history.join(name);
         let is_continued = folder.exists();
-        let at_address = self.unused().filter(|(_, label)| label.is_at(connect));
+        let at_address = self.unused().filter(|(_, label)| label.is_for(access));
         if !is_continued && let Some(found) = newest(at_address) {
             rename(&found, &folder);
         }
@@ -193,12 +220,14 @@ impl Recordings {
             address: connect.to_string(),
             since,
             identity: saved.and_then(|saved| saved.identity),
+            has_login: access.has_login(),
+            keep_days: options.history.keep_days,
         };
         label.write(&folder);
 
         ActiveRecording {
             all: self.clone(),
-            name: name.to_owned(),
+            name: name.clone(),
             connect: connect.clone(),
             label: Mutex::new(label),
             successor: Mutex::default(),
@@ -238,9 +267,9 @@ impl ActiveRecording {
         }
 
         let label = Label {
-            address: self.connect.to_string(),
             since: self.all.clock.now(),
             identity: Some(identity),
+            ..self.label.lock().clone()
         };
         label.write(&own);
     }
@@ -277,6 +306,7 @@ impl ActiveRecording {
     /// restored from production would take its past.
     fn find_earlier(&self, tree: &Tree) -> Option<PathBuf> {
         let prefix = format!("{}~", self.name);
+        let has_login = self.label.lock().has_login;
         let fits = |(folder, label): &(PathBuf, Label)| {
             let has_name = folder
                 .file_name()
@@ -285,6 +315,7 @@ impl ActiveRecording {
                 .connect()
                 .is_some_and(|own| own.chroot() == self.connect.chroot());
             (has_name && has_chroot || label.is_at(&self.connect))
+                && (has_login || !label.has_login)
                 && label.compare(tree) == Likeness::Same
         };
         newest(self.all.unused().filter(fits))
@@ -322,9 +353,10 @@ impl TreeCheck for ActiveRecording {
     }
 }
 
-/// Prefers those whose ZooKeeper has ever answered.
+/// Prefers those whose ZooKeeper has ever answered, and then those with a login.
 fn newest(recordings: impl Iterator<Item = (PathBuf, Label)>) -> Option<PathBuf> {
-    let found = recordings.max_by_key(|(_, label)| (label.identity.is_some(), label.since));
+    let found = recordings
+        .max_by_key(|(_, label)| (label.identity.is_some(), label.has_login, label.since));
     found.map(|(folder, _)| folder)
 }
 
@@ -336,7 +368,10 @@ fn rename(from: &Path, to: &Path) {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_host::secret::Secret;
+
     use super::*;
+    use crate::zookeeper::Credentials;
 
     fn recordings(data_dir: &Path, now: i64) -> Arc<Recordings> {
         let recordings = Recordings::new(data_dir, Clock::new(move || Timestamp(now)));
@@ -344,27 +379,70 @@ mod tests {
         Arc::new(recordings)
     }
 
+    fn options(address: &str) -> Options {
+        let mut options = Options::for_tests();
+        options.name = "shop".to_owned();
+        options.access.connect = ConnectString::parse(address).unwrap();
+        options
+    }
+
+    /// Starts a cluster, leaves `mark` in its recording, and returns the mark that was there.
+    fn run(data_dir: &Path, options: &Options, now: i64, mark: &str) -> Option<String> {
+        let recordings = recordings(data_dir, now);
+        if recordings.must_give_way("shop", &options.access) {
+            recordings.set_aside("shop");
+        }
+        recordings.open(options);
+
+        let past = data_dir.join("history/shop/past");
+        let inherited = fs::read_to_string(&past).ok();
+        fs::write(&past, mark).unwrap();
+        inherited
+    }
+
     #[test]
     fn recording_returns_after_a_mistyped_address() {
         let data = tempfile::tempdir().unwrap();
-        let past = data.path().join("history/shop/past");
-        let run = |address, now| {
-            let connect = ConnectString::parse(address).unwrap();
-            let recordings = recordings(data.path(), now);
-            if recordings.is_from_elsewhere("shop", &connect) {
-                recordings.set_aside("shop");
-            }
-            recordings.open("shop", &connect);
-
-            let inherited = fs::read_to_string(&past).ok();
-            fs::write(&past, address).unwrap();
-            inherited
-        };
+        let run = |address, now| run(data.path(), &options(address), now, address);
 
         assert_eq!(run("zk1:2181", 1), None);
         assert_eq!(run("zk1:2118", 2), None);
         assert_eq!(run("zk1:2181,zk2:2181", 3).as_deref(), Some("zk1:2181"));
         assert_eq!(run("zk1:2181/app", 4), None);
+    }
+
+    #[test]
+    fn what_a_login_has_recorded_needs_a_login() {
+        let data = tempfile::tempdir().unwrap();
+        let anonymous = options("zk1:2181");
+        let mut with_login = anonymous.clone();
+        with_login.access.credentials = Some(Credentials::Digest {
+            user: "ann".to_owned(),
+            password: Secret::new("secret".to_owned()),
+        });
+        let run = |options, now, mark| run(data.path(), options, now, mark);
+
+        assert_eq!(run(&anonymous, 1, "open"), None);
+        assert_eq!(run(&with_login, 2, "protected").as_deref(), Some("open"));
+        assert_eq!(run(&anonymous, 3, "open"), None);
+        assert_eq!(run(&with_login, 4, "").as_deref(), Some("protected"));
+    }
+
+    #[test]
+    fn unused_recording_keeps_its_own_days() {
+        let data = tempfile::tempdir().unwrap();
+        let mut options = options("zk1:2181");
+        options.history.keep_days = 90;
+        recordings(data.path(), 0).open(&options);
+
+        let period = data.path().join("history/shop/000001.db");
+        let file = fs::File::create(&period).unwrap();
+        file.set_modified(UNIX_EPOCH).unwrap();
+
+        for (day, is_kept) in [(89, true), (91, false)] {
+            recordings(data.path(), 0).expire(&[], 2, Timestamp(day * DAY_MS));
+            assert_eq!(period.exists(), is_kept, "{day}");
+        }
     }
 
     #[test]

@@ -23,6 +23,17 @@ pub struct ConnectOptions {
     pub max_reply_bytes: usize,
 }
 
+impl ConnectOptions {
+    /// Whether its sessions may read more than an anonymous one.
+    pub(crate) fn has_login(&self) -> bool {
+        let has_certificate = self
+            .tls
+            .as_ref()
+            .is_some_and(|tls| tls.client_certificate.is_some());
+        self.credentials.is_some() || has_certificate
+    }
+}
+
 /// The certificates of encrypted connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsOptions {
