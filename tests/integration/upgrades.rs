@@ -1,10 +1,9 @@
 //! Data folders of other versions, and the rule that no store changes without a step.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use harness::console::NO_ZOOKEEPER;
 use harness::data_folder::{Start, Trial, UsedFolder, read_files};
 use harness::requirements::package_file;
 use harness::zookeeper::{self, options};
@@ -13,6 +12,9 @@ use rusqlite::Connection;
 use serde_json::{Value, json};
 use zooscope_protocol::cluster_settings::ClusterList;
 use zooscope_protocol::history::RecordedPeriod;
+
+/// Not that of the saved cluster in the old folders.
+const UNUSED_ADDRESS: &str = "127.0.0.1:2";
 
 fn old_folders() -> Vec<PathBuf> {
     let entries = fs::read_dir(package_file("data-folders")).unwrap();
@@ -87,7 +89,7 @@ async fn old_folder_keeps_log_undos_recipes_and_clusters() {
 async fn upgrade_completes_after_a_kill_in_each_step() {
     for folder in old_folders() {
         for step in 1.. {
-            let mut trial = Trial::new(&folder, &config(NO_ZOOKEEPER));
+            let mut trial = Trial::new(&folder, &config(UNUSED_ADDRESS));
             if let (Start::Listens(_), _) = trial.start(Some(("upgrade", step))).await {
                 assert!(
                     step > 3,
@@ -109,7 +111,7 @@ async fn upgrade_completes_after_a_kill_in_each_step() {
 async fn summary_without_server_tables_is_completed() {
     let mut trial = Trial::new(
         &package_file("data-folders/layout-5"),
-        &config(NO_ZOOKEEPER),
+        &config(UNUSED_ADDRESS),
     );
     let summary = Connection::open(trial.data_dir().join("history/test/summary.db")).unwrap();
     summary
@@ -149,7 +151,7 @@ async fn folder_of_an_unknown_version_is_refused_unchanged() {
         ("history/test/summary.db", 999, "a newer version"),
         ("history/test/000001.db", 999, "a newer version"),
     ] {
-        let mut trial = Trial::new(&old_folders()[0], &config(NO_ZOOKEEPER));
+        let mut trial = Trial::new(&old_folders()[0], &config(UNUSED_ADDRESS));
         set_version(&trial.data_dir().join(file), version);
         let before = read_files(&trial.data_dir());
 
@@ -217,7 +219,7 @@ fn database_shape(file: &Path) -> (i64, BTreeSet<String>) {
 }
 
 /// `None` for a file that holds a single value.
-fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, String)> {
+fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, BTreeSet<String>)> {
     let file = name.rsplit('/').next()?;
     let (stem, extension) = file.rsplit_once('.')?;
     let store = match stem {
@@ -234,8 +236,9 @@ fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, String)> {
                 _ => toml::from_slice(bytes).unwrap(),
             };
 
-            // Deeper keys of an alert depend on the kind of its finding.
-            let depth = if store == "alerts.json" { 3 } else { 4 };
+            // Their deeper keys depend on the kind of a finding, and on the changes of a tree.
+            let is_shallow = matches!(store, "alerts.json" | "label.json");
+            let depth = if is_shallow { 3 } else { 4 };
             let mut keys = BTreeSet::new();
             add_keys(&value, "", depth, &mut keys);
             (value["version"].as_i64().expect(name), keys)
@@ -243,7 +246,6 @@ fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, String)> {
         _ => return None,
     };
 
-    let lines: String = lines.iter().map(|line| format!("{line}\n")).collect();
     Some((format!("# {store}, version {version}\n"), lines))
 }
 
@@ -251,15 +253,20 @@ fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, String)> {
 async fn no_store_changes_without_a_step() {
     let used = UsedFolder::create().await;
     let files = read_files(&used.path());
-    let shapes = files
-        .iter()
-        .filter_map(|(name, bytes)| shape(&used.path(), name, bytes));
-    let shapes: BTreeSet<_> = shapes.collect();
+
+    // A cluster that has never answered fills only a part of its stores.
+    let mut shapes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (name, bytes) in &files {
+        if let Some((heading, lines)) = shape(&used.path(), name, bytes) {
+            shapes.entry(heading).or_default().extend(lines);
+        }
+    }
     assert!(shapes.len() >= 10, "{:?}", files.keys());
 
     let known = fs::read_to_string(package_file("data-folders/schemas.txt")).unwrap();
     let mut new = String::new();
     for (heading, lines) in shapes {
+        let lines: String = lines.iter().map(|line| format!("{line}\n")).collect();
         match known.split_once(&heading) {
             Some((_, rest)) => assert_eq!(
                 rest.split_inclusive('\n')
