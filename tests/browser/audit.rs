@@ -2,7 +2,8 @@
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::console::CLUSTER;
+use harness::console::{CLUSTER, run_command};
+use harness::history::block_lock;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, create_sequential};
 use harness::{Console, Fixture, encode_query};
 use serde_json::json;
@@ -182,4 +183,40 @@ async fn assert_export_is_filtered(browser: &Browser, console: &Console) {
         "{exported:#?}"
     );
     assert_eq!(exported[0].cluster, CLUSTER);
+}
+
+#[tokio::test]
+async fn damaged_log_is_announced_on_every_page() {
+    const BANNER: &str = "[data-testid=audit-damaged]";
+
+    let mut fixture = Fixture::start().await;
+    let clients = [fixture.client().await, fixture.client().await];
+    block_lock(&clients, "/billing").await;
+
+    let console = &mut fixture.console;
+    console.stop().await;
+    let folder = console.data_dir();
+    std::fs::write(folder.join("audit.db"), [7; 8_192]).unwrap();
+    console.restart().await;
+
+    let browser = Browser::start().await;
+    browser.ignore_failed_requests("/api/");
+    for screen in ["audit", "tree", "locks"] {
+        open_screen(&browser, console, screen).await;
+        browser
+            .wait_for_text(BANNER, "zooscope audit set-aside")
+            .await;
+        browser.wait_until_gone("main .bone").await;
+        check_appearance(&browser, &format!("damaged-log-{screen}")).await;
+    }
+    browser.wait_for_text("main", "billing").await;
+
+    let command = ["audit", "set-aside", "--data-dir", folder.to_str().unwrap()];
+    assert_eq!(run_command(&command).await.0, Some(0));
+    browser.wait_until_gone(BANNER).await;
+
+    open_screen(&browser, console, "audit").await;
+    browser.wait_for_text(ROW, "Lost entries").await;
+    check_appearance(&browser, "lost-entries").await;
+    browser.close().await;
 }

@@ -3,8 +3,9 @@
 use harness::browser::Browser;
 use harness::console::NO_ZOOKEEPER;
 use harness::user::{USERS, users_config};
-use harness::zookeeper::ProtectedZooKeeper;
+use harness::zookeeper::{self, ProtectedZooKeeper, options};
 use harness::{Console, HTTP};
+use serde_json::json;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{sign_in, wait_until_live};
@@ -144,5 +145,34 @@ async fn operator_gets_the_outage_instead_of_the_form() {
             .await,
         0
     );
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn hidden_cluster_says_why_and_can_be_removed() {
+    const HIDDEN: &str = "[data-testid=cluster-row][data-name=shop]";
+
+    let zookeeper = zookeeper::start(options()).await;
+    let mut console = Console::start(&zookeeper.connect()).await;
+    let form = json!({"settings": {"name": "shop", "address": NO_ZOOKEEPER}});
+    assert_eq!(console.post("/cluster-settings", &form).await.status, 204);
+    console.restart().await;
+
+    let browser = Browser::start().await;
+    browser.open(&console.url("/c/test/clusters")).await;
+    browser
+        .wait_for_text(HIDDEN, "hides the saved clusters")
+        .await;
+    check_appearance(&browser, "hidden-cluster").await;
+
+    browser.click("cluster-remove").await;
+    browser.click("cluster-remove-confirm").await;
+    browser.wait_until_gone(HIDDEN).await;
+
+    browser.fill("cluster-address", &zookeeper.connect()).await;
+    browser.fill("cluster-name", "second").await;
+    browser.click("cluster-test").await;
+    browser.wait_for_text(RESULT, "cannot be saved").await;
+    check_appearance(&browser, "known-cluster").await;
     browser.close().await;
 }
