@@ -101,6 +101,29 @@ async fn damaged_log_disables_actions_until_it_is_set_aside() {
 }
 
 #[tokio::test]
+async fn full_disk_does_not_set_the_new_log_aside_too() {
+    let mut console = Console::start(NO_ZOOKEEPER).await;
+    add_entries(&console).await;
+    console.stop().await;
+    overwrite_second_page(&console);
+    console.restart().await;
+
+    console.limit_file_size(Some(16_384));
+    fs::write(console.data_dir().join("audit.set-aside"), "").unwrap();
+    console
+        .wait_for_log("cannot set the audit log aside", 2)
+        .await;
+    console.limit_file_size(None);
+    console
+        .wait_for_json("/session", |user: &UserBody| user.audit_damage.is_none())
+        .await;
+
+    let files = read_files(&console.data_dir()).into_keys();
+    let logs = files.filter(|name| name.starts_with("audit-damaged-") && !name.contains(".db-"));
+    assert_eq!(logs.count(), 1);
+}
+
+#[tokio::test]
 async fn changed_entry_is_found_and_set_aside_without_a_console() {
     let mut console = Console::start(NO_ZOOKEEPER).await;
     add_entries(&console).await;

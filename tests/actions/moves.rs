@@ -523,7 +523,8 @@ async fn opposite_moves_of_two_consoles_lose_nothing() {
         clients[0].get_data("/both/a").await.unwrap().0,
         b"only here"
     );
-    assert!(stopped.failure.unwrap().contains("another console"));
+    let failure = stopped.failure.unwrap();
+    assert!(failure.contains("OppositeMove"), "{failure}");
 
     // The notice has ended with its job.
     second.perform(&request).await;

@@ -187,12 +187,8 @@ async fn saved_cluster_survives_restart_and_guards_its_password() {
             "{audit}"
         );
     }
-    for text in [
-        listed,
-        audit,
-        console.log(),
-        fs::read_to_string(file).unwrap(),
-    ] {
+    assert!(!file.exists());
+    for text in [listed, audit, console.log()] {
         assert!(!text.contains("canary"), "{text}");
     }
 }
@@ -485,6 +481,13 @@ async fn flag_hides_saved_clusters_for_one_run() {
         &console.post(TESTS, &without_password).await,
         RefusalCode::BadCluster,
         "enter the password",
+    );
+    let second_name = with(form(NO_ZOOKEEPER), "name", "second");
+    let reply = console.post(ALL, &second_name).await;
+    assert!(
+        reply.status != 200 && reply.text.contains("`test`"),
+        "{}",
+        reply.text
     );
 
     assert_done(

@@ -194,7 +194,7 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     expect("who /locks/pay", viewer, 0, &waiter).await;
 
     let release = &format!("release /locks/pay --session {holder} --reason hangs --confirm pay");
-    expect(release, anonymous, 2, "set ZOOSCOPE_TOKEN").await;
+    expect(release, anonymous, 2, "into ZOOSCOPE_TOKEN").await;
     expect(release, viewer, 1, "(forbidden)").await;
     expect(
         &release.replace(&holder, &waiter),

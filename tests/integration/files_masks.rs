@@ -4,7 +4,8 @@ use harness::console::run_command;
 use harness::user::{USERS, users_config};
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, options, put};
 use harness::{Console, write_private_file};
-use zooscope_protocol::Node;
+use serde_json::json;
+use zooscope_protocol::{Node, Timestamp};
 
 const USER_ID: &str = "3f2b8c1e-5a47-4d09-9b6e-0c1d2e3f4a5b";
 
@@ -36,8 +37,11 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
     ] {
         put(&client, path, b"").await;
     }
-    for path in secrets.iter().chain(&plain) {
+    for path in secrets {
         put(&client, path, b"ATTACH canary").await;
+    }
+    for path in plain {
+        put(&client, path, b"canary").await;
     }
     let holder = format!("/lock/{}", kazoo_contender(0));
     let (stat, _) = client.create(&holder, b"canary", &EPHEMERAL).await.unwrap();
@@ -75,7 +79,10 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
     };
 
     for path in secrets.iter().chain(&plain) {
-        let url = format!("/clusters/files/node?path={path}&at={}", stat.ctime);
+        let url = format!(
+            "/clusters/files/node?path={path}&at={}",
+            json!(Timestamp(stat.ctime)).as_str().unwrap()
+        );
         let is_plain = plain.contains(path);
         assert_eq!(
             viewer.get_json::<Node>(&url).await.data.0.is_empty(),
@@ -108,7 +115,7 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
         &["locks"],
         &["who", "/lock"],
         &["history", "/lock"],
-        &["log", "--data", "--path", deleted],
+        &["log", "--data", deleted],
     ] {
         assert!(shows_canary(command, false).await, "{command:?}");
         assert!(!shows_canary(command, true).await, "{command:?}");

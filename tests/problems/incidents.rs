@@ -473,7 +473,7 @@ async fn test_alert_reports_whether_it_arrives() {
 }
 
 #[tokio::test]
-async fn removal_of_a_cluster_resolves_its_alerts() {
+async fn removal_of_a_cluster_ends_its_alerts() {
     let port = unused_port();
     let receiver = AlertReceiver::start(port).await;
     let tables = format!(
@@ -492,6 +492,6 @@ async fn removal_of_a_cluster_resolves_its_alerts() {
     );
 
     let messages = receiver.wait_for_messages(2, ALERT_TIMEOUT).await;
-    assert_eq!(messages[1]["event"], "resolved");
+    assert_eq!(messages[1]["event"], "unwatched");
     assert_eq!(messages[1]["url"], messages[0]["url"]);
 }

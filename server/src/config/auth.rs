@@ -465,7 +465,8 @@ pub(crate) mod tests {
     #[test]
     fn only_viewers_can_have_a_longer_idle_time() {
         let minutes = |auth: &Auth| (auth.idle.as_secs() / 60, auth.absolute.as_secs() / 60);
-        assert_eq!(minutes(&check("").unwrap()), (15, 480));
+        assert_eq!(minutes(&check("").unwrap()), (480, 480));
+        assert_eq!(minutes(&check("idle = '15m'").unwrap()), (15, 480));
         assert_eq!(minutes(&check("idle = '8h'").unwrap()), (480, 480));
         assert_eq!(
             minutes(&check("idle = '1m'\nabsolute = '24h'").unwrap()),
