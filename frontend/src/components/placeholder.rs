@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::notice;
 
-use crate::components::{Icon, button, dynamic, sized_icon};
+use crate::components::{Icon, button, dynamic, prose, sized_icon};
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, ViewHandle, shows_files};
@@ -188,7 +188,7 @@ pub(crate) fn error_state(title: impl Into<String>, body: impl Into<String>) -> 
         <div class="empty" role="alert" data-testid="notice">
             <span class="mark warn">{sized_icon(Icon::WARN, "28")}</span>
             <p class="strong">{title.into()}</p>
-            <p class="soft">{body.into()}</p>
+            <p class="soft">{prose(&body.into())}</p>
         </div>
     }
     .into_any()

@@ -344,6 +344,7 @@ fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
 
 pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
     let (class, symbol) = match entry.outcome {
+        _ if entry.kind == AuditKind::Loss => ("pill warn", Icon::WARN),
         Some(AuditOutcome::Done) => ("pill ok", Icon::CHECK),
         Some(AuditOutcome::Refused) => ("pill", Icon::CLOSE),
         Some(AuditOutcome::Unknown) => ("pill warn", Icon::WARN),

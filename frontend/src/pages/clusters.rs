@@ -133,10 +133,10 @@ fn first_start_head(error: &str) -> AnyView {
 }
 
 fn cluster_list(list: &ClusterList, clusters: Clusters) -> AnyView {
-    let rows = list
-        .items
-        .iter()
-        .map(|cluster| row(cluster, list.refusal.is_none(), clusters));
+    let rows = list.items.iter().map(|cluster| {
+        let is_hidden = list.hides_saved && cluster.unused.is_some();
+        row(cluster, list.refusal.is_none() && !is_hidden, clusters)
+    });
     let note = match &list.refusal {
         Some(refusal) => Some(text::as_sentence(&refusal.to_string())),
         None => list.hides_saved.then(|| HIDES_SAVED.to_owned()),

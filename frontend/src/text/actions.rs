@@ -350,7 +350,10 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
 }
 
 pub fn outcome_word(entry: &AuditEntry) -> &'static str {
-    entry.outcome.map_or("open", Into::into)
+    match entry.kind {
+        AuditKind::Loss => "gap",
+        _ => entry.outcome.map_or("open", Into::into),
+    }
 }
 
 pub fn audit_phase(phase: AuditPhase) -> &'static str {
