@@ -1,7 +1,7 @@
 //! Notices that an ensemble has lost transactions that the mirror had seen.
 
 use zooscope_model::{Difference, Tree};
-use zooscope_protocol::Stat;
+use zooscope_protocol::{Stat, Zxid};
 
 /// Whether a znode is in an older state than before. The ensemble's zxid alone does not show this: after a restore, an election or new
 /// writes may have raised it again by the time the console connects.
@@ -22,16 +22,27 @@ fn is_older(new: &Stat, old: &Stat) -> bool {
 
     // The counters wrap around.
     let has_fewer = |new: i32, old: i32| new.wrapping_sub(old) < 0;
+
+    // A member of an ensemble sets the version of `/zookeeper/config` to -1, without a transaction (seen in 3.9.6).
+    let was_written = old.mzxid != Zxid(0);
     new.mzxid < old.mzxid
-        || has_fewer(new.version, old.version)
+        || was_written && has_fewer(new.version, old.version)
         || has_fewer(new.cversion, old.cversion)
 }
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::Zxid;
-
     use super::*;
+
+    #[test]
+    fn joining_an_ensemble_is_no_rollback() {
+        let standalone = Stat::default();
+        let member = Stat {
+            version: -1,
+            ..standalone
+        };
+        assert!(!is_older(&member, &standalone));
+    }
 
     #[test]
     fn older_state_of_a_znode_is_recognised() {
