@@ -28,7 +28,7 @@ use zooscope_protocol::cluster_settings::{
 use zooscope_protocol::connection_test::{ConnectionCheck, ConnectionTest};
 use zooscope_protocol::fact::Verbatim;
 
-use self::known::{overlap_refusal, overlaps_by_address};
+use self::known::overlap_refusal;
 use self::overlap::{Candidate, OverlapWatch, find_overlap};
 use self::running::RunningClusters;
 use self::saved::SavedCluster;
@@ -459,13 +459,7 @@ impl ClusterManager {
             return Err(ClusterRefusal::LinkLocalServer { server }.into());
         }
 
-        let mut hidden = state.known.saved.iter().filter(|saved| saved.is_hidden);
-        if let Some(known) =
-            hidden.find(|saved| overlaps_by_address(&saved.config, &cluster.config))
-        {
-            return Err(overlap_refusal(&known.config).into());
-        }
-
+        state.known.check_against_hidden(&cluster.config)?;
         match find_overlap(&cluster.config, other_clusters(&state.running, cluster)).await {
             Some(known) if !known.gives_way_to(&cluster.config) => {
                 Err(overlap_refusal(&known.config).into())

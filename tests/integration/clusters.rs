@@ -527,6 +527,23 @@ async fn flag_hides_saved_clusters_for_one_run() {
 }
 
 #[tokio::test]
+async fn hidden_protected_cluster_gets_no_second_name() {
+    let mut console = Console::start("127.0.0.1:3").await;
+    let protected =
+        json!({"settings": {"name": "prod", "address": NO_ZOOKEEPER, "read_only": true}});
+    assert_done(&console.post(ALL, &protected).await);
+
+    console.restart().await;
+    let second = with(form("localhost:1"), "name", "second");
+    let reply = console.post(ALL, &second).await;
+    assert_refused(
+        &reply,
+        RefusalCode::NotAllowed,
+        "second name for the protected cluster `prod`",
+    );
+}
+
+#[tokio::test]
 async fn second_name_or_chroot_of_a_known_cluster_is_refused() {
     let server = zookeeper::start(options()).await;
     let client = zookeeper::client(&server.connect()).await;

@@ -138,6 +138,24 @@ impl KnownClusters {
         }
     }
 
+    /// The console does not connect to hidden clusters, so only their addresses can show an overlap.
+    pub(super) fn check_against_hidden(
+        &self,
+        cluster: &config::Cluster,
+    ) -> Result<(), ClusterRefusal> {
+        for saved in self.saved.iter().filter(|saved| saved.is_hidden) {
+            let hidden = &saved.config;
+            if overlaps_by_address(hidden, cluster) {
+                return Err(overlap_refusal(hidden));
+            }
+            if hidden.environment.production || hidden.read_only {
+                let cluster = Verbatim::new(&hidden.name);
+                return Err(ClusterRefusal::MayOverlapHidden { cluster });
+            }
+        }
+        Ok(())
+    }
+
     /// Of the running clusters, and of all saved ones.
     pub(super) fn names(&self) -> BTreeSet<String> {
         let wanted = self.wanted().into_iter().map(|cluster| cluster.name);

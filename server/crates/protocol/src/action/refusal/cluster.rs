@@ -14,6 +14,8 @@ reasons!(
         /// The same ensemble, and one chroot contains the other.
         OverlapsCluster { cluster: Verbatim } => ClusterExists,
         HiddenByFlag => NotAllowed,
+        /// The hidden cluster is production or read-only, and has no session with which the new one could be compared.
+        MayOverlapHidden { cluster: Verbatim } => NotAllowed,
         ClusterRenamed => BadCluster,
         InvalidCluster { field: Verbatim, error: Verbatim } => BadCluster,
         LinkLocalServer { server: Verbatim } => BadCluster,

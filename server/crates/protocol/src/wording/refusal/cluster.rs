@@ -15,6 +15,7 @@ impl Wording for ClusterRefusal {
             Self::ClusterNameTaken => "a cluster has this name already; choose another".into(),
             Self::OverlapsCluster { cluster } => format!("this leads to znodes of the cluster `{}`, and would escape its protection; use that cluster instead", cluster.text()),
             Self::HiddenByFlag => "`--zookeeper` hides the saved clusters; start the console without it to use this one".into(),
+            Self::MayOverlapHidden { cluster } => format!("this could be a second name for the protected cluster `{}`, which `--zookeeper` hides; start the console without that flag, so that it can compare them", cluster.text()),
             Self::ClusterRenamed => "the name of a cluster cannot be changed; add a new cluster instead".into(),
             Self::InvalidCluster { field, error } => format!("{}: {}", field.text(), error.text()),
             Self::LinkLocalServer { server } => format!("`{}` has a link-local address; only the configuration can name such a server", server.text()),

@@ -23,6 +23,9 @@ fn cluster_refusals() {
             cluster: text("prod"),
         },
         HiddenByFlag,
+        MayOverlapHidden {
+            cluster: text("prod"),
+        },
         ClusterRenamed,
         InvalidCluster {
             field: text("address"),
