@@ -37,7 +37,7 @@ use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, Timestamp, Zno
 pub use entry::{ALL_CLUSTERS, Author, new_action};
 pub use filter::{Filter, OutcomeFilter};
 pub use snapshot::{SavedChange, ZnodeSnapshot};
-pub use store::recovery::{is_set_aside_pending, request_set_aside};
+pub use store::recovery::{is_set_aside_pending, request_set_aside, was_damage_reported};
 pub(crate) use store::{FILE, SCHEMA};
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 

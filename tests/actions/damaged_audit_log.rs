@@ -100,6 +100,59 @@ async fn damaged_log_disables_actions_until_it_is_set_aside() {
     );
 }
 
+async fn assert_cured_by_command(console: &Console) {
+    console
+        .wait_for_json("/session", |user: &UserBody| user.audit_damage.is_some())
+        .await;
+    let (code, output) = audit_command(console, &["set-aside"]).await;
+    assert_eq!(code, Some(0), "{output}");
+
+    add_entries(console).await;
+    let first = console.audit().await.items.pop().unwrap();
+    assert_eq!((first.seq, first.kind), (1, AuditKind::Loss));
+    assert_eq!(audit_command(console, &["set-aside"]).await.0, Some(1));
+}
+
+#[tokio::test]
+async fn log_that_is_deleted_during_a_run_stops_the_actions() {
+    let fixture = Fixture::start().await;
+    let clients = [fixture.client().await, fixture.client().await];
+    block_lock(&clients, "/lock").await;
+    let console = &fixture.console;
+    let release = Action::Release((&console.wait_for_holder("/lock").await).into());
+    let plan = console.plan(&release).await.unwrap();
+
+    fs::remove_file(console.data_dir().join("audit.db")).unwrap();
+    assert_eq!(
+        console
+            .execute_plan(&plan, "key-of-the-test")
+            .await
+            .unwrap_err()
+            .code,
+        RefusalCode::NoAudit
+    );
+    assert_eq!(clients[0].list_children("/lock").await.unwrap().len(), 2);
+    assert_cured_by_command(console).await;
+}
+
+#[tokio::test]
+async fn log_with_a_damaged_header_can_be_set_aside() {
+    let mut console = Console::start(NO_ZOOKEEPER).await;
+
+    // The format for writing, and the last byte of `user_version`.
+    for (offset, byte) in [(18, 9), (63, 0)] {
+        add_entries(&console).await;
+        console.stop().await;
+        let log = fs::File::options()
+            .write(true)
+            .open(console.data_dir().join("audit.db"));
+        log.unwrap().write_all_at(&[byte], offset).unwrap();
+
+        console.restart().await;
+        assert_cured_by_command(&console).await;
+    }
+}
+
 #[tokio::test]
 async fn full_disk_does_not_set_the_new_log_aside_too() {
     let mut console = Console::start(NO_ZOOKEEPER).await;

@@ -49,7 +49,7 @@ impl AuditLog {
         while !stop.is_cancelled() {
             stop.run_until_cancelled(tokio::time::sleep(RETRY_INTERVAL))
                 .await;
-            if let Err(error) = self.run_blocking(Store::answer_request).await {
+            if let Err(error) = self.run_blocking(Store::look_after_file).await {
                 tracing::error!(error = %error_chain(&error), "cannot set the audit log aside");
             }
 

@@ -78,6 +78,8 @@ pub(super) struct Store {
     pub(super) damage: Arc<AuditDamage>,
     /// How often the file was set aside.
     generation: AtomicU64,
+    /// Of the file that `writer` has open.
+    inode: AtomicU64,
     /// The oldest first. It is locked before `writer`.
     pub(super) pending_outcomes: Mutex<VecDeque<PendingOutcome>>,
     readers: Arc<Semaphore>,
@@ -108,6 +110,7 @@ impl Store {
             writer: Mutex::new(writer),
             damage: Arc::default(),
             generation: AtomicU64::new(0),
+            inode: AtomicU64::new(0),
             pending_outcomes: Mutex::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             write_failures: Counter::default(),
@@ -141,6 +144,7 @@ impl Store {
         snapshots: &[ZnodeSnapshot],
     ) -> Result<(), AuditError> {
         let mut writer = self.writer.lock();
+        self.check_still_there();
         self.check_intact()?;
         self.append_to(&mut writer, entry, snapshots)
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Row};
-use zooscope_host::schema::VersionError;
+use zooscope_host::schema::{VersionError, database_version};
 use zooscope_host::storage::open_read_only;
 use zooscope_protocol::audit::{AuditEntry, AuditKind};
 
@@ -212,6 +212,9 @@ fn check(
         return defect("there are saved znodes that belong to no entry");
     }
 
+    if database_version(connection)? == 0 {
+        return defect("all entries are valid, but the file has lost its version");
+    }
     match connection
         .query_row("PRAGMA integrity_check(1)", [], |row| {
             row.get::<_, String>(0)

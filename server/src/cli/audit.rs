@@ -42,7 +42,7 @@ pub(crate) fn verify(
         );
     }
     if !end_checked && archive.is_none() {
-        println!("the file audit.head is missing, so entries may be missing at the end");
+        println!("the file audit.head is missing or damaged, so entries may be missing at the end");
     }
 
     if !losses.iter().all(was_set_aside) {
@@ -79,20 +79,22 @@ pub(crate) fn set_aside(folder: &Path) -> Result<(), Failure> {
         std::thread::sleep(POLL_INTERVAL);
     }
 
-    println!(
-        "the damaged log is now audit-damaged-….db in the data folder, and a new log has begun"
-    );
+    println!("a new log has begun; its first entry says what became of the old one");
     println!("actions work again, but earlier ones can no longer be undone");
     Ok(())
 }
 
 /// Nobody may use this command to get rid of a good log.
 fn check_damaged(folder: &Path) -> Result<(), Failure> {
+    if audit::was_damage_reported(folder) {
+        return Ok(());
+    }
+
     match audit::verify(folder, None, &[]) {
         Err(VerifyError::Corrupt { .. }) => Ok(()),
         Err(error) => Err(Failure::runtime(format!("{error}; nothing was set aside"))),
         Ok(_) => Err(Failure::runtime(
-            "the audit log is not damaged, so it stays; if the console says otherwise, restart it",
+            "the audit log is not damaged, so it stays",
         )),
     }
 }

@@ -2,15 +2,15 @@
 //!
 //! A damaged log takes no more entries, so the console runs without actions until an operator sets it aside.
 
-use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
+use std::{fs, io};
 
-use rusqlite::{Connection, ErrorCode};
+use rusqlite::{Connection, ErrorCode, MAIN_DB};
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::storage::{FileError, private_file, sync_folder};
@@ -21,12 +21,14 @@ use zooscope_protocol::fact::Verbatim;
 
 use super::{FILE, Store, read_head};
 use crate::audit::AuditError;
-use crate::audit::entry::{Author, Link, last_anchor, new_event, query_link};
+use crate::audit::entry::{Author, Link, last_anchor, last_entry, new_event, query_link};
 use crate::clock;
 
 /// `zooscope audit set-aside` creates it, and the process that has the data folder's lock answers it. So root can give the order
 /// without creating a log that the console's user could not open.
 const REQUEST_FILE: &str = "audit.set-aside";
+/// It exists while the console refuses to use its log, also for reasons that a verification cannot see.
+const DAMAGE_FILE: &str = "audit.unusable";
 /// How long the start waits for the verification. That of a large log continues in the background.
 const VERIFY_WAIT: Duration = Duration::from_secs(1);
 
@@ -49,9 +51,15 @@ pub fn is_set_aside_pending(data_dir: &Path) -> bool {
     data_dir.join(REQUEST_FILE).exists()
 }
 
+/// Whether the last console on this folder has found its log damaged.
+pub fn was_damage_reported(data_dir: &Path) -> bool {
+    data_dir.join(DAMAGE_FILE).exists()
+}
+
 impl Store {
     /// Opens the file at the start. Damage is reported, and is no error.
     pub(super) fn load(&self) -> Result<(), AuditError> {
+        fs::remove_file(self.folder.join(DAMAGE_FILE)).ok();
         if is_set_aside_pending(&self.folder) {
             self.set_aside()
                 .unwrap_or_else(|error| self.report_damage(&error));
@@ -78,12 +86,27 @@ impl Store {
             self.move_files(clock::now().0)?;
         }
 
-        let writer = super::open(&self.path)?;
+        let writer = self.open_writer()?;
         let is_lost = match &head {
             Some(head) => !contains(&writer, *head).map_err(self.database_error("read"))?,
             None => is_empty && RetentionClock::was_saved(&self.folder),
         };
+        let is_read_only = writer.is_readonly(MAIN_DB) == Ok(true);
         *self.writer.lock() = writer;
+
+        // The file could be opened for writing, so its header is the cause.
+        if is_read_only {
+            self.report_damage(&io::Error::other("SQLite refuses to write to the file"));
+            return Ok(());
+        }
+        if head.is_none()
+            && !is_empty
+            && last_entry(&self.writer.lock()).is_ok_and(|(seq, _)| seq > 0)
+        {
+            tracing::warn!(
+                "`audit.head` is missing or damaged, so a loss of the newest audit entries cannot be ruled out"
+            );
+        }
 
         if is_lost {
             let entries = head.map(|(seq, _)| seq);
@@ -94,6 +117,24 @@ impl Store {
             self.append(loss_entry(AuditDetail::LogLost { entries }), &[])?;
         }
         Ok(())
+    }
+
+    fn open_writer(&self) -> Result<Connection, AuditError> {
+        let writer = super::open(&self.path)?;
+        let inode = self.path.metadata().map_or(0, |file| file.ino());
+        self.inode.store(inode, Ordering::Relaxed);
+        Ok(writer)
+    }
+
+    /// SQLite would keep writing to a deleted file. The caller holds the lock of `writer`.
+    pub(super) fn check_still_there(&self) {
+        let is_gone = match self.path.metadata() {
+            Ok(file) => file.ino() != self.inode.load(Ordering::Relaxed),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        if is_gone {
+            self.report_damage(&io::Error::other("the file was deleted or replaced"));
+        }
     }
 
     /// Runs `verify` with the data folder on a thread of its own, which does not delay the end of the program.
@@ -137,14 +178,19 @@ impl Store {
             error = error_chain(cause),
             "actions are disabled, because {refusal}"
         );
+        let mut marker = private_file();
+        marker.append(true).open(self.folder.join(DAMAGE_FILE)).ok();
         self.damage.set(Some(refusal));
     }
 
-    /// Answers a request to set the log aside, if there is one.
-    pub(in crate::audit) fn answer_request(&self) -> Result<(), AuditError> {
+    /// Answers a request to set the log aside, and notices a deleted log. Call it regularly.
+    pub(in crate::audit) fn look_after_file(&self) -> Result<(), AuditError> {
         if is_set_aside_pending(&self.folder) {
-            self.set_aside()?;
+            return self.set_aside();
         }
+
+        let _writer = self.writer.lock();
+        self.check_still_there();
         Ok(())
     }
 
@@ -164,12 +210,19 @@ impl Store {
         let file =
             self.move_files(requested.mtime() * 1_000 + requested.mtime_nsec() / 1_000_000)?;
 
-        let mut new = super::open(&self.path)?;
-        let detail = AuditDetail::LogSetAside {
-            file: Verbatim::new(&file),
+        let mut new = self.open_writer()?;
+        let detail = if self.folder.join(&file).exists() {
+            AuditDetail::LogSetAside {
+                file: Verbatim::new(&file),
+            }
+        } else {
+            AuditDetail::LogLost {
+                entries: read_head(&self.folder).map(|(seq, _)| seq),
+            }
         };
         self.append_to(&mut new, loss_entry(detail), &[])?;
         *writer = new;
+        fs::remove_file(self.folder.join(DAMAGE_FILE)).ok();
         self.damage.set(None);
         tracing::warn!(file, "the damaged audit log was set aside");
 
