@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # A standalone server of ZooKeeper 3.8.6 or 3.9.6 is restarted with its data as a member of an ensemble, and becomes the leader. It then
-# serves an empty `/zookeeper/config`, as if it were still alone, while its follower lists both members. A `sync`
-# does not help.
+# serves an empty `/zookeeper/config`, as if it were still alone, while its follower lists both members. A `sync` does not help.
 #
 # Seen:
 #   3.8.6: leader: 0 members, version 0; follower: 2 members, version -1

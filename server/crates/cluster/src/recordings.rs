@@ -178,8 +178,8 @@ impl Recordings {
         }
     }
 
-    /// Whether the recording of this name was made at another address, or with a login that the cluster lacks. It also gives way to
-    /// the one that it has replaced for a run without the login. One without a label goes on.
+    /// Whether the recording of this name was made at another address, or with a login that the cluster lacks. Also true if it
+    /// only stood in for one with a login, which the cluster can use again. A recording without a label is continued.
     pub(crate) fn must_give_way(&self, name: &str, access: &ConnectOptions) -> bool {
         let has_fuller = || {
             self.unused()
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_login_has_recorded_needs_a_login() {
+    fn recording_made_with_a_login_needs_a_login() {
         let data = tempfile::tempdir().unwrap();
         let anonymous = options("zk1:2181");
         let mut with_login = anonymous.clone();
