@@ -1,10 +1,11 @@
 //! Waits until the mirror shows the writes that ZooKeeper has confirmed to any client, so that a script can act on what it wrote.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
+use zooscope_model::Znode;
 use zooscope_protocol::{ClusterStatus, ZnodePath};
 
 use super::health::sync_server;
@@ -108,7 +109,15 @@ impl Mirror {
                 }
 
                 while !pending.is_empty() {
+                    let verified = pending.clone();
                     pending = self.verify(&poller, pending).await?;
+
+                    // The poller may have found a new child in the meantime, but not yet the children of that one.
+                    if !poller.has_recursive_watch {
+                        pending.extend(self.children_outside(&verified));
+                        pending.sort();
+                        pending.dedup();
+                    }
                 }
             }
         }
@@ -155,6 +164,20 @@ impl Mirror {
         let znodes = tree.subtree(top);
         let verified = znodes.filter(|(_, znode)| with_leaves || znode.child_count() > 0);
         verified.map(|(path, _)| path).collect()
+    }
+
+    /// The children of `parents` in the mirror, except those that are among them.
+    fn children_outside(&self, parents: &[ZnodePath]) -> Vec<ZnodePath> {
+        let tree = &self.current().tree;
+        let known: HashSet<&ZnodePath> = parents.iter().collect();
+
+        let mut children = Vec::new();
+        for parent in parents {
+            let names = tree.get(parent).into_iter().flat_map(Znode::children);
+            let paths = names.filter_map(|(name, _)| parent.child(name).ok());
+            children.extend(paths.filter(|path| !known.contains(path)));
+        }
+        children
     }
 
     /// Marks znodes and those of their children that were created or deleted. Returns these children.
