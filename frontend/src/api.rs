@@ -266,7 +266,7 @@ pub(crate) async fn execute(
     match plan.work {
         _ if status == 202 => Ok(Execution::AwaitsApproval),
         Work::Transaction(_) => from_json(&text).map(Execution::Finished),
-        Work::Batches(_) => from_json(&text).map(|StartedJob { id }| Execution::Started(id)),
+        Work::Job(_) => from_json(&text).map(|StartedJob { id }| Execution::Started(id)),
     }
 }
 

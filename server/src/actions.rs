@@ -1,7 +1,7 @@
 //! Operations on znodes: plan, review, approve, execute.
 //!
 //! A person reviews a plan before it is executed. Right before the execution, the action is planned again. If the plan has changed,
-//! a single action is refused, and a bulk job skips the item. The audit log contains the intent before anything is written to
+//! a single action is refused, and a job skips the item. The audit log contains the intent before anything is written to
 //! ZooKeeper, and the outcome afterwards.
 //!
 //! Only this module reads clusters without redaction. Its public functions redact their results.
@@ -38,8 +38,8 @@ use zooscope_protocol::action::refusal::{
 use zooscope_protocol::action::{ExecutionResult, Prompt, SetData};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::audit::{AuditDetail, AuditKind, AuditOutcome};
-use zooscope_protocol::bulk::{BulkAction, BulkRequest};
 use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::job::{JobAction, JobRequest};
 use zooscope_protocol::operation::{ExecutionBody, OperationBody, OperationPlanBody, PlanRequest};
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role, ZnodePath};
@@ -166,7 +166,7 @@ impl ActionContext {
 
         let planned = match request {
             PlanRequest::Action(action) => self.plan_action(&action).await,
-            PlanRequest::Job(request) => self.plan_bulk(request).await,
+            PlanRequest::Job(request) => self.plan_job_request(request).await,
         };
 
         let plan = planned.map_err(|refusal| self.redacted(refusal))?;
@@ -231,7 +231,7 @@ impl ActionContext {
                 self.plan_transfer(&action, transfer).await
             }
             Action::DeleteTree(target) if self.needs_job(&revision, &target.path) => {
-                self.plan_subtree(&revision, target, BulkAction::Delete {})
+                self.plan_subtree(&revision, target, JobAction::Delete {})
                     .await
             }
             Action::Restore(restore) => match self.plan_undo(restore).await {
@@ -252,7 +252,7 @@ impl ActionContext {
         Ok(ReviewedPlan::Job(Arc::new(job)))
     }
 
-    async fn plan_bulk(&self, request: BulkRequest) -> Result<ReviewedPlan, Refusal> {
+    async fn plan_job_request(&self, request: JobRequest) -> Result<ReviewedPlan, Refusal> {
         let kind = request.action.kind().into();
         let planned = self.plan_job(request).await;
 

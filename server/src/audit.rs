@@ -500,7 +500,7 @@ impl AuditLog {
         }))
     }
 
-    /// The outcomes of all transactions of a bulk job that changed znodes and saved them first, the newest first.
+    /// The outcomes of all transactions of a job that changed znodes and saved them first, the newest first.
     pub async fn job_transactions(&self, job: &str) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = "SELECT * FROM log WHERE outcome = 'done'
                        AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND job = ?)

@@ -134,7 +134,7 @@ fn slow_routes() -> Routes {
         .post(
             "/clusters/{cluster}/plans",
             plans::create,
-            "Plan an action or a bulk job",
+            "Plan an action or a job",
         )
         .post(
             "/clusters/{cluster}/uploads",
@@ -270,7 +270,7 @@ fn action_routes() -> Routes {
         .get(
             request::OperationsRequest::PATH,
             plans::list,
-            "List requests for approval and bulk jobs",
+            "List requests for approval and jobs",
         )
         .get(
             request::OperationRequest::PATH,
@@ -307,7 +307,7 @@ fn action_routes() -> Routes {
         .post(
             "/clusters/{cluster}/plans/{id}/stop",
             plans::stop,
-            "Stop a bulk job",
+            "Stop a job",
         )
 }
 

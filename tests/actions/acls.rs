@@ -9,15 +9,15 @@ use harness::{Console, Fixture, TIMEOUT, confirmation, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Client, Error, Permission};
 use zooscope_protocol::action::{Restore, SetAcl};
-use zooscope_protocol::bulk::{
-    BulkAction, BulkProgress, BulkRequest, BulkState, SelectedJob, SelectedTree, Selection,
+use zooscope_protocol::job::{
+    JobAction, JobProgress, JobRequest, JobState, SelectedJob, SelectedTree, Selection,
 };
 use zooscope_protocol::{AclEntry, Action, RefusalCode};
 
 const PASSWORD: &str = "canary-sesame";
 /// Base64 of the SHA-1 hash of `ana:canary-sesame`.
 const HASH: &str = "nGFgh5SUBMI9b7HjAauG0/BQFdw=";
-const BULK_TIMEOUT: Duration = Duration::from_secs(120);
+const JOB_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
     AclEntry {
@@ -121,28 +121,28 @@ async fn check_secrets(console: &Console, audit_id: &str) {
 }
 
 /// Replaces the ACLs of a znode and of everything below it.
-async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> BulkRequest {
+async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> JobRequest {
     let node = console.wait_for_znode(path).await;
-    let action = BulkAction::SetAcl {
+    let action = JobAction::SetAcl {
         acl_version: node.stat.aversion,
         acl: acl.to_vec(),
     };
     let tree = console.wait_for_target(path).await;
 
-    BulkRequest {
+    JobRequest {
         action,
         select: Selection::Tree(SelectedTree { tree }),
     }
 }
 
-/// Starts a bulk job and waits for its end.
-async fn run_bulk(console: &Console, request: &BulkRequest, key: &str) -> BulkProgress {
-    let plan = console.plan_bulk(request).await.unwrap();
+/// Starts a job and waits for its end.
+async fn run_job(console: &Console, request: &JobRequest, key: &str) -> JobProgress {
+    let plan = console.plan_job(request).await.unwrap();
     console
-        .start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key))
+        .start_job(&plan.digest, &confirmation(&plan.confirm.expected, key))
         .await
         .unwrap();
-    console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await
+    console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await
 }
 
 /// How many znodes at or below a path have an entry for a user.
@@ -171,7 +171,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     let plan = eventually(
         "the whole subtree is mirrored",
         TIMEOUT,
-        async || match console.plan_bulk(&request).await {
+        async || match console.plan_job(&request).await {
             Ok(plan) if plan.work.count == 1_051 => Ok(plan),
             other => Err(other.map(|plan| plan.work.count)),
         },
@@ -191,7 +191,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     client.set_acl(changed[0], &other_acl, None).await.unwrap();
     console.arm_failpoint("read_again", 1);
     console
-        .start_bulk(
+        .start_job(
             &plan.digest,
             &confirmation(&plan.confirm.expected, "stopped"),
         )
@@ -203,10 +203,10 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     stop_job(console, &plan.digest).await;
 
     console.disarm_failpoint();
-    let progress = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    let progress = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await;
     assert_eq!(
         (progress.state, progress.done, progress.left),
-        (BulkState::Stopped, 998, 51),
+        (JobState::Stopped, 998, 51),
         "{:?}",
         progress.stop_reason
     );
@@ -224,10 +224,10 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     .await;
 
     let select = Selection::Job(SelectedJob { job: plan.digest });
-    let restored = run_bulk(
+    let restored = run_job(
         console,
-        &BulkRequest {
-            action: BulkAction::Restore {},
+        &JobRequest {
+            action: JobAction::Restore {},
             select,
         },
         "restore",
@@ -235,7 +235,7 @@ async fn acls_of_subtree_are_replaced_and_restored() {
     .await;
     assert_eq!(
         (restored.state, restored.done),
-        (BulkState::Done, 998),
+        (JobState::Done, 998),
         "{:?}",
         restored.results
     );
@@ -264,16 +264,16 @@ async fn stop_job(console: &Console, digest: &str) {
 
 async fn replace_all_acls(console: &Console, client: &Client, acl: &[AclEntry]) {
     let request = set_acls(console, "/app/tree", acl).await;
-    let complete = run_bulk(console, &request, "complete").await;
+    let complete = run_job(console, &request, "complete").await;
     assert_eq!(
         (complete.state, complete.done),
-        (BulkState::Done, 1_051),
+        (JobState::Done, 1_051),
         "{:?}",
         complete.stop_reason
     );
     assert_eq!(count_user_acls(client, "/app/tree").await, 1_051);
 
-    let stale = console.plan_bulk(&request).await.unwrap_err();
+    let stale = console.plan_job(&request).await.unwrap_err();
     assert_eq!(
         stale.code,
         RefusalCode::Changed,
@@ -284,7 +284,7 @@ async fn replace_all_acls(console: &Console, client: &Client, acl: &[AclEntry]) 
 async fn assert_lockout_is_refused(console: &Console) {
     let lockout = set_acls(console, "/app/tree", &[entry("world", "anyone", 15)]).await;
     assert_eq!(
-        console.plan_bulk(&lockout).await.unwrap_err().code,
+        console.plan_job(&lockout).await.unwrap_err().code,
         RefusalCode::NotAllowed
     );
 }

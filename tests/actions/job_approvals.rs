@@ -1,26 +1,26 @@
-//! Bulk jobs that need the approval of a second person, and their state in the stream.
+//! Jobs that need the approval of a second person, and their state in the stream.
 
-use harness::bulk::{bulk_deletion, bulk_request};
+use harness::job::{job_deletion, job_request};
 use harness::queue_fixture::{count_items, create_items};
 use harness::stream::StreamClient;
 use harness::{ApiClient, Fixture, TIMEOUT, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::bulk::{BulkAction, BulkPlan, BulkProgress, BulkState};
 use zooscope_protocol::codec::Codec;
+use zooscope_protocol::job::{JobAction, JobPlan, JobProgress, JobState};
 use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::{Content, RefusalCode, SubscriptionId, View};
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
 
-async fn plan_dead_letters(user: &ApiClient, queue: &str, count: usize) -> BulkPlan {
+async fn plan_dead_letters(user: &ApiClient, queue: &str, count: usize) -> JobPlan {
     user.wait_for_items(queue, count).await;
-    let request = bulk_request(BulkAction::DeadLetter {}, queue, None);
-    user.plan_bulk(&request).await.unwrap()
+    let request = job_request(JobAction::DeadLetter {}, queue, None);
+    user.plan_job(&request).await.unwrap()
 }
 
 /// Requests approval for a job, has it approved, and runs it to its end.
-async fn run_approved(owner: &ApiClient, approver: &ApiClient, plan: &BulkPlan) -> BulkProgress {
+async fn run_approved(owner: &ApiClient, approver: &ApiClient, plan: &JobPlan) -> JobProgress {
     let body = confirmation(&plan.confirm.expected, &plan.digest[..32]);
     let request = owner.request_approval(&plan.digest, &body).await;
     approver
@@ -28,10 +28,10 @@ async fn run_approved(owner: &ApiClient, approver: &ApiClient, plan: &BulkPlan) 
         .await
         .unwrap();
 
-    let ended = owner.run_bulk(plan, TIMEOUT).await;
+    let ended = owner.run_job(plan, TIMEOUT).await;
     assert_eq!(
         (ended.state, ended.done),
-        (BulkState::Done, plan.work.count),
+        (JobState::Done, plan.work.count),
         "{ended:?}"
     );
     ended
@@ -79,7 +79,7 @@ async fn approved_job_runs_once_with_its_reason_and_ticket() {
     let approved = bob.decide(&request, "approve").await.unwrap();
     assert_eq!(approved.state, OperationState::Approved);
     assert_eq!(
-        bob.start_bulk(&request.id, &body).await.unwrap_err().code,
+        bob.start_job(&request.id, &body).await.unwrap_err().code,
         RefusalCode::UnknownPlan
     );
 
@@ -102,15 +102,15 @@ async fn approved_job_runs_once_with_its_reason_and_ticket() {
     }
     assert_eq!(count_items(&client, &["/two/queue"]).await.len(), 60);
 
-    let started = eve.start_bulk(&plan.digest, &body).await.unwrap();
-    assert_eq!(eve.wait_for_bulk(&request.id, TIMEOUT).await.done, 60);
+    let started = eve.start_job(&plan.digest, &body).await.unwrap();
+    assert_eq!(eve.wait_for_job_end(&request.id, TIMEOUT).await.done, 60);
     assert!(count_items(&client, &["/two/queue"]).await.is_empty());
 
     // The same key gets the same job. Another key would need a new approval.
-    let repeated = eve.start_bulk(&plan.digest, &body).await.unwrap();
+    let repeated = eve.start_job(&plan.digest, &body).await.unwrap();
     assert_eq!(
         (repeated.began, repeated.state),
-        (started.began, BulkState::Done)
+        (started.began, JobState::Done)
     );
 
     let again = eve
@@ -131,7 +131,7 @@ async fn rejected_or_invalidated_job_changes_nothing() {
     let [ann, eve] = fixture.console.sign_in_each(["ann", "eve"]).await;
     let plan = plan_dead_letters(&ann, "/two/queue", 3).await;
     let body = confirmation("3", "key");
-    let refusal = async || ann.start_bulk(&plan.digest, &body).await.unwrap_err().code;
+    let refusal = async || ann.start_job(&plan.digest, &body).await.unwrap_err().code;
 
     let request = ann.request_approval(&plan.digest, &body).await.operation;
     eve.decide(&request, "reject").await.unwrap();
@@ -172,15 +172,15 @@ async fn subtree_jobs_and_their_undo_can_be_approved() {
         {"scheme": "ip", "id": "10.0.0.1", "permissions": 1},
     ]);
     let set_acl = json!({"action": {"type": "set_acl", "acl_version": 0, "acl": acl}, "select": {"tree": tree}});
-    run_approved(&bob, &eve, &bob.plan_bulk(&set_acl).await.unwrap()).await;
+    run_approved(&bob, &eve, &bob.plan_job(&set_acl).await.unwrap()).await;
     assert_eq!(client.get_acl("/two/tree/b/c").await.unwrap().0.len(), 2);
 
-    let deletion = bob.plan_bulk(&bulk_deletion(tree)).await.unwrap();
+    let deletion = bob.plan_job(&job_deletion(tree)).await.unwrap();
     assert_eq!(run_approved(&bob, &eve, &deletion).await.done, 4);
     assert!(client.check_stat("/two/tree").await.unwrap().is_none());
 
     let undo = json!({"action": {"type": "restore"}, "select": {"job": deletion.digest}});
-    run_approved(&bob, &eve, &bob.plan_bulk(&undo).await.unwrap()).await;
+    run_approved(&bob, &eve, &bob.plan_job(&undo).await.unwrap()).await;
     assert_eq!(client.get_data("/two/tree/b/c").await.unwrap().0, b"data");
 }
 
@@ -214,7 +214,7 @@ async fn stream_shows_a_job_to_each_reader_as_allowed() {
     .await;
 
     console.arm_failpoint("batch", 2);
-    ann.start_bulk(&plan.digest, &body).await.unwrap();
+    ann.start_job(&plan.digest, &body).await.unwrap();
 
     // A viewer follows the job, but does not learn its reason.
     wait_for_operations(&mut viewer, one, |jobs| {

@@ -9,8 +9,8 @@ use harness::{ApiClient, Fixture, TIMEOUT};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::bulk::{ChangeContent, PlannedChanges};
 use zooscope_protocol::compare::Comparison;
+use zooscope_protocol::job::{ChangeContent, PlannedChanges};
 use zooscope_protocol::{Bytes, RefusalCode};
 
 use crate::moves::{put_all, start, values};
@@ -243,7 +243,7 @@ async fn imported_system_is_protected_once_it_is_used() {
     console.arm_failpoint("committed", 1);
     start(console, &review).await;
     console.wait_for_failpoint().await;
-    console.stop_bulk(&review.digest).await.unwrap();
+    console.stop_job(&review.digest).await.unwrap();
     console.disarm_failpoint();
 
     let first = console.wait_for_job(&review.digest).await;

@@ -192,7 +192,7 @@ async fn acl_of_masked_znode_cannot_be_changed() {
     };
     let set_acls = json!({"action": {"type": "set_acl", "acl_version": 0, "acl": acl}, "select": {"tree": tree}});
     let code = async |action: &Action| ann.plan(action).await.err().map(|problem| problem.code);
-    let job_code = async |job: &Value| ann.plan_bulk(job).await.err().map(|problem| problem.code);
+    let job_code = async |job: &Value| ann.plan_job(job).await.err().map(|problem| problem.code);
     let forbidden = Some(RefusalCode::Forbidden);
 
     assert_eq!(code(&set_acl(open)).await, None);
@@ -205,12 +205,12 @@ async fn acl_of_masked_znode_cannot_be_changed() {
     });
     assert_eq!(code(&undo).await, forbidden);
 
-    let job = bob.plan_bulk(&set_acls).await.unwrap();
-    assert_eq!(bob.run_bulk(&job, TIMEOUT).await.done, job.work.count);
+    let job = bob.plan_job(&set_acls).await.unwrap();
+    assert_eq!(bob.run_job(&job, TIMEOUT).await.done, job.work.count);
 
     let undo = json!({"action": {"type": "restore"}, "select": {"job": job.digest}});
     assert_eq!(job_code(&undo).await, forbidden);
-    assert!(bob.plan_bulk(&undo).await.is_ok());
+    assert!(bob.plan_job(&undo).await.is_ok());
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use zookeeper_client::{Acls, Client};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::bulk::{BulkOutcome, BulkProgress};
+use zooscope_protocol::job::{JobOutcome, JobProgress};
 
 /// Each znode below `top` that has data, as `NAME=DATA`.
 pub(crate) async fn values(client: &Client, top: &str) -> Vec<String> {
@@ -30,20 +30,20 @@ pub(crate) async fn put_all(client: &Client, top: &str, values: &[&str]) {
 
 pub(crate) async fn start(console: &ApiClient, review: &Review) {
     let body = review.confirmation();
-    console.start_bulk(&review.digest, &body).await.unwrap();
+    console.start_job(&review.digest, &body).await.unwrap();
 }
 
 /// Runs a job that may skip znodes.
-async fn finish(console: &ApiClient, review: &Review) -> BulkProgress {
+async fn finish(console: &ApiClient, review: &Review) -> JobProgress {
     start(console, review).await;
-    console.wait_for_bulk(&review.digest, TIMEOUT).await
+    console.wait_for_job_end(&review.digest, TIMEOUT).await
 }
 
 /// The reason for the first change of this path that is not done.
-fn reason(progress: &BulkProgress, path: &str) -> String {
+fn reason(progress: &JobProgress, path: &str) -> String {
     let mut results = progress.results.iter();
     let skipped =
-        results.find(|result| result.path.as_str() == path && result.outcome != BulkOutcome::Done);
+        results.find(|result| result.path.as_str() == path && result.outcome != JobOutcome::Done);
 
     let detail = skipped.and_then(|result| result.detail.as_ref());
     detail
@@ -214,7 +214,7 @@ async fn move_between_clusters_reports_what_clients_did() {
     target.delete("/app/unwanted", None).await.unwrap();
     console.disarm_failpoint();
 
-    let progress = console.wait_for_bulk(&review.digest, TIMEOUT).await;
+    let progress = console.wait_for_job_end(&review.digest, TIMEOUT).await;
     assert_eq!(values(source, "/app").await, ["/edited=new", "/unwanted=4"]);
     assert_eq!(
         values(target, "/app").await,
@@ -272,7 +272,7 @@ async fn deletion_checks_its_copy_in_the_transaction() {
     put_all(&client, "/to", &["/late=edited"]).await;
     console.disarm_failpoint();
 
-    let progress = console.wait_for_bulk(&review.digest, TIMEOUT).await;
+    let progress = console.wait_for_job_end(&review.digest, TIMEOUT).await;
     assert_eq!(values(&client, "/from").await, ["/acl=1", "/late=2"]);
     assert!(reason(&progress, "/from/late").contains("its copy was changed"));
 
@@ -348,7 +348,7 @@ async fn second_name_of_an_ensemble_is_recognized() {
     console.wait_for_failpoint().await;
     for review in [&back, &back_by_other_name] {
         let started = console
-            .start_bulk(&review.digest, &review.confirmation())
+            .start_job(&review.digest, &review.confirmation())
             .await;
         assert_eq!(started.unwrap_err().code, RefusalCode::Overlaps);
     }
@@ -471,14 +471,14 @@ async fn batch_is_halved_after_a_refusal() {
     put(&client, "/from/49", b"new").await;
     console.disarm_failpoint();
 
-    let progress = console.wait_for_bulk(&review.digest, TIMEOUT).await;
+    let progress = console.wait_for_job_end(&review.digest, TIMEOUT).await;
     assert_eq!(values(&client, "/from").await, ["/49=new"]);
     assert_eq!(values(&client, "/to").await.len(), 39);
 
     let done = progress
         .results
         .iter()
-        .filter(|result| result.outcome == BulkOutcome::Done);
+        .filter(|result| result.outcome == JobOutcome::Done);
     let mut transactions: Vec<_> = done.map(|result| &result.audit_id).collect();
     transactions.dedup();
     assert_eq!(transactions.len(), 2, "{progress:?}");
@@ -507,7 +507,7 @@ async fn opposite_moves_of_two_consoles_lose_nothing() {
     // The first job has seen its copies, and is about to delete.
     first.arm_failpoint("intent", 1);
     first
-        .start_bulk(&reviews[0].digest, &reviews[0].confirmation())
+        .start_job(&reviews[0].digest, &reviews[0].confirmation())
         .await
         .unwrap();
     first.wait_for_failpoint().await;

@@ -115,16 +115,16 @@ async fn assert_reload_invalidates_plans(console: &Console, ann: &ApiClient, eve
         .await
         .unwrap();
 
-    let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/ticket/queue"}});
-    let bulk = ann.plan_bulk(&bulk).await.unwrap();
-    let execute_bulk = async |user: &ApiClient, key: &str| {
-        user.start_bulk(&bulk.digest, &confirmation(&bulk.confirm.expected, key))
+    let job = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/ticket/queue"}});
+    let job = ann.plan_job(&job).await.unwrap();
+    let execute_job = async |user: &ApiClient, key: &str| {
+        user.start_job(&job.digest, &confirmation(&job.confirm.expected, key))
             .await
             .unwrap_err()
             .code
     };
 
-    assert_eq!(execute_bulk(eve, "bulk-1").await, RefusalCode::UnknownPlan);
+    assert_eq!(execute_job(eve, "job-1").await, RefusalCode::UnknownPlan);
     console
         .add_rules("[[policy]]\npath = '/ticket/**'\nrequire = { reason = true }\n")
         .await;
@@ -132,7 +132,7 @@ async fn assert_reload_invalidates_plans(console: &Console, ann: &ApiClient, eve
         ann.execute_plan(&plan, "ticket-4").await.unwrap_err().code,
         RefusalCode::UnknownPlan
     );
-    assert_eq!(execute_bulk(ann, "bulk-2").await, RefusalCode::UnknownPlan);
+    assert_eq!(execute_job(ann, "job-2").await, RefusalCode::UnknownPlan);
 }
 
 #[tokio::test]

@@ -638,7 +638,7 @@ async fn only_production_needs_a_reason_for_a_copy() {
                 idempotency_key: plan.digest[..32].to_owned(),
                 ..ExecuteRequest::default()
             };
-            let refusal = bob.start_bulk(&plan.digest, &bare).await.err();
+            let refusal = bob.start_job(&plan.digest, &bare).await.err();
             let expected = match can_undo {
                 true => is_production.then_some(RefusalCode::NoReason),
                 false => Some(RefusalCode::NotConfirmed),

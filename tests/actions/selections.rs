@@ -7,7 +7,7 @@ use harness::{ApiClient, Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::bulk::BulkPlan;
+use zooscope_protocol::job::JobPlan;
 
 const RULES: &str = "[[policy]]\npath = '/app/**'\nallow = { operator = ['delete', 'restore'] }\n\
                      [[policy]]\npath = '/jobs/**'\nallow = { operator = ['delete', 'restore'] }\n\
@@ -20,7 +20,7 @@ fn deletion(select: &Value) -> Value {
     json!({"action": {"type": "delete"}, "select": select})
 }
 
-fn selected(plan: &BulkPlan) -> Vec<&str> {
+fn selected(plan: &JobPlan) -> Vec<&str> {
     let mut paths: Vec<_> = plan
         .work
         .selected
@@ -98,7 +98,7 @@ async fn selection_follows_the_rules_of_each_path() {
 
     // Not even an administrator deletes a protected znode.
     let request = deletion(&json!({"trees": ["/app/sibling", "/kept/lock"]}));
-    let plan = bob.plan_bulk(&request).await.unwrap();
+    let plan = bob.plan_job(&request).await.unwrap();
     assert_eq!(selected(&plan), ["/app/sibling"]);
     assert_eq!(plan.excluded[0].path.as_str(), "/kept/lock");
 
@@ -113,7 +113,7 @@ async fn selection_follows_the_rules_of_each_path() {
         "/jobs/b",
     ];
     let request = deletion(&json!({"trees": trees}));
-    let plan = ann.plan_bulk(&request).await.unwrap();
+    let plan = ann.plan_job(&request).await.unwrap();
     assert_eq!(
         selected(&plan),
         ["/app/a", "/app/a/child", "/app/masked", "/jobs/b"]
@@ -158,7 +158,7 @@ async fn left_over_locks_are_deleted_unless_used_meanwhile() {
     let plan = eventually("four old directories", TIMEOUT, async || {
         // The time of an idle mirror stands still.
         put(&client, "/clock", b"").await;
-        match console.plan_bulk(&request).await {
+        match console.plan_job(&request).await {
             Ok(plan) if plan.work.count == 4 => Ok(plan),
             other => Err(other),
         }
@@ -177,7 +177,7 @@ async fn left_over_locks_are_deleted_unless_used_meanwhile() {
     kazoo.hold("taken").await;
     kazoo.hold("used").await;
     kazoo.release("used").await.unwrap();
-    let ended = console.run_bulk(&plan, TIMEOUT).await;
+    let ended = console.run_job(&plan, TIMEOUT).await;
     assert_eq!(ended.done, 2, "{ended:?}");
 
     let mut children = client.list_children("/locks").await.unwrap();
@@ -204,7 +204,7 @@ async fn subtree_with_a_hidden_or_forbidden_znode_is_left_out() {
 
     let ann = fixture.console.sign_in("ann").await;
     let select = json!({"trees": ["/app/a", "/app/b", "/app/c", "/app/gone"]});
-    let plan = ann.plan_bulk(&deletion(&select)).await.unwrap();
+    let plan = ann.plan_job(&deletion(&select)).await.unwrap();
     assert_eq!(selected(&plan), ["/app/c", "/app/c/child"]);
 
     let reasons: Vec<_> = plan

@@ -172,9 +172,9 @@ async fn ephemerals_stay_and_second_run_completes_stopped_one() {
     let review = console.review(&request).await;
     console.arm_failpoint("committed", 1);
     let body = review.confirmation();
-    console.start_bulk(&review.digest, &body).await.unwrap();
+    console.start_job(&review.digest, &body).await.unwrap();
     console.wait_for_failpoint().await;
-    console.stop_bulk(&review.digest).await.unwrap();
+    console.stop_job(&review.digest).await.unwrap();
     console.disarm_failpoint();
 
     assert!(console.wait_for_job(&review.digest).await.failure.is_some());

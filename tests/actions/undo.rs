@@ -1,10 +1,10 @@
 //! A plan promises an undo only if it is possible, and the undo gives back what was there.
 
-use harness::bulk::bulk_deletion;
 use harness::exact_tree::{
     ALL, ExactTree, ExactZnode, OWNER, TreeClient, anyone, assert_continues, assert_identical,
     digest_entry, exact_tree,
 };
+use harness::job::job_deletion;
 use harness::operation::{transfer, znode_lines};
 use harness::zookeeper::{options, put, wait_for_children};
 use harness::{ApiClient, Fixture, TIMEOUT, eventually};
@@ -173,7 +173,7 @@ async fn restored_queue_puts_new_items_after_old_ones() {
     trees.wait_for_mirror(console).await;
 
     // The rule covers only a part of the job, and applies to the undo too.
-    let mut request = json!(bulk_deletion(console.wait_for_target("/app").await));
+    let mut request = json!(job_deletion(console.wait_for_target("/app").await));
     for children in [None, Some(2)] {
         let review = console.review(&request).await;
         assert!(

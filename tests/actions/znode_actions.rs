@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness::bulk::{bulk_deletion, restore_job};
+use harness::job::{job_deletion, restore_job};
 use harness::queue_fixture::refusal_code;
 use harness::tree::read_tree;
 use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT};
@@ -11,10 +11,10 @@ use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_protocol::action::{Create, CreateMode, ExecutionResult, Restore, SetData};
 use zooscope_protocol::action::{OperationPlan, Work};
-use zooscope_protocol::bulk::BulkState;
+use zooscope_protocol::job::JobState;
 use zooscope_protocol::{Action, Bytes, Outcome, Plan, RefusalCode, Target, ZnodePath};
 
-const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
+const JOB_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 fn set_data(target: &Target, data: &[u8]) -> Action {
     Action::SetData(SetData {
@@ -67,7 +67,7 @@ async fn wait_for_tree(console: &Console, path: &str, znodes: usize) -> Target {
                 ..
             }) if work.steps.len() == znodes => Ok(target),
             Ok(OperationPlan {
-                work: Work::Batches(work),
+                work: Work::Job(work),
                 ..
             }) if work.count as usize == znodes => Ok(target),
             other => Err(other.map(|plan| plan.digest)),
@@ -310,7 +310,7 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
     let before = read_tree(&client, "/app/large").await;
     let tree = eventually("the whole subtree is mirrored", TIMEOUT, async || {
         let target = wait_for_tree(console, "/app/large", before.len()).await;
-        let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
+        let plan = console.plan_job(&job_deletion(target)).await.unwrap();
         if plan.work.count as usize == before.len() {
             Ok(plan)
         } else {
@@ -323,10 +323,10 @@ async fn large_subtree_is_deleted_and_restored_in_batches() {
     // A client writes into the subtree after the plan.
     zookeeper::put(&client, "/app/large/7/new", b"").await;
 
-    let ended = console.run_bulk(&tree, BULK_TIMEOUT).await;
+    let ended = console.run_job(&tree, JOB_TIMEOUT).await;
     assert_eq!(
         (ended.state, ended.changed, ended.failed),
-        (BulkState::Done, 2, 0),
+        (JobState::Done, 2, 0),
         "{:?}",
         ended.stop_reason
     );
@@ -392,7 +392,7 @@ async fn policy_decides_who_changes_znodes() {
 
     let tree = json!({"action": {"type": "delete"}, "select": {"tree": closed}});
     assert_eq!(
-        ann.plan_bulk(&tree).await.unwrap_err().code,
+        ann.plan_job(&tree).await.unwrap_err().code,
         RefusalCode::Forbidden
     );
 
@@ -402,10 +402,10 @@ async fn policy_decides_who_changes_znodes() {
         json!({"action": action, "select": {"tree": target}})
     };
 
-    assert_eq!(ann.plan_bulk(&set_acls(&open)).await.unwrap().work.count, 1);
+    assert_eq!(ann.plan_job(&set_acls(&open)).await.unwrap().work.count, 1);
     bob.wait_for_target("/open/tree/hidden").await;
     let hidden = ann
-        .plan_bulk(&set_acls(&bob.wait_for_target("/open/tree").await))
+        .plan_job(&set_acls(&bob.wait_for_target("/open/tree").await))
         .await
         .unwrap_err();
     assert_eq!(

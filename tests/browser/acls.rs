@@ -60,12 +60,12 @@ async fn acl_is_set_for_a_subtree() {
     check_appearance(&browser, "acl-tree").await;
     browser.click("acl-review").await;
     browser
-        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "ana reads everything").await;
     browser.click("plan-execute").await;
     browser
-        .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
+        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
         .await;
     for path in ["/access-tree", "/access-tree/a", "/access-tree/b"] {
         assert_eq!(client.get_acl(path).await.unwrap().0.len(), 2, "{path}");

@@ -1,4 +1,4 @@
-//! Actions and bulk jobs that need the approval of a second person.
+//! Actions and jobs that need the approval of a second person.
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
@@ -16,7 +16,7 @@ const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n
 const REQUEST: &str = "[data-testid=plan-request]";
 const CARD: &str = "[data-testid=approval]";
 const APPROVE: &str = "[data-testid=approval] [data-testid=approval-approve]";
-const PROGRESS: &str = "[data-testid=bulk-progress]";
+const PROGRESS: &str = "[data-testid=job-progress]";
 
 /// Opens the lock as `ann`, and the approvals as another user.
 async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Browser) {
@@ -237,7 +237,7 @@ async fn approve_job(approver: &Browser, texts: &[&str]) {
 }
 
 #[tokio::test]
-async fn bulk_delete_is_requested_approved_stopped_and_undone() {
+async fn job_delete_is_requested_approved_stopped_and_undone() {
     let fixture = start_with_users(RULES).await;
     let console = &fixture.console;
     let observer = fixture.client().await;
@@ -255,19 +255,19 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
     open_as(&eve, console, "eve", "approvals").await;
 
     bob.click("item-mark").await;
-    bob.click("bulk-all").await;
-    bob.click("bulk-delete").await;
+    bob.click("job-all").await;
+    bob.click("job-delete").await;
     request_job(&bob, "nobody reads these").await;
     check_appearance(&bob, "job-waiting").await;
 
-    eve.wait_for_attribute("[data-testid=bulk-plan]", "data-count", "120")
+    eve.wait_for_attribute("[data-testid=job-plan]", "data-count", "120")
         .await;
     for browser in [&bob, &eve] {
         browser
-            .wait_for_count("[data-testid=bulk-selection] li", 100)
+            .wait_for_count("[data-testid=job-selection] li", 100)
             .await;
         browser
-            .wait_for_text("[data-testid=bulk-selection]", "/two/queue/")
+            .wait_for_text("[data-testid=job-selection]", "/two/queue/")
             .await;
     }
     check_appearance(&eve, "approvals-job").await;
@@ -290,27 +290,27 @@ async fn bulk_delete_is_requested_approved_stopped_and_undone() {
 
     for browser in [&bob, &eve] {
         browser
-            .wait_for_exact_text("[data-testid=bulk-done]", "50")
+            .wait_for_exact_text("[data-testid=job-done]", "50")
             .await;
     }
     check_appearance(&bob, "job-running").await;
     check_appearance(&eve, "approvals-running").await;
 
-    bob.click("bulk-stop").await;
+    bob.click("job-stop").await;
     bob.wait_for_attribute(PROGRESS, "data-state", "stopping")
         .await;
     console.disarm_failpoint();
 
     bob.wait_for_attribute(PROGRESS, "data-state", "stopped")
         .await;
-    bob.wait_for_exact_text("[data-testid=bulk-to-do]", "20")
+    bob.wait_for_exact_text("[data-testid=job-to-do]", "20")
         .await;
     assert_eq!(count_items(&observer, &["/two/queue"]).await.len(), 20);
     check_appearance(&bob, "job-stopped").await;
 
     // The undo needs an approval of its own.
     bob.click("plan-undo").await;
-    bob.wait_for_attribute("dialog [data-testid=bulk-plan]", "data-count", "100")
+    bob.wait_for_attribute("dialog [data-testid=job-plan]", "data-count", "100")
         .await;
     request_job(&bob, "the wrong queue").await;
     approve_job(&eve, &["Restore znodes in", "the wrong queue"]).await;
@@ -340,8 +340,8 @@ async fn review_deletion(fixture: &Fixture, queue: &str) -> Browser {
     )
     .await;
     bob.click("item-mark").await;
-    bob.click("bulk-all").await;
-    bob.click("bulk-delete").await;
+    bob.click("job-all").await;
+    bob.click("job-delete").await;
     bob
 }
 

@@ -111,7 +111,7 @@ pub(crate) async fn undo_from_toast(browser: &Browser) -> String {
 }
 
 pub(crate) async fn confirm_job(browser: &Browser) {
-    browser.find_id("bulk-plan").await;
+    browser.find_id("job-plan").await;
     browser.fill("plan-reason", "a test").await;
     if needs_confirmation(browser).await {
         let confirmation = browser.text(&format!("{PLAN_DIALOG} .expected")).await;
@@ -124,7 +124,7 @@ pub(crate) async fn confirm_job(browser: &Browser) {
 pub(crate) async fn run_job(browser: &Browser) {
     confirm_job(browser).await;
     browser
-        .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
+        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
         .await;
 }
 

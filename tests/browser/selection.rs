@@ -84,7 +84,7 @@ async fn selection_is_exported_deleted_and_restored() {
 
     browser.press_key(Key::Delete).await;
     browser
-        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
     run_job(&browser).await;
     assert_eq!(client.list_children("/chosen").await.unwrap(), ["d"]);
@@ -95,7 +95,7 @@ async fn selection_is_exported_deleted_and_restored() {
         .wait_for_texts("dialog", &["Restore znodes in", "Results"])
         .await;
     browser
-        .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
+        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
         .await;
     assert_eq!(read_tree(&client, "/chosen").await, before);
     browser.close().await;

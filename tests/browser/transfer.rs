@@ -144,7 +144,7 @@ async fn export_is_imported_and_the_import_undone() {
 
     // The audit log offers the undo too, although the import has saved no znode.
     browser.find_id("plan-undo").await;
-    browser.click_selector("[data-testid=bulk-result] a").await;
+    browser.click_selector("[data-testid=job-result] a").await;
     browser.reload().await;
     wait_until_live(&browser).await;
     browser.click("undo-job").await;

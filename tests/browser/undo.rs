@@ -28,7 +28,7 @@ async fn large_subtree_is_deleted_and_restored_as_a_job() {
     browser.click_selector(MENU_BUTTON).await;
     browser.click("znode-delete-tree").await;
     browser
-        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "402")
+        .wait_for_attribute("[data-testid=job-plan]", "data-count", "402")
         .await;
     run_job(&browser).await;
     assert!(client.check_stat("/undo/large").await.unwrap().is_none());
@@ -38,7 +38,7 @@ async fn large_subtree_is_deleted_and_restored_as_a_job() {
         .wait_for_texts("dialog", &["Restore znodes in", "Results"])
         .await;
     browser
-        .wait_for_attribute("[data-testid=bulk-progress]", "data-state", "done")
+        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
         .await;
     assert!(read_tree(&client, "/undo/large").await == before);
     browser.close().await;
@@ -127,7 +127,7 @@ async fn odd_names_are_listed_deleted_and_restored() {
     browser.click_selector(MENU_BUTTON).await;
     browser.click("znode-delete-tree").await;
     browser
-        .wait_for_texts("[data-testid=bulk-selection]", &["/odd/␣␣", "n…n"])
+        .wait_for_texts("[data-testid=job-selection]", &["/odd/␣␣", "n…n"])
         .await;
     check_appearance(&browser, "review-subtree").await;
     let deletion = confirm_plan(&browser, "a test", "odd").await;

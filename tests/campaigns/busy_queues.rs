@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use harness::bulk::bulk_request;
+use harness::job::job_request;
 use harness::queue_fixture::{child_names, create_items, requeue_action};
 use harness::{Fixture, Peer, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::Outcome;
-use zooscope_protocol::bulk::BulkAction;
+use zooscope_protocol::job::JobAction;
 
-const BULK_TIMEOUT: Duration = Duration::from_secs(60);
+const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Consumes items until the queue is empty, and returns their data. `work_time` is the time for each item.
 async fn consume_all(
@@ -56,7 +56,7 @@ fn assert_consumed_once(consumed: [Vec<String>; 3], count: usize) {
 }
 
 #[tokio::test]
-async fn bulk_skips_items_taken_by_consumers() {
+async fn job_skips_items_taken_by_consumers() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let console = &fixture.console;
@@ -65,24 +65,24 @@ async fn bulk_skips_items_taken_by_consumers() {
     zookeeper::put(&client, "/busy/queue/taken", b"").await;
     console.wait_for_items("/busy/queue", 300).await;
 
-    let requeue = BulkAction::Requeue {
+    let requeue = JobAction::Requeue {
         priority: None,
         not_before: None,
     };
     let plan = console
-        .plan_bulk(&bulk_request(requeue, "/busy/queue", None))
+        .plan_job(&job_request(requeue, "/busy/queue", None))
         .await
         .unwrap();
 
     let consume = |name| consume_all(&fixture, &kazoo, "/busy/queue", name, Duration::ZERO);
     console
-        .start_bulk(&plan.digest, &confirmation("300", "busy"))
+        .start_job(&plan.digest, &confirmation("300", "busy"))
         .await
         .unwrap();
 
-    // Make sure that the bulk action and the consumers overlap.
-    eventually("some items are moved", BULK_TIMEOUT, async || {
-        let progress = console.bulk(&plan.digest).await;
+    // Make sure that the job and the consumers overlap.
+    eventually("some items are moved", JOB_TIMEOUT, async || {
+        let progress = console.job(&plan.digest).await;
         if progress.done > 0 {
             Ok(())
         } else {
@@ -91,7 +91,7 @@ async fn bulk_skips_items_taken_by_consumers() {
     })
     .await;
 
-    let moving = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT);
+    let moving = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT);
     let (moved, first, second, third) =
         tokio::join!(moving, consume("a"), consume("b"), consume("c"));
     assert_eq!(

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use harness::bulk::bulk_request;
-use harness::bulk::{bulk_deletion, restore_job};
+use harness::job::job_request;
+use harness::job::{job_deletion, restore_job};
 use harness::queue_fixture::{
     child_names, count_items, create_items, dead_letter_action, requeue_action,
 };
@@ -19,7 +19,7 @@ use zookeeper_client::{Client, Error};
 use zooscope_protocol::Action;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
-use zooscope_protocol::bulk::BulkAction;
+use zooscope_protocol::job::JobAction;
 
 /// In the order of an execution. `in_flight` kills while the transaction is being sent.
 pub(crate) const FAILPOINTS: [&str; 9] = [
@@ -36,7 +36,7 @@ pub(crate) const FAILPOINTS: [&str; 9] = [
 const OPERATIONS: [Operation; 4] = [
     Operation::Requeue,
     Operation::DeadLetter,
-    Operation::Bulk,
+    Operation::Job,
     Operation::DeleteTree,
 ];
 pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -45,7 +45,7 @@ pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 enum Operation {
     Requeue,
     DeadLetter,
-    Bulk,
+    Job,
     /// Another client writes into the subtree at the same time.
     DeleteTree,
 }
@@ -89,20 +89,20 @@ fn every_crash_case_occurs() {
     );
 }
 
-/// Returns the digest of a bulk action.
+/// Returns the digest of a job.
 async fn start_operation(
     console: &Console,
     operation: Operation,
     queue: &str,
     key: &str,
 ) -> Option<String> {
-    if operation == Operation::Bulk {
+    if operation == Operation::Job {
         let plan = console
-            .plan_bulk(&bulk_request(BulkAction::DeadLetter {}, queue, None))
+            .plan_job(&job_request(JobAction::DeadLetter {}, queue, None))
             .await
             .unwrap();
         console
-            .start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, key))
+            .start_job(&plan.digest, &confirmation(&plan.confirm.expected, key))
             .await
             .unwrap();
         return Some(plan.digest);
@@ -111,7 +111,7 @@ async fn start_operation(
     let item = console.items(queue).await.remove(1);
     let action = match operation {
         Operation::Requeue => requeue_action(&item),
-        Operation::DeadLetter | Operation::Bulk => dead_letter_action(&item),
+        Operation::DeadLetter | Operation::Job => dead_letter_action(&item),
         Operation::DeleteTree => Action::DeleteTree(console.wait_for_target(queue).await),
     };
     let plan = console.plan(&action).await.unwrap();
@@ -180,22 +180,22 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     let queue = format!("/crash/q{round}");
     let key = format!("crash-{round}");
     let dead_letters = format!("{queue}-dead-letter");
-    let depth = if operation == Operation::Bulk { 60 } else { 3 };
+    let depth = if operation == Operation::Job { 60 } else { 3 };
     create_items(&fixture.client().await, &queue, &queue, depth).await;
     fixture.console.wait_for_items(&queue, depth).await;
 
-    // Bulk actions have two batches.
+    // Jobs have two batches.
     arm(
         &fixture.console,
         point,
-        if operation == Operation::Bulk {
+        if operation == Operation::Job {
             1 + round % 2
         } else {
             1
         },
     );
 
-    let bulk = start_operation(&fixture.console, operation, &queue, &key).await;
+    let job = start_operation(&fixture.console, operation, &queue, &key).await;
     wait_for_failpoint(&fixture.console, point, round).await;
     let mut expected: Vec<String> = (0..depth)
         .map(|number| format!("{queue} {number}"))
@@ -214,10 +214,10 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     kill_and_restart(fixture, victim, &what).await;
 
     fixture.console.wait_until_live(RECOVERY_TIMEOUT).await;
-    if let Some(digest) = bulk.filter(|_| victim == Victim::ZooKeeper) {
+    if let Some(digest) = job.filter(|_| victim == Victim::ZooKeeper) {
         fixture
             .console
-            .wait_for_bulk(&digest, RECOVERY_TIMEOUT)
+            .wait_for_job_end(&digest, RECOVERY_TIMEOUT)
             .await;
     }
 
@@ -261,7 +261,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
 
     let done = done.count();
     match operation {
-        Operation::Bulk => assert_eq!(done, moved.div_ceil(50), "{what}: {moved} were moved"),
+        Operation::Job => assert_eq!(done, moved.div_ceil(50), "{what}: {moved} were moved"),
         _ => assert_eq!(done, moved, "{what}"),
     }
 }
@@ -358,14 +358,14 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     let target = console.wait_for_target(&root).await;
     assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
 
-    let plan = console.plan_bulk(&bulk_deletion(target)).await.unwrap();
+    let plan = console.plan_job(&job_deletion(target)).await.unwrap();
     // After the first transaction.
     arm(console, point, 2);
 
     let is_restarted = Cell::new(false);
     let crash = async {
         console
-            .start_bulk(&plan.digest, &confirmation(&plan.confirm.expected, "crash"))
+            .start_job(&plan.digest, &confirmation(&plan.confirm.expected, "crash"))
             .await
             .unwrap();
         wait_for_failpoint(console, point, round).await;

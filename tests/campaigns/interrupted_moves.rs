@@ -66,7 +66,7 @@ async fn interrupt_move(
 
     arm(console, point, nth);
     let body = review.confirmation();
-    console.start_bulk(&review.digest, &body).await.unwrap();
+    console.start_job(&review.digest, &body).await.unwrap();
     wait_for_failpoint(console, point, round).await;
     console.crash().await;
     wait_until_all_live(console, RECOVERY_TIMEOUT).await;

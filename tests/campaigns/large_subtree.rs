@@ -3,16 +3,16 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use harness::bulk::{bulk_deletion, restore_job};
+use harness::job::{job_deletion, restore_job};
 use harness::scale::Quantiles;
 use harness::scale::memory::wait_for_znodes;
 use harness::tree::read_tree;
 use harness::wait::env_count;
 use harness::zookeeper::{self};
 use harness::{Fixture, print_line};
-use zooscope_protocol::bulk::BulkState;
+use zooscope_protocol::job::JobState;
 
-const BULK_TIMEOUT: Duration = Duration::from_secs(1_200);
+const JOB_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 #[tokio::test]
 async fn large_subtree_is_deleted_and_restored() {
@@ -25,15 +25,15 @@ async fn large_subtree_is_deleted_and_restored() {
     let client = fixture.client().await;
     let all = console.cluster_info().await.info.znodes + znodes as u64;
     zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
-    wait_for_znodes(console, all, BULK_TIMEOUT).await;
+    wait_for_znodes(console, all, JOB_TIMEOUT).await;
 
     let before = read_tree(&client, "/huge").await;
-    let request = bulk_deletion(console.wait_for_target("/huge").await);
+    let request = job_deletion(console.wait_for_target("/huge").await);
 
     let is_planned = Cell::new(false);
     let planning = async {
         let start = Instant::now();
-        let plan = console.plan_bulk(&request).await.unwrap();
+        let plan = console.plan_job(&request).await.unwrap();
         is_planned.set(true);
         (plan, start.elapsed())
     };
@@ -49,12 +49,12 @@ async fn large_subtree_is_deleted_and_restored() {
     };
     let ((plan, planned), latencies) = tokio::join!(planning, other_requests);
     let start = Instant::now();
-    let ended = console.run_bulk(&plan, BULK_TIMEOUT).await;
+    let ended = console.run_job(&plan, JOB_TIMEOUT).await;
     let deleted = start.elapsed();
 
     assert_eq!(
         (ended.state, ended.done as usize),
-        (BulkState::Done, znodes),
+        (JobState::Done, znodes),
         "{:?}",
         ended.stop_reason
     );

@@ -38,11 +38,11 @@ async fn responses_match_openapi_document() {
 
     // Random requests rarely name a real znode. With these examples, the successful responses are checked, too.
     let mut document: serde_json::Value = bob.get_json("/openapi.json").await;
-    let bulk = json!({"action": {"type": "requeue"}, "select": {"queue": "/queue"}});
+    let job = json!({"action": {"type": "requeue"}, "select": {"queue": "/queue"}});
     document["paths"]["/clusters/{cluster}/plans"]["post"]["requestBody"]["content"]["application/json"]
         ["examples"] = json!({
         "action": {"value": dead_letter_action(&items[1])},
-        "job": {"value": bulk},
+        "job": {"value": job},
     });
 
     for (path, methods) in document["paths"].as_object_mut().unwrap() {

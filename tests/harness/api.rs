@@ -12,7 +12,7 @@ use zooscope_protocol::api::{
     CSRF_HEADER, ClusterBody, ErrorResponse, ExecuteRequest, LockBody, Page, QueueBody,
 };
 use zooscope_protocol::audit::AuditPage;
-use zooscope_protocol::bulk::{BulkPlan, BulkProgress};
+use zooscope_protocol::job::{JobPlan, JobProgress};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationBody};
 use zooscope_protocol::{
     Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, Target,
@@ -427,13 +427,13 @@ impl ApiClient {
         (plan, result)
     }
 
-    pub async fn plan_bulk(&self, request: &impl Serialize) -> ApiResult<BulkPlan> {
+    pub async fn plan_job(&self, request: &impl Serialize) -> ApiResult<JobPlan> {
         self.post(&format!("/clusters/{CLUSTER}/plans"), request)
             .await
             .result()
     }
 
-    pub async fn start_bulk(&self, digest: &str, body: &ExecuteRequest) -> ApiResult<BulkProgress> {
+    pub async fn start_job(&self, digest: &str, body: &ExecuteRequest) -> ApiResult<JobProgress> {
         let job: Operation = self.post_execution(digest, body).await.result()?;
         Ok(job.progress.expect("the job has started"))
     }
@@ -452,7 +452,7 @@ impl ApiClient {
         self.post(&path, &decision).await.result()
     }
 
-    pub async fn stop_bulk(&self, digest: &str) -> ApiResult<Operation> {
+    pub async fn stop_job(&self, digest: &str) -> ApiResult<Operation> {
         let path = format!("/clusters/{CLUSTER}/plans/{digest}/stop");
         self.post(&path, &json!({})).await.result()
     }
@@ -463,18 +463,18 @@ impl ApiClient {
     }
 
     /// With up to 10,000 results.
-    pub async fn bulk(&self, digest: &str) -> BulkProgress {
+    pub async fn job(&self, digest: &str) -> JobProgress {
         self.progress(digest, 10_000).await
     }
 
-    pub(crate) async fn progress(&self, digest: &str, results: u32) -> BulkProgress {
+    pub(crate) async fn progress(&self, digest: &str, results: u32) -> JobProgress {
         let path = format!("/clusters/{CLUSTER}/plans/{digest}?limit={results}");
         let job: Operation = self.get_json(&path).await;
         job.progress.expect("the job has started")
     }
 
-    pub async fn wait_for_bulk(&self, digest: &str, limit: Duration) -> BulkProgress {
-        eventually("the bulk has ended", limit, async || {
+    pub async fn wait_for_job_end(&self, digest: &str, limit: Duration) -> JobProgress {
+        eventually("the job has ended", limit, async || {
             let progress = self.progress(digest, 1).await;
             if progress.is_finished() {
                 Ok(())
@@ -483,16 +483,16 @@ impl ApiClient {
             }
         })
         .await;
-        self.bulk(digest).await
+        self.job(digest).await
     }
 
-    /// Confirms and executes a bulk plan, and waits until it has ended.
-    pub async fn run_bulk(&self, plan: &BulkPlan, limit: Duration) -> BulkProgress {
+    /// Confirms and executes a job plan, and waits until it has ended.
+    pub async fn run_job(&self, plan: &JobPlan, limit: Duration) -> JobProgress {
         let confirmed = confirmation(&plan.confirm.expected, &plan.digest[..32]);
-        self.start_bulk(&plan.digest, &confirmed)
+        self.start_job(&plan.digest, &confirmed)
             .await
             .unwrap_or_else(|problem| panic!("{problem:?}"));
-        self.wait_for_bulk(&plan.digest, limit).await
+        self.wait_for_job_end(&plan.digest, limit).await
     }
 
     async fn get_optional<T: DeserializeOwned>(&self, path: &str) -> Option<T> {

@@ -13,9 +13,9 @@ use zooscope_protocol::action::{
     Confirmation, Effect, EffectCode, ExcludedZnode, Warning, WarningCode,
 };
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
-use zooscope_protocol::bulk::{BulkOutcome, BulkState, TransferPlan};
 use zooscope_protocol::compare::Upload;
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::job::{JobOutcome, JobState, TransferPlan};
 use zooscope_protocol::{Action, Outcome};
 
 use crate::console::CLUSTER;
@@ -131,7 +131,7 @@ impl ApiClient {
         body: &ExecuteRequest,
     ) -> Result<Execution, Box<ErrorResponse>> {
         if review.batches.is_some() {
-            self.start_bulk(&review.digest, body).await?;
+            self.start_job(&review.digest, body).await?;
             return Ok(self.wait_for_job(&review.digest).await);
         }
 
@@ -170,10 +170,10 @@ impl ApiClient {
         .await;
 
         let mut failure = None;
-        if ended.state != BulkState::Done || ended.done != ended.count {
-            let mut progress = self.bulk(digest).await;
+        if ended.state != JobState::Done || ended.done != ended.count {
+            let mut progress = self.job(digest).await;
             let results = &mut progress.results;
-            results.retain(|result| result.outcome != BulkOutcome::Done);
+            results.retain(|result| result.outcome != JobOutcome::Done);
             results.truncate(3);
             failure = Some(format!("{progress:?}"));
         }

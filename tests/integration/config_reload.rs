@@ -10,8 +10,8 @@ use harness::user::hex_sha256;
 use harness::{ApiClient, Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::UserBody;
-use zooscope_protocol::bulk::BulkState;
 use zooscope_protocol::codec::Codec;
+use zooscope_protocol::job::JobState;
 use zooscope_protocol::{ChildRange, Role, SubscriptionId, View, ZnodePath};
 
 fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
@@ -105,7 +105,7 @@ fn config_with_ann_as_viewer(before: &str) -> String {
 }
 
 #[tokio::test]
-async fn demotion_ends_bulk_and_sign_out_does_not() {
+async fn demotion_ends_job_and_sign_out_does_not() {
     let fixture = Fixture::start_with_rules("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
@@ -120,9 +120,9 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
         ann.wait_for_items(queue, 120).await;
 
         let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
-        let plan = ann.plan_bulk(&request).await.unwrap();
+        let plan = ann.plan_job(&request).await.unwrap();
         console.arm_failpoint("batch", 1);
-        ann.start_bulk(&plan.digest, &confirmation("120", key))
+        ann.start_job(&plan.digest, &confirmation("120", key))
             .await
             .unwrap();
         console.wait_for_failpoint().await;
@@ -136,11 +136,11 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
 
         assert_eq!(ann.get("/session").await.status, 401);
         console.disarm_failpoint();
-        let ended = bob.wait_for_bulk(&plan.digest, TIMEOUT).await;
+        let ended = bob.wait_for_job_end(&plan.digest, TIMEOUT).await;
         if demoted {
             assert_eq!(
                 (ended.state, ended.done, ended.failed, ended.left),
-                (BulkState::Broken, 50, 50, 20)
+                (JobState::Broken, 50, 50, 20)
             );
 
             let reason = ended.stop_reason.unwrap().to_string();
@@ -149,7 +149,7 @@ async fn demotion_ends_bulk_and_sign_out_does_not() {
                 "{reason}"
             );
         } else {
-            assert_eq!((ended.state, ended.done), (BulkState::Done, 120));
+            assert_eq!((ended.state, ended.done), (JobState::Done, 120));
         }
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use harness::bulk::bulk_request;
 use harness::console::CLUSTER;
+use harness::job::job_request;
 use harness::operation::{transfer, transfer_from_other};
 use harness::proxy::Proxy;
 use harness::two_clusters::{OTHER_CLUSTER, start_console, wait_until_all_live};
@@ -14,7 +14,7 @@ use harness::zookeeper::{self, options};
 use harness::{Console, TIMEOUT};
 use serde_json::json;
 use zooscope_protocol::api::ClusterBody;
-use zooscope_protocol::bulk::BulkAction;
+use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, ClusterStatus};
 
 /// A console that does not wait has refused a request by then.
@@ -38,7 +38,7 @@ async fn plans_and_executions_outwait_a_short_lapse() {
     wait_until_all_live(console, TIMEOUT).await;
 
     let deletion = Action::DeleteTree(console.wait_for_target("/planned").await);
-    let bulk = bulk_request(BulkAction::Delete {}, "/queue", None);
+    let job = job_request(JobAction::Delete {}, "/queue", None);
     let copy = transfer("copy", "/tree", "/copy", json!({}));
     let reviewed_action = console.review_deletion("/executed").await;
     let reviewed_job = transfer("copy", "/copied", "/second", json!({}));
@@ -46,7 +46,7 @@ async fn plans_and_executions_outwait_a_short_lapse() {
 
     let requests = vec![
         console.review(&deletion).map(drop).boxed_local(),
-        console.review(&bulk).map(drop).boxed_local(),
+        console.review(&job).map(drop).boxed_local(),
         console.review(&copy).map(drop).boxed_local(),
         console.run(&reviewed_action).map(drop).boxed_local(),
         console.run(&reviewed_job).map(drop).boxed_local(),

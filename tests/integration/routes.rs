@@ -392,8 +392,8 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
     }
 
     for kind in ["requeue", "dead_letter", "delete"] {
-        let bulk = json!({"action": {"type": kind}, "select": {"queue": "/off/queue"}});
-        let reply = console.post("/clusters/test/plans", &bulk).await;
+        let job = json!({"action": {"type": kind}, "select": {"queue": "/off/queue"}});
+        let reply = console.post("/clusters/test/plans", &job).await;
         assert_eq!(
             reply.error_response().code,
             expected,
@@ -444,15 +444,15 @@ async fn frozen_or_read_only_console_writes_nothing() {
     let items = fixture.console.wait_for_items("/off/queue", 3).await;
     let action = dead_letter_action(&items[0]);
     let plan = fixture.console.plan(&action).await.unwrap();
-    let bulk = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/off/queue"}});
-    let bulk: Value = fixture
+    let job = json!({"action": {"type": "dead_letter"}, "select": {"queue": "/off/queue"}});
+    let job: Value = fixture
         .console
-        .post("/clusters/test/plans", &bulk)
+        .post("/clusters/test/plans", &job)
         .await
         .json();
     let digests = [
         plan.digest.clone(),
-        bulk["digest"].as_str().unwrap().to_owned(),
+        job["digest"].as_str().unwrap().to_owned(),
     ];
 
     let before = write_counts(fixture.zookeeper.directory());

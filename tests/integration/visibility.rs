@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::audit::AuditAction;
-use zooscope_protocol::bulk::BulkState;
 use zooscope_protocol::codec::Codec;
+use zooscope_protocol::job::JobState;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::operation::ApprovalRequired;
 use zooscope_protocol::queue::QueueSort;
@@ -692,11 +692,11 @@ const ACTION_RULES: &str = "[[dead_letter]]\nqueue = '/later/queue'\nto = '/asid
                      [[policy]]\npath = '/part/queue/*2'\ndeny = { operator = ['view'] }\n\
                      [[policy]]\npath = '/open/**'\nallow = { operator = ['delete', 'dead_letter'] }\n";
 
-/// Returns the digest of the bulk action.
+/// Returns the digest of the job.
 async fn requeue_all(user: &ApiClient, queue: &str) -> String {
     let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
-    let plan = user.plan_bulk(&request).await.unwrap();
-    assert_eq!(user.run_bulk(&plan, TIMEOUT).await.state, BulkState::Done);
+    let plan = user.plan_job(&request).await.unwrap();
+    assert_eq!(user.run_job(&plan, TIMEOUT).await.state, JobState::Done);
     plan.digest
 }
 
@@ -722,16 +722,15 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     let hidden = requeue_all(&bob, "/hidden/queue").await;
     let part = requeue_all(&bob, "/part/queue").await;
 
-    let bulks = async |user: &ApiClient| {
-        let bulks = user.operations().await;
-        bulks
-            .into_iter()
-            .map(|bulk| bulk.scope.to_string())
+    let jobs = async |user: &ApiClient| {
+        let jobs = user.operations().await;
+        jobs.into_iter()
+            .map(|job| job.scope.to_string())
             .collect::<Vec<_>>()
     };
 
-    assert_eq!(bulks(&ann).await, ["/part/queue"]);
-    assert_eq!(bulks(&bob).await.len(), 2);
+    assert_eq!(jobs(&ann).await, ["/part/queue"]);
+    assert_eq!(jobs(&bob).await.len(), 2);
     let url = format!("/clusters/{CLUSTER}/plans/{hidden}");
     assert_eq!(
         ann.get(&url).await.error_response().code,
@@ -747,7 +746,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
 
     // Neither the counts nor the pages reveal the hidden item.
     for (user, count) in [(&bob, 3), (&ann, 2)] {
-        let progress = user.bulk(&part).await;
+        let progress = user.job(&part).await;
         assert_eq!(
             (progress.count, progress.done, progress.left),
             (count, count, 0)
@@ -770,7 +769,7 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
     let reply = bob.post_confirmation(&plan, "ask").await;
     let request = reply.json::<ApprovalRequired>().approval.operation;
     assert!(bob.operations().await.contains(&request));
-    assert_eq!(bulks(&eve).await, ["/part/queue"]);
+    assert_eq!(jobs(&eve).await, ["/part/queue"]);
 
     let url = format!("/clusters/{CLUSTER}/plans/{}", request.id);
     assert_eq!(

@@ -115,7 +115,7 @@ pub(crate) fn path_list(title: &'static str, paths: &[ZnodePath], count: u32) ->
     let more = count.saturating_sub(paths.len() as u32);
 
     view! {
-        <details class="left-out selection" open=true data-testid="bulk-selection">
+        <details class="left-out selection" open=true data-testid="job-selection">
             <summary>{title} " " <span class="num">{format_number(count.into())}</span></summary>
             <ul tabindex="0">{paths.iter().map(item).collect_view()}</ul>
             {(more > 0).then(|| view! { <p class="footnote">{text::and_more(more)}</p> })}

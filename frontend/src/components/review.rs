@@ -1,4 +1,4 @@
-//! The review dialog: shows the plan of an action or a bulk job, executes it, and shows its result.
+//! The review dialog: shows the plan of an action or a job, executes it, and shows its result.
 
 mod action;
 mod approval;

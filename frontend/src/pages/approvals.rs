@@ -182,7 +182,7 @@ impl Card {
 
         let kind = request.kind;
         let title = move || match self.plan.read().as_ref().and_then(OperationPlan::batches) {
-            Some(work) => text::bulk_title(&work.action),
+            Some(work) => text::job_action_title(&work.action),
             None => text::request_title(kind),
         };
 
@@ -258,7 +258,7 @@ impl Card {
             let show = move || reviews.open.set(Some(Review::of_job(&request)));
 
             return view! {
-                <section class="bulk-progress">{job_figures(progress)}</section>
+                <section class="job-progress">{job_figures(progress)}</section>
                 <div class="sheet-actions">{button("approval-open", "Show job…", show)}</div>
             }
             .into_any();

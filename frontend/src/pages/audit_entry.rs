@@ -276,7 +276,7 @@ fn facts(action: &AuditAction, entry: &AuditEntry) -> impl IntoView + use<> {
             {row("Account", Some(entry.subject.clone()))}
             {reason}
             {row("Ticket", entry.ticket.clone())}
-            {row("Bulk job", job)}
+            {row("Job", job)}
             {undoes.map(undone_entry)}
             <dt>"Cluster"</dt>
             <dd>{cluster}</dd>

@@ -1,9 +1,9 @@
 //! One queue and its items.
 
 mod add_item;
-mod bulk_bar;
 mod context;
 mod menu;
+mod selection_bar;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
@@ -36,9 +36,9 @@ use crate::pages::node::data_view;
 use crate::pages::oldest_item_age;
 use crate::pages::problem::queue_cure;
 use crate::pages::queue::add_item::{put_button, put_dialog};
-use crate::pages::queue::bulk_bar::{FILTER_KEY, bulk_bar, filter_text, item_matches};
 use crate::pages::queue::context::{QueueContext, SelectionMode};
 use crate::pages::queue::menu::{item_menu, menu_button};
+use crate::pages::queue::selection_bar::{FILTER_KEY, filter_text, item_matches, selection_bar};
 use crate::router::{MOMENT, Page, Router, queue_declaration_route};
 use crate::state::{OpenProblems, Rewind, Stream, use_fetch, use_view};
 use crate::{api, text};
@@ -119,7 +119,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             {charts}
             // Keep the tools while the number of rows changes, because they contain a text field.
             {when(move || queue.read().is_some(), move || item_tools(context))}
-            {bulk_bar(context)}
+            {selection_bar(context)}
             {item_list(context, limit, open_item, findings)}
             {dynamic(move || open_item.get().map(|name| item_panel(context, name)))}
             {item_menu(context)}

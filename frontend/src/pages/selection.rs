@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use wasm_bindgen::{JsCast, JsValue};
-use zooscope_protocol::bulk::{BulkAction, BulkRequest, LeftOverFilter, SelectedTrees, Selection};
+use zooscope_protocol::job::{JobAction, JobRequest, LeftOverFilter, SelectedTrees, Selection};
 use zooscope_protocol::request::SelectionExport;
 use zooscope_protocol::{Permission, ZnodePath};
 
@@ -59,7 +59,7 @@ impl ZnodeSelection {
             let is_deletion = |review: &Option<Review>| match review {
                 Some(Review::Job(job)) => matches!(
                     &job.source,
-                    JobSource::New(BulkRequest {
+                    JobSource::New(JobRequest {
                         select: Selection::Trees(_),
                         ..
                     })
@@ -244,7 +244,7 @@ impl ZnodeSelection {
             let cannot_delete = move || self.deletion_disabled_reason(&self.paths.read());
 
             view! {
-                <div class="bulk-bar" role="toolbar" aria-label="Actions on the selected znodes" data-testid="selection-bar">
+                <div class="selection-bar" role="toolbar" aria-label="Actions on the selected znodes" data-testid="selection-bar">
                     <span class="strong num" aria-live="polite" data-testid="selection-count">{dynamic(label)}</span>
                     <button type="button" class="link" data-testid="selection-clear" on:click=move |_| self.clear()>
                         "Clear selection"
@@ -305,8 +305,8 @@ pub(super) fn left_over_button(parent: ZnodePath) -> AnyView {
 }
 
 fn deletion(cluster: String, scope: ZnodePath, select: Selection) -> Review {
-    let action = BulkAction::Delete {};
-    Review::new_job(cluster, scope, BulkRequest { action, select })
+    let action = JobAction::Delete {};
+    Review::new_job(cluster, scope, JobRequest { action, select })
 }
 
 fn save(file: &DownloadedFile) -> Result<(), JsValue> {

@@ -1,4 +1,4 @@
-//! Toasts about bulk jobs whose dialog is closed. The jobs run in the console either way.
+//! Toasts about jobs whose dialog is closed. The jobs run in the console either way.
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
@@ -101,7 +101,7 @@ async fn forget_if_unknown(
 
     if let Some(mut job) = removed.flatten() {
         job.dismiss(toasts);
-        toasts.show_message(Level::Warn, text::BULK_JOB_UNKNOWN.to_owned());
+        toasts.show_message(Level::Warn, text::JOB_UNKNOWN.to_owned());
     }
 }
 
@@ -130,7 +130,7 @@ impl FollowedJob {
         if progress.is_finished() || self.toast.is_none() {
             self.dismiss(toasts);
 
-            let message = text::bulk_toast(job, progress);
+            let message = text::job_toast(job, progress);
             self.toast = Some(reviews.toast_with_review(level, message, Review::of_job(job)));
         }
 

@@ -1,4 +1,4 @@
-//! Requests for approval and bulk jobs of all clusters, from the stream.
+//! Requests for approval and jobs of all clusters, from the stream.
 
 use leptos::prelude::*;
 use zooscope_protocol::View;

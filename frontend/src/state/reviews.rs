@@ -1,4 +1,4 @@
-//! Single actions and bulk jobs, from their first plan to their result.
+//! Single actions and jobs, from their first plan to their result.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use zooscope_protocol::action::{
     ExecutionResult, ExpectedZnode, OperationPlan, Restore, Transaction,
 };
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
-use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
+use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{
@@ -53,7 +53,7 @@ pub(crate) struct JobReview {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum JobSource {
-    New(BulkRequest),
+    New(JobRequest),
     /// A request for approval. A new plan might select other items, which nobody has approved.
     Requested {
         id: String,
@@ -64,7 +64,7 @@ pub(crate) enum JobSource {
 }
 
 impl Review {
-    pub(crate) fn new_job(cluster: String, scope: ZnodePath, request: BulkRequest) -> Self {
+    pub(crate) fn new_job(cluster: String, scope: ZnodePath, request: JobRequest) -> Self {
         Self::Job(JobReview {
             cluster,
             kind: request.action.kind(),
@@ -74,8 +74,8 @@ impl Review {
     }
 
     pub(crate) fn undo_of_job(cluster: String, scope: ZnodePath, digest: String) -> Self {
-        let request = BulkRequest {
-            action: BulkAction::Restore {},
+        let request = JobRequest {
+            action: JobAction::Restore {},
             select: Selection::Job(SelectedJob { job: digest }),
         };
 
@@ -145,7 +145,7 @@ impl Review {
         match self {
             Self::Action(review) => text::review_title(review.action.kind()),
             Self::Job(review) => match &review.source {
-                JobSource::New(request) => text::bulk_title(&request.action),
+                JobSource::New(request) => text::job_action_title(&request.action),
                 JobSource::Requested { .. } | JobSource::Started(_) => text::job_title(review.kind),
             },
         }

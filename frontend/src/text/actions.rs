@@ -3,7 +3,7 @@
 use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
-use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkState};
+use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobState};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::remedy::RemedyKind;
 
@@ -199,8 +199,8 @@ pub fn znode_and_below(below: u64) -> String {
 // Dead letters.
 pub const NO_DEAD_LETTERS_BODY: &str = "Dead letters stay here until they are put back or deleted.";
 
-// Bulk actions.
-pub const BULK_JOB_UNKNOWN: &str = "The console no longer tracks this job. It may have restarted. See the audit log for the results.";
+// Jobs.
+pub const JOB_UNKNOWN: &str = "The console no longer tracks this job. It may have restarted. See the audit log for the results.";
 
 pub fn searched_items(shown: usize, depth: u32) -> String {
     format!(
@@ -210,13 +210,13 @@ pub fn searched_items(shown: usize, depth: u32) -> String {
     )
 }
 
-pub fn bulk_title(action: &BulkAction) -> &'static str {
+pub fn job_action_title(action: &JobAction) -> &'static str {
     match action {
-        BulkAction::Requeue {
+        JobAction::Requeue {
             not_before: Some(Due::Now),
             ..
         } => "Make items available now in",
-        BulkAction::GiveBack {
+        JobAction::GiveBack {
             to: ReturnPosition::Tail,
             ..
         } => "Return items to the end of",
@@ -249,50 +249,49 @@ pub fn job_title(kind: ActionKind) -> &'static str {
     }
 }
 
-pub fn bulk_button(action: &BulkAction, count: u32) -> String {
+pub fn job_button(action: &JobAction, count: u32) -> String {
     let items = many(u64::from(count), "item", "items");
     match action {
-        BulkAction::Requeue { .. } => format!("Requeue {items}"),
-        BulkAction::GiveBack { .. } => format!("Return {items}"),
-        BulkAction::DeadLetter {} => format!("Move {items} to dead letters"),
-        BulkAction::Replay {} => format!("Put {items} back"),
-        BulkAction::Delete {} => format!("Delete {}", many(count.into(), "znode", "znodes")),
-        BulkAction::SetAcl { .. } => format!("Replace {}", many(count.into(), "ACL", "ACLs")),
-        BulkAction::Restore {}
-        | BulkAction::Import {}
-        | BulkAction::Copy {}
-        | BulkAction::Move {} => execute_button(action.kind()).to_owned(),
+        JobAction::Requeue { .. } => format!("Requeue {items}"),
+        JobAction::GiveBack { .. } => format!("Return {items}"),
+        JobAction::DeadLetter {} => format!("Move {items} to dead letters"),
+        JobAction::Replay {} => format!("Put {items} back"),
+        JobAction::Delete {} => format!("Delete {}", many(count.into(), "znode", "znodes")),
+        JobAction::SetAcl { .. } => format!("Replace {}", many(count.into(), "ACL", "ACLs")),
+        JobAction::Restore {} | JobAction::Import {} | JobAction::Copy {} | JobAction::Move {} => {
+            execute_button(action.kind()).to_owned()
+        }
     }
 }
 
-pub fn bulk_state(progress: &BulkProgress) -> &'static str {
+pub fn job_state(progress: &JobProgress) -> &'static str {
     match progress.state {
-        BulkState::Running => "Running",
-        BulkState::Stopping => "Stopping after the current transaction",
-        BulkState::Stopped => "Stopped",
-        BulkState::Broken => "Stopped by an error",
-        BulkState::Done if progress.missing() > 0 => "Incomplete",
-        BulkState::Done => "Done",
+        JobState::Running => "Running",
+        JobState::Stopping => "Stopping after the current transaction",
+        JobState::Stopped => "Stopped",
+        JobState::Broken => "Stopped by an error",
+        JobState::Done if progress.missing() > 0 => "Incomplete",
+        JobState::Done => "Done",
     }
 }
 
-pub fn bulk_outcome(outcome: BulkOutcome) -> &'static str {
+pub fn job_outcome(outcome: JobOutcome) -> &'static str {
     match outcome {
-        BulkOutcome::Done => "done",
-        BulkOutcome::Changed => "skipped",
-        BulkOutcome::Failed => "failed",
-        BulkOutcome::Unknown => "unknown",
+        JobOutcome::Done => "done",
+        JobOutcome::Changed => "skipped",
+        JobOutcome::Failed => "failed",
+        JobOutcome::Unknown => "unknown",
     }
 }
 
-pub fn bulk_toast(job: &Operation, progress: &BulkProgress) -> String {
+pub fn job_toast(job: &Operation, progress: &JobProgress) -> String {
     let done = format_number(u64::from(progress.done));
     let count = format_number(u64::from(progress.count) + u64::from(progress.excluded));
     let title = format!("{} {}", job_title(job.kind), job.scope);
     if progress.is_finished() {
-        format!("{title}: {}, {done} of {count} done", bulk_state(progress))
+        format!("{title}: {}, {done} of {count} done", job_state(progress))
     } else {
-        format!("{title}: {}", bulk_state(progress))
+        format!("{title}: {}", job_state(progress))
     }
 }
 
@@ -332,7 +331,7 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Move => "Move",
         AuditKind::Batch => "Several changes",
         AuditKind::Approval => "Approval",
-        AuditKind::Bulk => "Stop bulk job",
+        AuditKind::Job => "Stop job",
         AuditKind::Freeze => "Freeze",
         AuditKind::Mute => "Mute",
         AuditKind::Export => "Export",

@@ -28,7 +28,7 @@ pub const REJECTED_REQUEST: &str =
     "This request was rejected. Change the reason to make a new request.";
 
 // Approvals.
-pub const NO_APPROVALS_BODY: &str = "Actions and bulk jobs that need the approval of a second person appear here. Requests expire after ten minutes.";
+pub const NO_APPROVALS_BODY: &str = "Actions and jobs that need the approval of a second person appear here. Requests expire after ten minutes.";
 pub const CHANGED_SINCE_REQUEST: &str =
     "This has changed since the request and cannot be approved. The requester must ask again.";
 

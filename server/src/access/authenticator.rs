@@ -451,7 +451,7 @@ impl Authenticator {
         }
     }
 
-    /// Whether the configuration still gives a user their role, signed in or not. Running bulk jobs of a user continue after they sign out, but
+    /// Whether the configuration still gives a user their role, signed in or not. Running jobs of a user continue after they sign out, but
     /// not after they lose the role.
     pub fn has_current_role(&self, principal: &Principal) -> bool {
         let config = self.config.read();

@@ -112,7 +112,7 @@ pub struct Permit {
 }
 
 impl Permit {
-    /// A permit for one transaction of a bulk job, which was authorized as a whole. `None` if the job's permit doesn't cover the paths.
+    /// A permit for one transaction of a job, which was authorized as a whole. `None` if the job's permit doesn't cover the paths.
     pub fn subset(&self, cluster: &str, paths: &BTreeSet<ZnodePath>) -> Option<Self> {
         self.covers(cluster, paths).then(|| Self {
             cluster: self.cluster.clone(),

@@ -1,4 +1,4 @@
-//! Bulk jobs: one action on many items or znodes, in batches. Each batch is a transaction with its own audit entries.
+//! Jobs: one action on many items or znodes, in batches. Each batch is a transaction with its own audit entries.
 //!
 //! A job continues if the browser is closed, but not if the server stops.
 
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use zooscope_protocol::action::ExcludedZnode;
 use zooscope_protocol::action::refusal::TreeRefusal;
-use zooscope_protocol::bulk::BulkPlan;
+use zooscope_protocol::job::JobPlan;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Permission, Role, ZnodePath};
 
@@ -28,9 +28,9 @@ pub(super) const MAX_SELECTED_LISTED: usize = 100;
 const MAX_EXCLUDED_LISTED: usize = 1_000;
 
 #[derive(Debug)]
-pub(super) struct BulkJob {
+pub(super) struct PlannedJob {
     /// Not redacted, and with all refused items.
-    pub(super) plan: BulkPlan,
+    pub(super) plan: JobPlan,
     pub(super) work: JobWork,
     pub(super) needs: Vec<Need>,
     pub(super) requirements: Requirements,
@@ -53,20 +53,20 @@ struct PolicyDecision {
 #[derive(Debug)]
 pub(super) enum JobWork {
     /// At least one item of a queue. They are planned again batch by batch.
-    Items(Vec<BulkItem>),
+    Items(Vec<JobItem>),
     Tree(TreeJob),
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct BulkItem {
+pub(super) struct JobItem {
     pub(super) action: Action,
     /// About how many bytes it adds to a transaction.
     pub(super) bytes: usize,
 }
 
-impl BulkJob {
+impl PlannedJob {
     pub(super) fn new(
-        plan: BulkPlan,
+        plan: JobPlan,
         work: JobWork,
         needs: Vec<Need>,
         requirements: Requirements,
@@ -147,7 +147,7 @@ impl BulkJob {
         visibility
     }
 
-    pub(super) fn redacted_plan(&self, visibility: &Visibility) -> BulkPlan {
+    pub(super) fn redacted_plan(&self, visibility: &Visibility) -> JobPlan {
         let mut plan = self.plan.clone();
         plan.excluded
             .retain(|znode| shows_excluded(znode, visibility));
@@ -187,15 +187,15 @@ pub(super) fn to_u32(count: usize) -> u32 {
 #[cfg(test)]
 pub(super) mod tests {
     use zooscope_protocol::action::{Confirmation, Prompt};
-    use zooscope_protocol::bulk::{Batches, BulkAction};
+    use zooscope_protocol::job::{Job, JobAction};
     use zooscope_protocol::{Target, Zxid};
 
     use super::*;
 
     /// Deletes these items of the queue `/q`.
-    pub(in crate::actions) fn job(digest: &str, paths: &[&str]) -> BulkJob {
+    pub(in crate::actions) fn job(digest: &str, paths: &[&str]) -> PlannedJob {
         let paths = paths.iter().map(|path| ZnodePath::parse(path).unwrap());
-        let item = |path| BulkItem {
+        let item = |path| JobItem {
             action: Action::Delete(Target {
                 path,
                 czxid: Zxid(1),
@@ -207,7 +207,7 @@ pub(super) mod tests {
 
         let items: Vec<_> = paths.clone().map(item).collect();
 
-        let plan = BulkPlan {
+        let plan = JobPlan {
             digest: digest.into(),
             scope: ZnodePath::parse("/q").unwrap(),
             warnings: Vec::new(),
@@ -215,8 +215,8 @@ pub(super) mod tests {
             effects: Vec::new(),
             confirm: Confirmation::by_count(Prompt::ItemCount, paths.len()),
             excluded: Vec::new(),
-            work: Batches {
-                action: BulkAction::Delete {},
+            work: Job {
+                action: JobAction::Delete {},
                 count: to_u32(paths.len()),
                 batches: 1,
                 selected: paths.clone().take(MAX_SELECTED_LISTED).collect(),
@@ -230,7 +230,7 @@ pub(super) mod tests {
             permissions: [Permission::Delete].into(),
             paths: paths.collect(),
         };
-        BulkJob::new(
+        PlannedJob::new(
             plan,
             JobWork::Items(items),
             vec![need],

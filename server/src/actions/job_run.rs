@@ -9,14 +9,14 @@ use zooscope_model::Revision;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::bulk::{BulkOutcome, BulkResult, StopReason};
 use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::job::{JobOutcome, JobResult, StopReason};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::{Plan, Refusal, RefusalCode, Role, ZnodePath};
 
 use super::commit_marker::operation_id;
 use super::executor::Execution;
-use super::job::{BulkJob, JobWork};
+use super::job::{JobWork, PlannedJob};
 use super::state::{Event, Report};
 use super::store::Attempt;
 use super::transaction::{Commit, Failure};
@@ -30,9 +30,9 @@ const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 /// How long the job waits for the cluster to be live again.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) struct BulkRun {
+pub(super) struct JobRun {
     pub(super) context: ActionContext,
-    pub(super) job: Arc<BulkJob>,
+    pub(super) job: Arc<PlannedJob>,
     pub(super) attempt: Attempt,
     request: ExecuteRequest,
     /// They cover the whole job. Each transaction uses a part of one.
@@ -58,7 +58,7 @@ impl ActionContext {
     pub(super) async fn start_job(
         &self,
         mut attempt: Attempt,
-        job: Arc<BulkJob>,
+        job: Arc<PlannedJob>,
         request: &ExecuteRequest,
     ) -> Result<Operation, ExecuteError> {
         let revision = self.mirror.outwait_lapse().await;
@@ -73,7 +73,7 @@ impl ActionContext {
 
         let started = attempt.operation.clone();
 
-        let run = BulkRun {
+        let run = JobRun {
             context: self.clone(),
             job,
             attempt,
@@ -106,14 +106,14 @@ impl ActionContext {
         };
         self.app
             .audit
-            .record_event(&self.principal, AuditKind::Bulk, detail)
+            .record_event(&self.principal, AuditKind::Job, detail)
             .await;
 
         self.summary(&job)
     }
 }
 
-impl BulkRun {
+impl JobRun {
     async fn run(self) {
         let result = match &self.job.work {
             JobWork::Items(items) => self.run_items(items).await,
@@ -207,7 +207,7 @@ impl BulkRun {
         Ok(execution)
     }
 
-    fn add_result(&self, result: BulkResult) {
+    fn add_result(&self, result: JobResult) {
         self.attempt.operation.results.add(result);
     }
 
@@ -234,11 +234,11 @@ impl BulkRun {
             let created = moved.get(path).map(|&new| new.clone());
             let result = result(
                 path,
-                BulkOutcome::Done,
+                JobOutcome::Done,
                 commit.warning.clone(),
                 Some(audit_id),
             );
-            self.add_result(BulkResult { created, ..result });
+            self.add_result(JobResult { created, ..result });
         }
     }
 
@@ -255,7 +255,7 @@ impl BulkRun {
 
         for path in paths {
             let detail = Some(detail.clone());
-            self.add_result(result(path, BulkOutcome::Unknown, detail, Some(audit_id)));
+            self.add_result(result(path, JobOutcome::Unknown, detail, Some(audit_id)));
         }
         StopReason::OutcomeUnknown
     }
@@ -266,7 +266,7 @@ impl BulkRun {
         };
         let result = result(path, refused_outcome(refusal.code), Some(detail), audit_id);
 
-        self.add_result(BulkResult {
+        self.add_result(JobResult {
             code: Some(refusal.code),
             ..result
         });
@@ -283,7 +283,7 @@ impl RunState {
 
     /// Fails after too many failures in a row. A znode that has changed does not count.
     pub(super) fn count_failure(&mut self, refusal: &Refusal) -> Result<(), StopReason> {
-        if refused_outcome(refusal.code) == BulkOutcome::Changed {
+        if refused_outcome(refusal.code) == JobOutcome::Changed {
             return Ok(());
         }
 
@@ -301,12 +301,12 @@ impl RunState {
 
 fn result(
     path: &ZnodePath,
-    outcome: BulkOutcome,
+    outcome: JobOutcome,
     detail: Option<AuditDetail>,
     id: Option<&str>,
-) -> BulkResult {
+) -> JobResult {
     let audit_id = id.map(str::to_owned);
-    BulkResult {
+    JobResult {
         path: path.clone(),
         outcome,
         code: None,
@@ -317,7 +317,7 @@ fn result(
 }
 
 /// Changed items are expected in a running queue, so they are not failures.
-fn refused_outcome(code: RefusalCode) -> BulkOutcome {
+fn refused_outcome(code: RefusalCode) -> JobOutcome {
     match code {
         RefusalCode::Changed
         | RefusalCode::Taken
@@ -328,7 +328,7 @@ fn refused_outcome(code: RefusalCode) -> BulkOutcome {
         | RefusalCode::NothingToRestore
         | RefusalCode::NotEmpty
         | RefusalCode::Exists
-        | RefusalCode::NoQueue => BulkOutcome::Changed,
-        _ => BulkOutcome::Failed,
+        | RefusalCode::NoQueue => JobOutcome::Changed,
+        _ => JobOutcome::Failed,
     }
 }

@@ -9,7 +9,7 @@ use zooscope_protocol::action::{Confirmation, WarningCode};
 use zooscope_protocol::operation::Requirements;
 use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
 
-use super::job::{BulkJob, JobResults};
+use super::job::{JobResults, PlannedJob};
 use super::state::State;
 use crate::access::{Need, Principal, permission};
 use crate::clock;
@@ -43,7 +43,7 @@ pub(super) struct Operation {
 #[derive(Debug, Clone)]
 pub(super) enum ReviewedPlan {
     Action(Arc<Plan>, Requirements),
-    Job(Arc<BulkJob>),
+    Job(Arc<PlannedJob>),
 }
 
 /// The time in which an operation can be started.
@@ -93,7 +93,7 @@ impl Operation {
         })
     }
 
-    pub(super) fn job(&self) -> Option<&BulkJob> {
+    pub(super) fn job(&self) -> Option<&PlannedJob> {
         match &self.plan {
             Some(ReviewedPlan::Job(job)) => Some(job),
             _ => None,

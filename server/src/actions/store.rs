@@ -9,8 +9,8 @@ use tokio::sync::watch;
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{ClusterRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::bulk::StopReason;
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::job::StopReason;
 use zooscope_protocol::{Outcome, Refusal};
 
 use super::operation::{Lifetime, Operation, REQUEST_LIFETIME, ReviewedPlan};
@@ -531,7 +531,7 @@ impl Drop for Attempt {
 
         // Only a panic drops a running job. Some of its batches may be done, so it must not start again.
         let event = if self.operation.is_started_job() {
-            tracing::error!(job = self.operation.digest, "a bulk job crashed");
+            tracing::error!(job = self.operation.digest, "a job crashed");
             Event::Finish(Report::Job {
                 ended: clock::now(),
                 stop_reason: Some(StopReason::Crashed),

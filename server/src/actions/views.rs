@@ -6,10 +6,10 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::bulk::{BulkProgress, ChangeContent, PlannedChanges};
+use zooscope_protocol::job::{ChangeContent, JobProgress, PlannedChanges};
 use zooscope_protocol::operation::{self as api, OperationBody, OperationState};
 
-use super::job::{BulkJob, ResultSelection, TreeJob};
+use super::job::{PlannedJob, ResultSelection, TreeJob};
 use super::operation::{Operation, ReviewedPlan};
 use super::state::State;
 use super::{ActionContext, Actions};
@@ -54,7 +54,7 @@ fn access(operation: &Operation, reader: &Principal, visibility: &Visibility) ->
 }
 
 fn tree_job(operation: &Operation) -> Result<&TreeJob, OperationRefusal> {
-    let job = operation.job().and_then(BulkJob::tree);
+    let job = operation.job().and_then(PlannedJob::tree);
     job.ok_or(OperationRefusal::NoSuchChange)
 }
 
@@ -100,7 +100,7 @@ fn progress(
     operation: &Operation,
     visibility: &Visibility,
     results: ResultSelection,
-) -> Option<BulkProgress> {
+) -> Option<JobProgress> {
     let job = operation.job()?;
     operation
         .results

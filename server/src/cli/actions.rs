@@ -9,7 +9,7 @@ use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
 use zooscope_protocol::api::{ExecuteRequest, LockBody};
-use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedJob, Selection};
+use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::request::{LockRequest, NodeRequest, QueueItemsRequest};
 use zooscope_protocol::{Action, Member, Node, Outcome, SessionId, Step, Target, ZnodePath};
@@ -135,8 +135,8 @@ pub(super) async fn undo(
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
     let request = match job {
-        Some(job) => PlanRequest::Job(BulkRequest {
-            action: BulkAction::Restore {},
+        Some(job) => PlanRequest::Job(JobRequest {
+            action: JobAction::Restore {},
             select: Selection::Job(SelectedJob { job }),
         }),
         None => PlanRequest::Action(Action::Restore(Restore {

@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
-use zooscope_protocol::bulk::{BulkOutcome, BulkProgress, BulkState};
+use zooscope_protocol::job::{JobOutcome, JobProgress, JobState};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::request::OperationRequest;
 
@@ -92,7 +92,7 @@ pub(super) async fn report(
     mut omissions: Omissions,
     flag: CompletenessFlag,
 ) -> Result<String, Failure> {
-    let BulkProgress {
+    let JobProgress {
         state,
         stop_reason,
         count,
@@ -112,7 +112,7 @@ pub(super) async fn report(
         note!("zooscope: {}", failure.message);
     }
 
-    if state == BulkState::Done && done + changed == count {
+    if state == JobState::Done && done + changed == count {
         omissions.missing += u64::from(changed);
         let line = omissions.last_line(&format!("{done} of {count}"), flag);
         return with_reference(line, &format!("Job: {digest}"));
@@ -133,7 +133,7 @@ async fn list_failures(client: &Client, id: &str, count: u32) -> Result<(), Fail
 
         let results = page.results.into_iter();
         for result in results
-            .filter(|result| result.outcome != BulkOutcome::Done)
+            .filter(|result| result.outcome != JobOutcome::Done)
             .take(missing)
         {
             let detail = result.detail.map(|detail| detail.to_string());
@@ -162,6 +162,6 @@ async fn read_operation(
     Ok(client.read_json(&request).await?.value)
 }
 
-fn progress(operation: &Value) -> Result<BulkProgress, Failure> {
+fn progress(operation: &Value) -> Result<JobProgress, Failure> {
     from_json(&operation["progress"])
 }

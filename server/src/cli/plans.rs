@@ -1,12 +1,12 @@
 //! Plans and comparisons as text.
 
 use zooscope_protocol::action::{ExcludedZnode, OperationPlan, Preview, Transaction, Work};
-use zooscope_protocol::bulk::Batches;
 use zooscope_protocol::compare::TreeSource;
 use zooscope_protocol::compare::{
     Comparison, ComparisonCounts, DifferenceKind, ShownData, ZnodeDifference,
 };
 use zooscope_protocol::fact::{Fact, Statement};
+use zooscope_protocol::job::Job;
 use zooscope_protocol::{Bytes, TeamNote, ZnodePath};
 
 use super::one_line;
@@ -17,7 +17,7 @@ pub(super) const MAX_LISTED_ZNODES: usize = 20;
 pub(super) fn describe(plan: &OperationPlan, cluster: &str, is_verbose: bool) -> String {
     let mut text = match &plan.work {
         Work::Transaction(work) => describe_action(work, &plan.scope, cluster),
-        Work::Batches(work) => describe_job(work, &plan.scope, cluster),
+        Work::Job(work) => describe_job(work, &plan.scope, cluster),
     };
 
     let mut effects = plan.effects.clone();
@@ -58,7 +58,7 @@ fn describe_action(plan: &Transaction, scope: &ZnodePath, cluster: &str) -> Stri
     text
 }
 
-fn describe_job(plan: &Batches, scope: &ZnodePath, cluster: &str) -> String {
+fn describe_job(plan: &Job, scope: &ZnodePath, cluster: &str) -> String {
     let comparison = plan
         .transfer
         .as_ref()

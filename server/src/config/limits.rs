@@ -20,7 +20,7 @@ pub struct Limits {
     pub streams_per_person: usize,
     pub sockets: usize,
     pub sockets_per_address: usize,
-    pub bulk_items: usize,
+    pub job_items: usize,
     pub subscriptions: usize,
     pub actions_per_minute: Option<u32>,
 }
@@ -35,7 +35,7 @@ impl Default for Limits {
             streams_per_person: 10,
             sockets: 2_000,
             sockets_per_address: 200,
-            bulk_items: 10_000,
+            job_items: 10_000,
             subscriptions: 64,
             actions_per_minute: None,
         }
@@ -64,7 +64,7 @@ impl Limits {
             self.sockets_per_address,
             1..=100_000,
         )?;
-        check_range("limits.bulk_items", self.bulk_items, 1..=100_000)?;
+        check_range("limits.job_items", self.job_items, 1..=100_000)?;
         check_range("limits.subscriptions", self.subscriptions, 1..=1_000)?;
 
         check_range(

@@ -16,7 +16,7 @@ use zooscope_model::Znode;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::bulk::SelectedTrees;
+use zooscope_protocol::job::SelectedTrees;
 use zooscope_protocol::request::{ExportRequest, SelectionExport};
 use zooscope_protocol::{Refusal, ZnodePath};
 

@@ -1,4 +1,4 @@
-//! Operations: plan an action or a bulk job, approve it, execute it, follow it and stop it.
+//! Operations: plan an action or a job, approve it, execute it, follow it and stop it.
 
 use axum::Json;
 use axum::extract::{Path, State};

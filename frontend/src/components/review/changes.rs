@@ -1,7 +1,7 @@
 //! The changes of a job on trees, each with the data that the job will write. The source may have other data by now.
 
 use leptos::prelude::*;
-use zooscope_protocol::bulk::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
+use zooscope_protocol::job::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
 use zooscope_protocol::request::{ChangeContentRequest, PlannedChangesRequest};
 
 use crate::api;

@@ -104,7 +104,7 @@ impl Dialog {
 
         match self.shown_plan.read().as_ref().map(|body| &body.plan.work) {
             Some(Work::Transaction(work)) => text::execute_button(work.action.kind()).to_owned(),
-            Some(Work::Batches(work)) => text::bulk_button(&work.action, work.count),
+            Some(Work::Job(work)) => text::job_button(&work.action, work.count),
             None => String::new(),
         }
     }

@@ -1,11 +1,11 @@
-//! A bulk job in the review dialog: first its plan, then its progress from the stream.
+//! A job in the review dialog: first its plan, then its progress from the stream.
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
-use zooscope_protocol::bulk::{BulkAction, BulkOutcome, BulkProgress, BulkResult, BulkState};
 use zooscope_protocol::compare::TreeSource;
+use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobResult, JobState};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::{AclEntry, View};
 
@@ -57,15 +57,15 @@ pub(super) fn content(dialog: Dialog) -> Content {
 
 /// `id` is that of the operation, or for its owner the digest. `None` for a single action.
 pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<AnyView> {
-    let work = plan.batches()?;
+    let work = plan.job()?;
     let unit = match work.action {
-        BulkAction::Delete {} | BulkAction::SetAcl { .. } | BulkAction::Restore {} => "Znodes",
+        JobAction::Delete {} | JobAction::SetAcl { .. } | JobAction::Restore {} => "Znodes",
         _ => "Items",
     };
 
     let transfer = work.transfer.as_deref();
 
-    let writes_data = transfer.is_some() || work.action == BulkAction::Restore {};
+    let writes_data = transfer.is_some() || work.action == JobAction::Restore {};
     let znodes = match writes_data {
         true => dialog_section("Changes", change_list(cluster, id)),
         false => path_list("Affected", &work.selected, work.count),
@@ -76,7 +76,7 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
         all_effects.partition(|effect| is_folded(effect.code()));
 
     let view = view! {
-        <dl class="facts bulk-facts" data-testid="bulk-plan" data-count=work.count.to_string()>
+        <dl class="facts job-facts" data-testid="job-plan" data-count=work.count.to_string()>
             {transfer.map(|transfer| transfer_facts(&transfer.request))}
             {transfer.is_none().then(|| view! { <dt>{unit}</dt><dd class="num strong">{format_number(work.count.into())}</dd> })}
             {new_acl(&work.action)}
@@ -97,8 +97,8 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
 }
 
 /// An approver has not seen the editor in which the ACL was made.
-fn new_acl(action: &BulkAction) -> Option<AnyView> {
-    let BulkAction::SetAcl { acl, .. } = action else {
+fn new_acl(action: &JobAction) -> Option<AnyView> {
+    let JobAction::SetAcl { acl, .. } = action else {
         return None;
     };
 
@@ -150,7 +150,7 @@ fn skipped_items(plan: &OperationPlan) -> AnyView {
     let more = plan.excluded_count().saturating_sub(shown.len() as u32);
 
     view! {
-        <details class="left-out" open=true data-testid="bulk-left-out">
+        <details class="left-out" open=true data-testid="job-left-out">
             <summary>"Skipped " <span class="num">{format_number(plan.excluded_count().into())}</span></summary>
             <ul>{shown.map(item).collect_view()}</ul>
             {(more > 0).then(|| view! { <p class="footnote">{text::and_more(more)}</p> })}
@@ -186,7 +186,7 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
 
     view! {
         <div class="sheet-read">
-            <section class="bulk-progress" data-testid="bulk-progress" data-state=move || state.get().map(|state| state.to_string())>
+            <section class="job-progress" data-testid="job-progress" data-state=move || state.get().map(|state| state.to_string())>
                 {when(move || view.with(|content| content.is_none()), || skeleton(3))}
                 {when(move || state.get().is_some(), move || job_figures(progress))}
                 {dynamic(move || interruption(view, progress))}
@@ -199,15 +199,15 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
 }
 
 /// The state of a job, a bar, and the number of items for each outcome.
-pub(crate) fn job_figures(progress: Memo<Option<BulkProgress>>) -> AnyView {
-    let count_of = move |field: fn(&BulkProgress) -> u32| progress.read().as_ref().map_or(0, field);
+pub(crate) fn job_figures(progress: Memo<Option<JobProgress>>) -> AnyView {
+    let count_of = move |field: fn(&JobProgress) -> u32| progress.read().as_ref().map_or(0, field);
 
     let figure = move |name: &'static str, testid: &'static str, field| {
         let value = dynamic(move || format_number(count_of(field).into()));
         view! { <div class="figure"><dt>{name}</dt><dd class="num" data-testid=testid>{value}</dd></div> }
     };
 
-    let state = Memo::new(move |_| progress.read().as_ref().map(text::bulk_state));
+    let state = Memo::new(move |_| progress.read().as_ref().map(text::job_state));
     let has_excluded = move || count_of(|job| job.excluded) > 0;
     let count = move || count_of(|job| job.count).to_string();
     let processed = move || f64::from(count_of(|job| job.count.saturating_sub(job.left)));
@@ -216,19 +216,19 @@ pub(crate) fn job_figures(progress: Memo<Option<BulkProgress>>) -> AnyView {
         <p class="strong" role="status">{dynamic(move || state.get())}</p>
         <progress max=count prop:value=processed aria-label="Progress"></progress>
         <dl class="figures">
-            {figure("Succeeded", "bulk-done", |job| job.done)}
-            {figure("Changed in the meantime", "bulk-changed", |job| job.changed)}
-            {when(has_excluded, move || figure("Left out by the plan", "bulk-excluded", |job| job.excluded))}
-            {figure("Failed", "bulk-failed", |job| job.failed)}
-            {figure("Unknown", "bulk-unknown", |job| job.unknown)}
-            {figure("Remaining", "bulk-to-do", |job| job.left)}
+            {figure("Succeeded", "job-done", |job| job.done)}
+            {figure("Changed in the meantime", "job-changed", |job| job.changed)}
+            {when(has_excluded, move || figure("Left out by the plan", "job-excluded", |job| job.excluded))}
+            {figure("Failed", "job-failed", |job| job.failed)}
+            {figure("Unknown", "job-unknown", |job| job.unknown)}
+            {figure("Remaining", "job-to-do", |job| job.left)}
         </dl>
     }
     .into_any()
 }
 
 /// Says why the job has ended early, or why its progress is not up to date. Reactive.
-fn interruption(view: ViewHandle, progress: Memo<Option<BulkProgress>>) -> Option<AnyView> {
+fn interruption(view: ViewHandle, progress: Memo<Option<JobProgress>>) -> Option<AnyView> {
     let is_connected = expect_context::<Stream>().connection.get() == ConnectionState::Open;
 
     let text = match &*progress.read() {
@@ -236,24 +236,24 @@ fn interruption(view: ViewHandle, progress: Memo<Option<BulkProgress>>) -> Optio
             text::as_sentence(&progress.stop_reason.as_ref()?.to_string())
         }
         _ if !is_connected => "Connection lost. Trying again.".to_owned(),
-        None if view.with(|content| content.is_some()) => text::BULK_JOB_UNKNOWN.to_owned(),
+        None if view.with(|content| content.is_some()) => text::JOB_UNKNOWN.to_owned(),
         _ => view.refusal()?,
     };
 
     Some(
-        view! { <p class="warn" role="alert" data-testid="bulk-stop-reason">{prose(&text)}</p> }
+        view! { <p class="warn" role="alert" data-testid="job-stop-reason">{prose(&text)}</p> }
             .into_any(),
     )
 }
 
-fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<BulkState>) -> AnyView {
+fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> AnyView {
     let close = || button("plan-close", "Close", move || dialog.close());
     let Some(job) = job else {
         return close();
     };
 
-    if matches!(state, Some(BulkState::Running | BulkState::Stopping)) {
-        return stop_button(job, state == Some(BulkState::Stopping));
+    if matches!(state, Some(JobState::Running | JobState::Stopping)) {
+        return stop_button(job, state == Some(JobState::Stopping));
     }
 
     // The button that had the focus is gone.
@@ -281,7 +281,7 @@ fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<BulkState>) -> 
 
 /// Leads to the target of an import, a copy or a move.
 fn transfer_links(dialog: Dialog, plan: &OperationPlan) -> Option<AnyView> {
-    let work = plan.batches()?;
+    let work = plan.job()?;
     let Transfer { from, to, .. } = &work.transfer.as_ref()?.request;
     let cluster = dialog.review.read_value().cluster().to_owned();
 
@@ -297,7 +297,7 @@ fn transfer_links(dialog: Dialog, plan: &OperationPlan) -> Option<AnyView> {
         TreeSource::Subtree {
             cluster: source,
             path,
-        } if work.action == (BulkAction::Copy {}) => {
+        } if work.action == (JobAction::Copy {}) => {
             let route = Route::new(&cluster, Page::Compare)
                 .with("from", source.as_deref().unwrap_or(&cluster))
                 .with("source", path.as_str())
@@ -318,7 +318,7 @@ fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
     };
 
     view! {
-        <button type="button" class="button" data-testid="bulk-stop" disabled=is_stopping on:click=stop>
+        <button type="button" class="button" data-testid="job-stop" disabled=is_stopping on:click=stop>
             {if is_stopping { "Stopping…" } else { "Stop" }}
         </button>
         <span class="soft">"You can close this dialog. The job continues."</span>
@@ -326,17 +326,17 @@ fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
     .into_any()
 }
 
-fn result_list(cluster: &str, results: &[BulkResult]) -> AnyView {
+fn result_list(cluster: &str, results: &[JobResult]) -> AnyView {
     let rows = results.iter().map(|result| result_row(cluster, result));
-    view! { <ul class="bulk-results">{rows.collect_view()}</ul> }.into_any()
+    view! { <ul class="job-results">{rows.collect_view()}</ul> }.into_any()
 }
 
-fn result_row(cluster: &str, result: &BulkResult) -> AnyView {
+fn result_row(cluster: &str, result: &JobResult) -> AnyView {
     let level = match result.outcome {
-        BulkOutcome::Done => Level::Ok,
-        BulkOutcome::Changed => Level::Info,
-        BulkOutcome::Failed => Level::Warn,
-        BulkOutcome::Unknown => Level::Critical,
+        JobOutcome::Done => Level::Ok,
+        JobOutcome::Changed => Level::Info,
+        JobOutcome::Failed => Level::Warn,
+        JobOutcome::Unknown => Level::Critical,
     };
 
     let entry = result.audit_id.clone().map(|id| {
@@ -348,10 +348,10 @@ fn result_row(cluster: &str, result: &BulkResult) -> AnyView {
     let detail = detail.map(|detail| view! { ": " {prose(&detail.to_string())} });
 
     view! {
-        <li data-testid="bulk-result" data-path=result.path.to_string()>
+        <li data-testid="job-result" data-path=result.path.to_string()>
             {level_mark(level)}
             <span class="mono cut" title=result.path.to_string()>{visible_name(result.path.as_str())}</span>
-            <span class="grow soft">{text::bulk_outcome(result.outcome)} {detail}</span>
+            <span class="grow soft">{text::job_outcome(result.outcome)} {detail}</span>
             {entry}
         </li>
     }

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{ExpectedZnode, SetAcl};
-use zooscope_protocol::bulk::{BulkAction, BulkRequest, SelectedTree, Selection};
+use zooscope_protocol::job::{JobAction, JobRequest, SelectedTree, Selection};
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
@@ -217,11 +217,11 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
         let target = znode.target();
 
         if includes_tree.get_untracked() {
-            let action = BulkAction::SetAcl {
+            let action = JobAction::SetAcl {
                 acl_version: version,
                 acl,
             };
-            let request = BulkRequest {
+            let request = JobRequest {
                 action,
                 select: Selection::Tree(SelectedTree { tree: target }),
             };

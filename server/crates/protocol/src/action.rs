@@ -1,8 +1,8 @@
 //! Actions, their plans and their results.
 
-mod bulk;
 mod confirmation;
 mod items;
+mod job;
 mod plan;
 pub mod refusal;
 mod transfer;
@@ -16,18 +16,18 @@ use serde::{Deserialize, Serialize};
 use crate::redact::nothing_to_redact;
 use crate::{AclEntry, Permission, RevisionId, SessionId, Target, ZnodePath};
 
-pub use bulk::{
-    BulkAction, BulkRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
-    SelectedTrees, Selection,
-};
 pub use confirmation::{Confirmation, Prompt, PromptCode};
 pub use items::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition,
 };
+pub use job::{
+    JobAction, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
+    SelectedTrees, Selection,
+};
 pub use plan::{
-    AclGrant, Batches, BulkPlan, ComparedVersion, CurableFinding, Effect, EffectCode,
-    ExcludedZnode, ExpectedZnode, Guard, GuardCode, JobUnit, NamedLock, OperationPlan, Plan,
-    Preview, SavedContent, Step, TailPosition, TouchedZnode, Transaction, TransferPlan, Work,
+    AclGrant, ComparedVersion, CurableFinding, Effect, EffectCode, ExcludedZnode, ExpectedZnode,
+    Guard, GuardCode, Job, JobPlan, JobUnit, NamedLock, OperationPlan, Plan, Preview, SavedContent,
+    Step, TailPosition, TouchedZnode, Transaction, TransferPlan, Work,
 };
 pub use refusal::{Refusal, RefusalCode};
 pub use transfer::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};

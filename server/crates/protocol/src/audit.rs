@@ -50,7 +50,7 @@ pub struct AuditEntry {
     pub plan: Option<Value>,
     /// Only in an intent with a plan: whether its transaction creates a commit marker, which shows the outcome after a crash.
     pub has_marker: Option<bool>,
-    /// The bulk job that the transaction belongs to.
+    /// The job that the transaction belongs to.
     pub job: Option<String>,
     /// The `audit_id` of the action that this one undoes.
     pub undoes: Option<String>,

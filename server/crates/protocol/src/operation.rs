@@ -1,4 +1,4 @@
-//! Operations: a single action or a bulk job, from its plan over its approval to its result.
+//! Operations: a single action or a job, from its plan over its approval to its result.
 
 use serde::de::value::MapDeserializer;
 use serde::de::{Error as _, MapAccess, Visitor};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use crate::action::{Confirmation, ExecutionResult, OperationPlan};
-use crate::bulk::{BulkProgress, BulkRequest};
+use crate::job::{JobProgress, JobRequest};
 use crate::{Action, ActionKind, Timestamp, ZnodePath};
 
 /// The body of `POST /clusters/C/plans`: an action and a selection.
@@ -17,7 +17,7 @@ pub enum PlanRequest {
     /// An action that names its own target. It is one transaction, and is refused if its plan changes.
     Action(Action),
     /// An action on many items or znodes. It runs in batches, and skips those that change.
-    Job(BulkRequest),
+    Job(JobRequest),
 }
 
 /// The answer to `POST /clusters/C/plans`.
@@ -55,7 +55,7 @@ pub struct Operation {
     /// The reason for the decision, if one was given.
     pub decided_why: Option<String>,
     /// `None` for a single action, and until a job has started.
-    pub progress: Option<BulkProgress>,
+    pub progress: Option<JobProgress>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -203,7 +203,7 @@ impl<'de> Visitor<'de> for PlanRequestVisitor {
 
         let fields = MapDeserializer::<_, serde_json::Error>::new(entries.into_iter());
         let request = if is_job {
-            BulkRequest::deserialize(fields).map(PlanRequest::Job)
+            JobRequest::deserialize(fields).map(PlanRequest::Job)
         } else {
             Action::deserialize(fields).map(PlanRequest::Action)
         };

@@ -122,7 +122,7 @@ pub enum View {
         /// The maximum number of events, up to [`View::MAX_ROWS`].
         limit: u32,
     },
-    /// The requests for approval and the started bulk jobs of all clusters. A request may stay for a while after it has expired.
+    /// The requests for approval and the started jobs of all clusters. A request may stay for a while after it has expired.
     Operations {
         /// Only this one, with the first results of a job. `None` for all, without results.
         id: Option<String>,

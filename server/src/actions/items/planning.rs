@@ -1,4 +1,4 @@
-//! Plans a bulk job: selects the items and plans each of them. Refused items are left out.
+//! Plans a job: selects the items and plans each of them. Refused items are left out.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +9,11 @@ use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestR
 use zooscope_protocol::action::{
     Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, SavedContent, Warning, WarningCode,
 };
-use zooscope_protocol::bulk::{
-    Batches, BulkAction, BulkPlan, BulkRequest, LeftOverFilter, QueueFilter, SelectedItems,
-    SelectedJob, SelectedTree, SelectedTrees, Selection,
-};
 use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::job::{
+    Job, JobAction, JobPlan, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob,
+    SelectedTree, SelectedTrees, Selection,
+};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
 
 use crate::access::policy::Requirements;
@@ -22,7 +22,7 @@ use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::commit_marker::parent_effect;
 use crate::actions::job::{
-    BulkItem, BulkJob, JobWork, MAX_SELECTED_LISTED, Region, common_ancestor, to_u32,
+    JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob, Region, common_ancestor, to_u32,
 };
 use crate::actions::planner::resolve_due;
 
@@ -31,9 +31,9 @@ const MAX_BATCH_BYTES: usize = 480 * 1024;
 
 /// The input from which a job and its plan are made.
 struct JobDraft {
-    action: BulkAction,
+    action: JobAction,
     scope: ZnodePath,
-    items: Vec<BulkItem>,
+    items: Vec<JobItem>,
     requirements: Requirements,
     affected_paths: BTreeSet<ZnodePath>,
     refused: Vec<ExcludedZnode>,
@@ -47,8 +47,8 @@ struct JobDraft {
 impl ActionContext {
     pub(in crate::actions) async fn plan_job(
         &self,
-        mut request: BulkRequest,
-    ) -> Result<BulkJob, Refusal> {
+        mut request: JobRequest,
+    ) -> Result<PlannedJob, Refusal> {
         request.action = resolve_action(request.action)?;
         // Any item shows which permission and which data the action needs.
         let item = Target {
@@ -59,7 +59,7 @@ impl ActionContext {
         };
         let sample = match (&request.select, request.action.for_item(item)) {
             (Selection::Job(SelectedJob { job }), None)
-                if request.action == (BulkAction::Restore {}) =>
+                if request.action == (JobAction::Restore {}) =>
             {
                 return self.plan_job_undo(job).await;
             }
@@ -103,11 +103,11 @@ impl ActionContext {
         let planned = revision.clone();
         let planning = tokio::task::spawn_blocking(move || context.plan_items(&planned, &request));
         let mut draft = planning.await.unwrap_or_else(|error| {
-            tracing::error!(%error, "the planning of a bulk job crashed");
+            tracing::error!(%error, "the planning of a job crashed");
             Err(RequestRefusal::InternalError.into())
         })?;
 
-        if draft.action == (BulkAction::Delete {}) {
+        if draft.action == (JobAction::Delete {}) {
             let promise = self.promise_steps(&revision, &draft.steps, SavedContent::Znodes);
             let (warnings, effects) = promise.await?;
             draft.warnings.splice(0..0, Statement::all(warnings));
@@ -116,9 +116,9 @@ impl ActionContext {
         Ok(self.new_job(draft, sample.permissions()))
     }
 
-    fn plan_items(&self, revision: &Revision, request: &BulkRequest) -> Result<JobDraft, Refusal> {
+    fn plan_items(&self, revision: &Revision, request: &JobRequest) -> Result<JobDraft, Refusal> {
         let visibility = self.visibility();
-        let max_items = self.app.config.limits.bulk_items;
+        let max_items = self.app.config.limits.job_items;
         let targets = select_targets(revision, &request.select, max_items, &visibility)?;
         let action = request.action.clone();
         let mut items = Vec::new();
@@ -142,7 +142,7 @@ impl ActionContext {
                     scope = Some(common_ancestor(scope, &plan.scope));
                     steps.extend(plan.work.steps);
                     merge_warnings(&mut warnings, plan.warnings);
-                    items.push(BulkItem {
+                    items.push(JobItem {
                         action,
                         bytes: estimated_bytes(revision, &path),
                     });
@@ -178,7 +178,7 @@ impl ActionContext {
         })
     }
 
-    fn new_job(&self, mut draft: JobDraft, permissions: BTreeSet<Permission>) -> BulkJob {
+    fn new_job(&self, mut draft: JobDraft, permissions: BTreeSet<Permission>) -> PlannedJob {
         let items = draft.items;
         let batches = batch_count(&items);
         draft.effects.push(Effect::InBatches {
@@ -189,14 +189,14 @@ impl ActionContext {
         draft.effects.extend(markers);
 
         let salt = self.digest_salt();
-        let plan = BulkPlan {
+        let plan = JobPlan {
             digest: plan_digest((&salt, &self.principal.subject), &draft.action, &items),
             scope: draft.scope,
             warnings: draft.warnings,
             notes: draft.notes,
             effects: Statement::all(draft.effects),
             confirm: Confirmation::by_count(Prompt::ItemCount, items.len()),
-            work: Batches {
+            work: Job {
                 action: draft.action,
                 count: to_u32(items.len()),
                 batches,
@@ -213,7 +213,7 @@ impl ActionContext {
             paths: draft.affected_paths,
         };
         let regions = vec![Region::written(self.name(), &plan.scope)];
-        BulkJob::new(
+        PlannedJob::new(
             plan,
             JobWork::Items(items),
             vec![need],
@@ -266,22 +266,22 @@ impl ActionContext {
     }
 }
 
-fn first_paths(items: &[BulkItem]) -> Vec<ZnodePath> {
+fn first_paths(items: &[JobItem]) -> Vec<ZnodePath> {
     let paths = items.iter().filter_map(|item| item.action.path());
     paths.take(MAX_SELECTED_LISTED).cloned().collect()
 }
 
 /// Hashes passwords, and resolves `now` once for all items.
-fn resolve_action(action: BulkAction) -> Result<BulkAction, Refusal> {
+fn resolve_action(action: JobAction) -> Result<JobAction, Refusal> {
     Ok(match action {
-        BulkAction::Requeue {
+        JobAction::Requeue {
             priority,
             not_before,
-        } => BulkAction::Requeue {
+        } => JobAction::Requeue {
             priority,
             not_before: not_before.map(resolve_due),
         },
-        BulkAction::SetAcl { acl_version, acl } => BulkAction::SetAcl {
+        JobAction::SetAcl { acl_version, acl } => JobAction::SetAcl {
             acl_version,
             acl: hash_passwords(acl)?,
         },
@@ -373,7 +373,7 @@ fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
 
 /// How many of the next items fit into one transaction, at least one. They are few, because one item that a consumer takes delays all
 /// others.
-pub(super) fn next_batch<'a>(items: impl Iterator<Item = &'a BulkItem>) -> usize {
+pub(super) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem>) -> usize {
     let mut total = 0;
     let mut directory = None;
 
@@ -388,7 +388,7 @@ pub(super) fn next_batch<'a>(items: impl Iterator<Item = &'a BulkItem>) -> usize
 }
 
 /// The number of transactions if nothing changes.
-fn batch_count(mut items: &[BulkItem]) -> u32 {
+fn batch_count(mut items: &[JobItem]) -> u32 {
     let mut count = 0;
     while !items.is_empty() {
         items = &items[next_batch(items.iter())..];
@@ -397,7 +397,7 @@ fn batch_count(mut items: &[BulkItem]) -> u32 {
     count
 }
 
-fn plan_digest(salt_and_subject: (&str, &str), action: &BulkAction, items: &[BulkItem]) -> String {
+fn plan_digest(salt_and_subject: (&str, &str), action: &JobAction, items: &[JobItem]) -> String {
     let actions: Vec<&Action> = items.iter().map(|item| &item.action).collect();
     // These types can always be serialised.
     let json = serde_json::to_vec(&(salt_and_subject, action, actions)).unwrap_or_default();
@@ -408,9 +408,9 @@ fn plan_digest(salt_and_subject: (&str, &str), action: &BulkAction, items: &[Bul
 mod tests {
     use super::*;
 
-    fn item(path: &str, czxid: i64, bytes: usize) -> BulkItem {
+    fn item(path: &str, czxid: i64, bytes: usize) -> JobItem {
         let path = ZnodePath::parse(path).unwrap();
-        BulkItem {
+        JobItem {
             action: Action::Delete(Target {
                 path,
                 czxid: Zxid(czxid),
@@ -450,14 +450,14 @@ mod tests {
     fn digest_covers_actions_user_and_cluster() {
         let one = item("/q/a", 1, 10);
         let other = item("/q/a", 2, 10);
-        let delete = BulkAction::Delete {};
+        let delete = JobAction::Delete {};
         let digests = BTreeSet::from([
             plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&one)),
             plan_digest(("d", "local:ann"), &delete, std::slice::from_ref(&one)),
             plan_digest(("c", "local:bob"), &delete, std::slice::from_ref(&one)),
             plan_digest(
                 ("c", "local:ann"),
-                &BulkAction::DeadLetter {},
+                &JobAction::DeadLetter {},
                 std::slice::from_ref(&one),
             ),
             plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&other)),

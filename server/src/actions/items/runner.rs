@@ -8,13 +8,13 @@ use futures::StreamExt as _;
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_model::{Revision, plan};
 use zooscope_protocol::action::Batch;
-use zooscope_protocol::bulk::{BulkAction, StopReason};
+use zooscope_protocol::job::{JobAction, StopReason};
 use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
 use super::planning::next_batch;
 use crate::actions::executor::{Execution, open_session};
-use crate::actions::job::BulkItem;
-use crate::actions::job_run::{BulkRun, RunState};
+use crate::actions::job::JobItem;
+use crate::actions::job_run::{JobRun, RunState};
 use crate::actions::transaction::{Commit, Failure, pipelined, verify_identity};
 
 /// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
@@ -29,9 +29,9 @@ enum Next {
     RetryWithout(usize),
 }
 
-impl BulkRun {
-    pub(in crate::actions) async fn run_items(&self, items: &[BulkItem]) -> Result<(), StopReason> {
-        let mut queue: VecDeque<&BulkItem> = items.iter().collect();
+impl JobRun {
+    pub(in crate::actions) async fn run_items(&self, items: &[JobItem]) -> Result<(), StopReason> {
+        let mut queue: VecDeque<&JobItem> = items.iter().collect();
         let mut state = RunState::new(Batch::MAX_ACTIONS);
 
         while let Some(first) = queue.front() {
@@ -42,7 +42,7 @@ impl BulkRun {
             }
 
             let count = next_batch(queue.iter().copied());
-            let batch: Vec<&BulkItem> = queue.drain(..count.min(state.batch_limit)).collect();
+            let batch: Vec<&JobItem> = queue.drain(..count.min(state.batch_limit)).collect();
 
             let actions = batch.iter().map(|item| item.action.clone()).collect();
             let postponed = self.run_batch(revision, actions, &mut state).await?;
@@ -155,7 +155,7 @@ impl BulkRun {
 
     /// An undo is planned from the mirror.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
-        if self.job.plan.work.action != (BulkAction::Delete {}) {
+        if self.job.plan.work.action != (JobAction::Delete {}) {
             return;
         }
 

@@ -3,7 +3,7 @@
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::{Refusal, ZnodePath};
 
-use super::BulkJob;
+use super::PlannedJob;
 use crate::actions::ActionContext;
 
 #[derive(Debug, Clone)]
@@ -51,7 +51,7 @@ impl ActionContext {
     }
 
     /// Fails if the job would get in the way of a running one. The caller holds `Actions::job_start`.
-    pub(in crate::actions) async fn check_regions(&self, job: &BulkJob) -> Result<(), Refusal> {
+    pub(in crate::actions) async fn check_regions(&self, job: &PlannedJob) -> Result<(), Refusal> {
         let running = self
             .actions
             .store

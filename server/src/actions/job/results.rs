@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
-use zooscope_protocol::bulk::{BulkOutcome, BulkProgress, BulkResult, BulkState, StopReason};
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::job::{JobOutcome, JobProgress, JobResult, JobState, StopReason};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::redact::Redact as _;
 
-use super::{BulkJob, shows_excluded, to_u32};
+use super::{PlannedJob, shows_excluded, to_u32};
 use crate::access::Visibility;
 use crate::actions::state::{Report, State};
 
@@ -21,7 +21,7 @@ pub(in crate::actions) struct JobResults(Mutex<Results>);
 #[derive(Debug, Default)]
 struct Results {
     /// In the order of processing.
-    all: Vec<BulkResult>,
+    all: Vec<JobResult>,
     /// The indexes of those that are not done.
     problems: Vec<usize>,
     /// The stream asks after each batch and for each browser, so each result is counted only once for all of them.
@@ -42,7 +42,7 @@ struct Tally {
     unknown: u32,
 }
 
-/// The results that a [`BulkProgress`] contains.
+/// The results that a [`JobProgress`] contains.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::actions) enum ResultSelection {
     None,
@@ -55,9 +55,9 @@ pub(in crate::actions) enum ResultSelection {
 }
 
 impl JobResults {
-    pub(in crate::actions) fn add(&self, result: BulkResult) {
+    pub(in crate::actions) fn add(&self, result: JobResult) {
         let results = &mut *self.0.lock();
-        if result.outcome != BulkOutcome::Done {
+        if result.outcome != JobOutcome::Done {
             results.problems.push(results.all.len());
         }
         results.all.push(result);
@@ -66,7 +66,7 @@ impl JobResults {
     /// Whether none of the paths that the job affects is hidden.
     pub(in crate::actions) fn shows_all_paths(
         &self,
-        job: &BulkJob,
+        job: &PlannedJob,
         visibility: &Visibility,
     ) -> bool {
         self.0.lock().tally(job, visibility).shows_all_paths
@@ -75,11 +75,11 @@ impl JobResults {
     /// `None` until the job has started.
     pub(in crate::actions) fn progress(
         &self,
-        job: &BulkJob,
+        job: &PlannedJob,
         state: &State,
         visibility: &Visibility,
         selection: ResultSelection,
-    ) -> Option<BulkProgress> {
+    ) -> Option<JobProgress> {
         let began = state.run()?.began;
         let (ended, stop_reason) = match state {
             State::Finished(_, Report::Job { ended, stop_reason }) => {
@@ -92,8 +92,8 @@ impl JobResults {
         let tally = results.tally(job, visibility);
         let processed = tally.done + tally.changed + tally.failed + tally.unknown;
 
-        let mut progress = BulkProgress {
-            state: bulk_state(state, stop_reason),
+        let mut progress = JobProgress {
+            state: job_state(state, stop_reason),
             stop_reason: stop_reason.cloned().map(Statement::from),
             count: tally.items,
             done: tally.done,
@@ -119,7 +119,7 @@ impl JobResults {
 }
 
 impl Results {
-    fn tally(&mut self, job: &BulkJob, visibility: &Visibility) -> Tally {
+    fn tally(&mut self, job: &PlannedJob, visibility: &Visibility) -> Tally {
         if self.tallies.len() >= MAX_TALLIES {
             self.tallies.clear();
         }
@@ -136,14 +136,14 @@ impl Results {
         *tally
     }
 
-    fn visible(&self, visibility: &Visibility) -> impl Iterator<Item = &BulkResult> {
+    fn visible(&self, visibility: &Visibility) -> impl Iterator<Item = &JobResult> {
         self.all
             .iter()
             .filter(|result| visibility.can_see(&result.path))
     }
 
-    fn select(&self, selection: ResultSelection, visibility: &Visibility) -> Vec<BulkResult> {
-        let redacted = |result: &BulkResult| {
+    fn select(&self, selection: ResultSelection, visibility: &Visibility) -> Vec<JobResult> {
+        let redacted = |result: &JobResult| {
             let mut result = result.clone();
             result.created.take_if(|path| !visibility.can_see(path));
             result.detail.redact(visibility);
@@ -164,7 +164,7 @@ impl Results {
                 let done = self
                     .all
                     .iter()
-                    .filter(|result| result.outcome == BulkOutcome::Done);
+                    .filter(|result| result.outcome == JobOutcome::Done);
 
                 let visible = problems
                     .chain(done)
@@ -179,7 +179,7 @@ impl Results {
 }
 
 impl Tally {
-    fn new(job: &BulkJob, visibility: &Visibility) -> Self {
+    fn new(job: &PlannedJob, visibility: &Visibility) -> Self {
         let mut paths = job.needs.iter().flat_map(|need| &need.paths);
         let items = job.item_paths().filter(|path| visibility.can_see(path));
         let excluded = job.plan.excluded.iter();
@@ -194,23 +194,23 @@ impl Tally {
         }
     }
 
-    fn add(&mut self, outcome: BulkOutcome) {
+    fn add(&mut self, outcome: JobOutcome) {
         *match outcome {
-            BulkOutcome::Done => &mut self.done,
-            BulkOutcome::Changed => &mut self.changed,
-            BulkOutcome::Failed => &mut self.failed,
-            BulkOutcome::Unknown => &mut self.unknown,
+            JobOutcome::Done => &mut self.done,
+            JobOutcome::Changed => &mut self.changed,
+            JobOutcome::Failed => &mut self.failed,
+            JobOutcome::Unknown => &mut self.unknown,
         } += 1;
     }
 }
 
-fn bulk_state(state: &State, stop_reason: Option<&StopReason>) -> BulkState {
+fn job_state(state: &State, stop_reason: Option<&StopReason>) -> JobState {
     match (state, stop_reason) {
-        (State::Stopping(_), _) => BulkState::Stopping,
-        (State::Finished(..), None) => BulkState::Done,
-        (_, None) => BulkState::Running,
-        (_, Some(StopReason::StoppedByUser | StopReason::ConsoleStopped)) => BulkState::Stopped,
-        (_, Some(_)) => BulkState::Broken,
+        (State::Stopping(_), _) => JobState::Stopping,
+        (State::Finished(..), None) => JobState::Done,
+        (_, None) => JobState::Running,
+        (_, Some(StopReason::StoppedByUser | StopReason::ConsoleStopped)) => JobState::Stopped,
+        (_, Some(_)) => JobState::Broken,
     }
 }
 
@@ -230,8 +230,8 @@ mod tests {
         })
     }
 
-    fn add(results: &JobResults, path: &str, outcome: BulkOutcome) {
-        results.add(BulkResult {
+    fn add(results: &JobResults, path: &str, outcome: JobOutcome) {
+        results.add(JobResult {
             path: ZnodePath::parse(path).unwrap(),
             outcome,
             code: None,
@@ -251,10 +251,10 @@ mod tests {
         };
 
         for _ in 0..400 {
-            add(&results, "/q/done", BulkOutcome::Done);
+            add(&results, "/q/done", JobOutcome::Done);
         }
         assert_eq!(progress(ResultSelection::None).left, 100);
-        add(&results, "/q/failed", BulkOutcome::Failed);
+        add(&results, "/q/failed", JobOutcome::Failed);
 
         let streamed = progress(ResultSelection::ProblemsFirst);
         assert_eq!(
@@ -262,7 +262,7 @@ mod tests {
             (400, 1, 99)
         );
         assert_eq!(streamed.results.len(), Operation::MAX_STREAMED_RESULTS);
-        assert_eq!(streamed.results[0].outcome, BulkOutcome::Failed);
+        assert_eq!(streamed.results[0].outcome, JobOutcome::Failed);
 
         let page = |after| progress(ResultSelection::Page { after, limit: 400 });
         assert_eq!((page(0).results.len(), page(0).next), (400, Some(400)));

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use zooscope_model::{ClusterState, Revision, size_warning};
 use zooscope_protocol::action::refusal::{AccessRefusal, ReadRefusal};
 use zooscope_protocol::action::{Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, Warning};
-use zooscope_protocol::bulk::{Batches, BulkAction, BulkPlan};
 use zooscope_protocol::fact::{Fact as _, Statement, Verbatim};
+use zooscope_protocol::job::{Job, JobAction, JobPlan};
 use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
 use super::counters::Counters;
@@ -14,12 +14,12 @@ use crate::access::Need;
 use crate::actions::ActionContext;
 use crate::actions::change::Change;
 use crate::actions::commit_marker::parent_effect;
-use crate::actions::job::{BulkJob, JobWork, MAX_SELECTED_LISTED, Region, TreeJob, to_u32};
+use crate::actions::job::{JobWork, MAX_SELECTED_LISTED, PlannedJob, Region, TreeJob, to_u32};
 
 /// A job before its permissions are checked.
 #[derive(Debug)]
 pub(super) struct TreeDraft {
-    pub(super) action: BulkAction,
+    pub(super) action: JobAction,
     pub(super) scope: ZnodePath,
     pub(super) job: TreeJob,
     /// In addition to the permissions for the changes.
@@ -33,7 +33,7 @@ pub(super) struct TreeDraft {
 }
 
 impl TreeDraft {
-    pub(super) fn new(action: BulkAction, scope: ZnodePath) -> Self {
+    pub(super) fn new(action: JobAction, scope: ZnodePath) -> Self {
         Self {
             action,
             scope,
@@ -107,7 +107,7 @@ impl TreeDraft {
 
 impl ActionContext {
     /// Fails if the policy forbids one of the changes.
-    pub(super) fn finish_tree_job(&self, mut draft: TreeDraft) -> Result<BulkJob, Refusal> {
+    pub(super) fn finish_tree_job(&self, mut draft: TreeDraft) -> Result<PlannedJob, Refusal> {
         let mut needs = draft.job.needs();
         needs.append(&mut draft.needs);
         let requirements = self.app.authorizer.check_all(&self.principal, &needs)?;
@@ -124,7 +124,7 @@ impl ActionContext {
 
         let count = draft.job.item_paths().count();
         // The scope of a selection is not deleted, so its name would mislead.
-        let is_selection = draft.action == (BulkAction::Delete {})
+        let is_selection = draft.action == (JobAction::Delete {})
             && draft.job.item_paths().last() != Some(&draft.scope);
         let confirm = match draft.scope.is_root() || is_selection {
             true => Confirmation::by_count(Prompt::ZnodeCount, count),
@@ -133,14 +133,14 @@ impl ActionContext {
 
         let transactions = to_u32(draft.job.batch_count());
         draft.effects.push(match draft.action {
-            BulkAction::SetAcl { .. } => Effect::AclsReplacedOneByOne,
+            JobAction::SetAcl { .. } => Effect::AclsReplacedOneByOne,
             _ => Effect::InBatches {
                 transactions,
                 unit: JobUnit::Znodes,
             },
         });
 
-        if !matches!(draft.action, BulkAction::SetAcl { .. }) {
+        if !matches!(draft.action, JobAction::SetAcl { .. }) {
             let markers = parent_effect(&self.mirror.current());
             draft.effects.extend(markers);
         }
@@ -162,14 +162,14 @@ impl ActionContext {
         let selected = draft.job.item_paths().take(MAX_SELECTED_LISTED);
         draft.action.remove_password_hashes();
 
-        let plan = BulkPlan {
+        let plan = JobPlan {
             digest: draft.job.digest(&salt),
             scope: draft.scope,
             warnings: Statement::all(draft.warnings),
             notes,
             effects: Statement::all(draft.effects),
             confirm,
-            work: Batches {
+            work: Job {
                 action: draft.action,
                 count: to_u32(count),
                 batches: transactions,
@@ -181,7 +181,13 @@ impl ActionContext {
         };
 
         let work = JobWork::Tree(draft.job);
-        Ok(BulkJob::new(plan, work, needs, requirements, draft.regions))
+        Ok(PlannedJob::new(
+            plan,
+            work,
+            needs,
+            requirements,
+            draft.regions,
+        ))
     }
 
     /// Refuses a subtree with hidden znodes. The caller must be allowed to change its top.

@@ -2,8 +2,8 @@
 
 use zooscope_cluster::zookeeper::Error;
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::bulk::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
 use zooscope_protocol::compare::{ShownData, ZnodeContent};
+use zooscope_protocol::job::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
 use zooscope_protocol::{Action, Node, Refusal, ZnodePath};
 
 use super::evidence::conflict;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use zooscope_cluster::zookeeper::SessionHandle;
 use zooscope_protocol::action::refusal::TreeRefusal;
-use zooscope_protocol::bulk::StopReason;
+use zooscope_protocol::job::StopReason;
 use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 
 use super::evidence::{Evidence, Skipped, all_of, refused_changes};
@@ -16,14 +16,14 @@ use crate::actions::ActionContext;
 use crate::actions::change::{Change, ChangeKind, MAX_BATCH_CHANGES, batch_len};
 use crate::actions::executor::open_session;
 use crate::actions::job::{Part, TreeJob};
-use crate::actions::job_run::{BulkRun, RunState};
+use crate::actions::job_run::{JobRun, RunState};
 use crate::actions::transaction::{Failure, request_refusal};
 
 /// How long a finished job waits until the mirror shows its changes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct TreeRun<'a> {
-    run: &'a BulkRun,
+    run: &'a JobRun,
     job: &'a TreeJob,
     state: RunState,
     /// By cluster. They are replaced after a failure.
@@ -40,7 +40,7 @@ struct TreeRun<'a> {
     not_empty: HashSet<ZnodePath>,
 }
 
-impl BulkRun {
+impl JobRun {
     pub(in crate::actions) async fn run_tree(&self, job: &TreeJob) -> Result<(), StopReason> {
         let cross_move = CrossMove::of(job, &self.context.app);
         let mut run = TreeRun {

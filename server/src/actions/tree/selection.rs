@@ -6,18 +6,18 @@ use zooscope_cluster::Reread;
 use zooscope_model::{CheckedTree, Revision, TreeLimit, deletable_tree, left_over_locks};
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal, ZnodeRefusal};
-use zooscope_protocol::bulk::{BulkAction, SelectedTrees};
+use zooscope_protocol::job::{JobAction, SelectedTrees};
 use zooscope_protocol::{Permission, Refusal, Target, ZnodePath};
 
 use super::draft::TreeDraft;
 use crate::actions::ActionContext;
-use crate::actions::job::{BulkJob, Part, Region, to_u32};
+use crate::actions::job::{Part, PlannedJob, Region, to_u32};
 
 impl ActionContext {
     pub(in crate::actions) async fn plan_selected_trees(
         &self,
         paths: &[ZnodePath],
-    ) -> Result<BulkJob, Refusal> {
+    ) -> Result<PlannedJob, Refusal> {
         let mut tops = SelectedTrees::tops(paths)?;
         // Siblings can share a transaction.
         tops.sort_by_cached_key(ZnodePath::parent);
@@ -45,7 +45,7 @@ impl ActionContext {
     pub(in crate::actions) async fn plan_left_over(
         &self,
         parent: &ZnodePath,
-    ) -> Result<BulkJob, Refusal> {
+    ) -> Result<PlannedJob, Refusal> {
         self.check_deletion(parent)?;
         self.catch_up(Reread::subtree(parent)).await?;
 
@@ -76,7 +76,7 @@ impl ActionContext {
         tops: &[ZnodePath],
     ) -> Result<TreeDraft, Refusal> {
         let visibility = self.visibility();
-        let mut draft = TreeDraft::new(BulkAction::Delete {}, scope);
+        let mut draft = TreeDraft::new(JobAction::Delete {}, scope);
         let mut trees = Vec::new();
         let mut count = 0;
 

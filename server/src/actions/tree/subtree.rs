@@ -4,7 +4,7 @@ use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_model::{CheckedTree, Revision, Tree, TreeLimit, Znode, acl_tree, deletable_tree};
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Batch, Effect, SavedContent, Warning};
-use zooscope_protocol::bulk::BulkAction;
+use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
 
 use super::draft::TreeDraft;
@@ -12,7 +12,7 @@ use super::preflight::Preflight;
 use super::promise::{Promise, check_undo, is_within_limit};
 use crate::actions::ActionContext;
 use crate::actions::change::{Acl, Change, ChangeKind, MAX_BATCH_CHANGES, Saving, batch_len};
-use crate::actions::job::{BulkJob, Part, Region, to_u32};
+use crate::actions::job::{Part, PlannedJob, Region, to_u32};
 use crate::actions::transaction::request_refusal;
 
 impl ActionContext {
@@ -38,8 +38,8 @@ impl ActionContext {
         &self,
         revision: &Revision,
         target: &Target,
-        action: BulkAction,
-    ) -> Result<BulkJob, Refusal> {
+        action: JobAction,
+    ) -> Result<PlannedJob, Refusal> {
         let (tree, new_acl) = match action.for_item(target.clone()) {
             Some(Action::SetAcl(set_acl)) => {
                 self.check_acl_version(&target.path, set_acl.acl_version)

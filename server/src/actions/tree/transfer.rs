@@ -13,10 +13,10 @@ use zooscope_protocol::action::{
     AclSource, DifferentZnodes, Effect, IrreversibleChange, SavedContent, SurplusZnodes, Transfer,
     Warning,
 };
-use zooscope_protocol::bulk::{BulkAction, TransferPlan};
 use zooscope_protocol::compare::{DifferenceKind, TreeSource, ZnodeDifference};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::files::Certainty;
+use zooscope_protocol::job::{JobAction, TransferPlan};
 use zooscope_protocol::{Action, ClusterInfo, Permission, Refusal, Target, Timestamp, ZnodePath};
 
 use super::builder::{Checked, TreeBuilder, parent_acl_unknown};
@@ -29,7 +29,7 @@ use crate::access::policy::Exposure;
 use crate::actions::change::{
     Acl, Change, ChangeKind, Data, MovedTo, Saving, Source, data_length, is_numbered,
 };
-use crate::actions::job::{BulkJob, MAX_SELECTED_LISTED, Part, Region, to_u32};
+use crate::actions::job::{MAX_SELECTED_LISTED, Part, PlannedJob, Region, to_u32};
 use crate::actions::transaction::is_complete;
 use crate::actions::{ActionContext, check_live};
 use crate::app::ClusterContext;
@@ -72,7 +72,7 @@ impl ActionContext {
         &self,
         action: &Action,
         request: &Transfer,
-    ) -> Result<BulkJob, Refusal> {
+    ) -> Result<PlannedJob, Refusal> {
         let job_action = self.check_request(action, request)?;
         let regions = self.regions(&job_action, request);
         if let [target, source] = &regions[..]
@@ -109,7 +109,7 @@ impl ActionContext {
     }
 
     /// Checks what needs no znodes, so that a refusal reveals nothing about paths that the caller cannot see.
-    fn check_request(&self, action: &Action, request: &Transfer) -> Result<BulkAction, Refusal> {
+    fn check_request(&self, action: &Action, request: &Transfer) -> Result<JobAction, Refusal> {
         if !self.visibility().can_see(&request.to) {
             let role = self.principal.role;
             return Err(AccessRefusal::PathsHidden { role }.into());
@@ -120,11 +120,11 @@ impl ActionContext {
 
         let is_upload = matches!(request.from, TreeSource::Upload { .. });
         let refusal = match action {
-            Action::Import(_) if is_upload => return Ok(BulkAction::Import {}),
+            Action::Import(_) if is_upload => return Ok(JobAction::Import {}),
             _ if is_upload => TreeRefusal::SourceIsUpload,
-            Action::Copy(_) => return Ok(BulkAction::Copy {}),
+            Action::Copy(_) => return Ok(JobAction::Copy {}),
             Action::Move(_) if request.surplus == SurplusZnodes::Keep => {
-                return Ok(BulkAction::Move {});
+                return Ok(JobAction::Move {});
             }
             Action::Move(_) => TreeRefusal::MoveDeletesSurplus,
             _ => TreeRefusal::SourceIsSubtree,
@@ -133,11 +133,11 @@ impl ActionContext {
     }
 
     /// The target, and the source unless it is a file.
-    fn regions(&self, action: &BulkAction, request: &Transfer) -> Vec<Region> {
+    fn regions(&self, action: &JobAction, request: &Transfer) -> Vec<Region> {
         let mut regions = vec![Region::written(self.name(), &request.to)];
         if let TreeSource::Subtree { cluster, path } = &request.from {
             regions.push(Region {
-                is_written: *action == BulkAction::Move {},
+                is_written: *action == JobAction::Move {},
                 ..Region::written(cluster.as_deref().unwrap_or(self.name()), path)
             });
         }
@@ -161,7 +161,7 @@ impl<'a> TransferPlanner<'a> {
             let revision = context.mirror.outwait_lapse().await;
             check_live(&revision).or_else(|refusal| match draft.action {
                 // A copy only reads its source, so that may be ClickHouse Keeper.
-                BulkAction::Copy {} if revision.info.status.allows_actions() => Ok(()),
+                JobAction::Copy {} if revision.info.status.allows_actions() => Ok(()),
                 _ => Err(refusal),
             })?;
 
@@ -530,7 +530,7 @@ impl<'a> TransferPlanner<'a> {
         let Some(source) = self
             .source
             .as_ref()
-            .filter(|_| self.draft.action == BulkAction::Move {})
+            .filter(|_| self.draft.action == JobAction::Move {})
         else {
             return Ok(Vec::new());
         };

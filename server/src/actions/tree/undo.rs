@@ -16,9 +16,9 @@ use zooscope_protocol::action::{
     AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer, Warning,
 };
 use zooscope_protocol::audit::AuditOutcome;
-use zooscope_protocol::bulk::BulkAction;
 use zooscope_protocol::compare::{ShownData, TreeSource};
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, Permission, Plan, Refusal, Stat, Step, ZnodePath};
 
 use super::builder::{Checked, TreeBuilder};
@@ -29,7 +29,7 @@ use crate::actions::ActionContext;
 use crate::actions::change::{
     Change, ChangeKind, Data, MovedTo, Payloads, Steps, acl_hash, data_hash, is_numbered,
 };
-use crate::actions::job::{BulkJob, Part, Region, common_ancestor, to_u32};
+use crate::actions::job::{Part, PlannedJob, Region, common_ancestor, to_u32};
 use crate::actions::transaction::{read_in_chunks, request_refusal};
 use crate::audit::{SavedChange, ZnodeSnapshot, recorded_plan};
 
@@ -37,7 +37,7 @@ use crate::audit::{SavedChange, ZnodeSnapshot, recorded_plan};
 #[derive(Debug)]
 pub(in crate::actions) enum PlannedUndo {
     Transaction(Box<Plan>, Payloads),
-    Job(Box<BulkJob>),
+    Job(Box<PlannedJob>),
 }
 
 /// A transaction of the audit log.
@@ -95,7 +95,7 @@ impl ActionContext {
     }
 
     /// Undoes the transactions of a job, the last one first. Those of a move can be in two clusters.
-    pub(in crate::actions) async fn plan_job_undo(&self, job: &str) -> Result<BulkJob, Refusal> {
+    pub(in crate::actions) async fn plan_job_undo(&self, job: &str) -> Result<PlannedJob, Refusal> {
         let permissions = BTreeSet::from([Permission::Restore]);
         let authorizer = &self.app.authorizer;
         authorizer.check_anywhere(&self.principal, &permissions, self.name())?;
@@ -127,7 +127,7 @@ impl ActionContext {
         self.finish_undo_job(draft)
     }
 
-    fn finish_undo_job(&self, draft: TreeDraft) -> Result<BulkJob, Refusal> {
+    fn finish_undo_job(&self, draft: TreeDraft) -> Result<PlannedJob, Refusal> {
         for part in &draft.job.parts {
             let paths = part.changes.iter().map(|change| &change.path);
             let context = self.in_cluster(&part.cluster)?;
@@ -184,7 +184,7 @@ impl ActionContext {
             .get(self.name())
             .ok_or(RestoreRefusal::NothingSaved)?;
         let was_undone = saved.iter().any(|saved| !saved.undone.is_empty());
-        let mut draft = TreeDraft::new(BulkAction::Restore {}, scope.clone());
+        let mut draft = TreeDraft::new(JobAction::Restore {}, scope.clone());
 
         draft.regions = regions;
         draft.warn(in_use);

@@ -20,7 +20,7 @@ const ADMIN: u32 = 16;
 
 /// The Base64 text of a SHA-1 hash. Servers can be configured to use longer hashes.
 const MIN_HASH_LENGTH: usize = 28;
-/// The maximum size of the ACL of a subtree as JSON. A bulk job stores it once for each znode.
+/// The maximum size of the ACL of a subtree as JSON. A job stores it once for each znode.
 const MAX_TREE_ACL_BYTES: usize = 4 * 1024;
 
 pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {

@@ -355,7 +355,7 @@ fn subtree_with_lock_in_use_is_refused() {
 }
 
 #[test]
-fn large_subtree_needs_a_bulk_job() {
+fn large_subtree_needs_a_job() {
     let mut tree = TestTree::default();
     for number in 0..TreeLimit::TRANSACTION.znodes - 1 {
         tree.dir(&format!("/many/{number}"));

@@ -9,9 +9,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::refusal::RefusedZnode;
-use super::{
-    Action, BulkAction, Confirmation, CreateMode, Refusal, Transfer, Warning, WarningCode,
-};
+use super::{Action, Confirmation, CreateMode, JobAction, Refusal, Transfer, Warning, WarningCode};
 use crate::compare::{Comparison, ShownData};
 use crate::fact::{FactPath, Statement};
 use crate::{AclEntry, Bytes, SessionId, Target, TeamNote, Timestamp, ZnodePath, Zxid};
@@ -58,7 +56,7 @@ pub enum Work {
     /// It is refused if its plan changes.
     Transaction(Transaction),
     /// A job skips the znodes that change.
-    Batches(Batches),
+    Job(Job),
 }
 
 /// The steps of a single action. They succeed or fail together.
@@ -81,14 +79,14 @@ pub struct Transaction {
 }
 
 /// The plan of a job.
-pub type BulkPlan = OperationPlan<Batches>;
+pub type JobPlan = OperationPlan<Job>;
 
 /// The items or znodes of a job, which it changes in several transactions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Batches {
+pub struct Job {
     /// The action on each item.
-    pub action: BulkAction,
+    pub action: JobAction,
     /// The number of items or znodes. A moved znode counts twice: it is created and deleted.
     pub count: u32,
     /// The number of transactions.
@@ -283,20 +281,20 @@ impl OperationPlan {
     pub fn transaction(&self) -> Option<&Transaction> {
         match &self.work {
             Work::Transaction(transaction) => Some(transaction),
-            Work::Batches(_) => None,
+            Work::Job(_) => None,
         }
     }
 
     /// `None` for a single action.
-    pub fn batches(&self) -> Option<&Batches> {
+    pub fn job(&self) -> Option<&Job> {
         match &self.work {
             Work::Transaction(_) => None,
-            Work::Batches(batches) => Some(batches),
+            Work::Job(job) => Some(job),
         }
     }
 
     pub fn is_job(&self) -> bool {
-        self.batches().is_some()
+        self.job().is_some()
     }
 
     /// A copy with the type of a single action. `None` for a job.
@@ -308,7 +306,7 @@ impl OperationPlan {
     /// Includes the znodes that `excluded` does not list.
     pub fn excluded_count(&self) -> u32 {
         let listed = u32::try_from(self.excluded.len()).unwrap_or(u32::MAX);
-        self.batches().map_or(listed, |job| job.excluded_count)
+        self.job().map_or(listed, |job| job.excluded_count)
     }
 }
 
@@ -328,9 +326,9 @@ impl From<Plan> for OperationPlan {
     }
 }
 
-impl From<BulkPlan> for OperationPlan {
-    fn from(plan: BulkPlan) -> Self {
-        plan.map_work(Work::Batches)
+impl From<JobPlan> for OperationPlan {
+    fn from(plan: JobPlan) -> Self {
+        plan.map_work(Work::Job)
     }
 }
 

@@ -33,8 +33,8 @@ pub enum AuditKind {
     Batch,
     /// An approval was requested, given or rejected.
     Approval,
-    /// A bulk job was stopped. Its transactions have the kinds of their actions.
-    Bulk,
+    /// A job was stopped. Its transactions have the kinds of their actions.
+    Job,
     /// All actions were frozen or unfrozen.
     Freeze,
     /// The alerts of an incident were muted or unmuted, or a note about a released holder was dismissed.

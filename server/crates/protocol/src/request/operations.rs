@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Download, Request};
-use crate::bulk::{ChangeContent, PlannedChanges};
+use crate::job::{ChangeContent, PlannedChanges};
 use crate::operation::{Operation, OperationBody};
 
 /// The requests for approval and the started jobs, the newest first.

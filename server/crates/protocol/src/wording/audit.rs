@@ -78,7 +78,7 @@ impl Wording for AuditDetail {
                 cluster,
                 scope,
             } => format!(
-                "stop the bulk job {} in `{}` of the cluster {}",
+                "stop the job {} in `{}` of the cluster {}",
                 job.text(),
                 scope.text(),
                 cluster.text()

@@ -154,7 +154,7 @@ fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
         AuditKind::Move => ("Moved", "Move"),
         AuditKind::Batch => ("Batch executed", "Batch"),
         AuditKind::Approval
-        | AuditKind::Bulk
+        | AuditKind::Job
         | AuditKind::Freeze
         | AuditKind::Mute
         | AuditKind::Export

@@ -1,6 +1,6 @@
-//! Why a bulk job has ended early. Each is a clause in lower case, like a refusal.
+//! Why a job has ended early. Each is a clause in lower case, like a refusal.
 
-use crate::bulk::StopReason;
+use crate::job::StopReason;
 use crate::wording::Wording;
 
 impl Wording for StopReason {

@@ -1,6 +1,6 @@
 //! The expected consequences of plans.
 
-use crate::action::{BulkAction, CreateMode, ReturnPosition};
+use crate::action::{CreateMode, JobAction, ReturnPosition};
 use crate::fact::{Client, FactPath, RecipeText, Verbatim, fact};
 use crate::{AclEntry, Timestamp};
 
@@ -240,7 +240,7 @@ fact!(
 );
 
 fact!(
-    /// The unit of a bulk job's count.
+    /// The unit of a job's count.
     #[derive(Copy)]
     pub enum JobUnit {
         Items,
@@ -249,19 +249,19 @@ fact!(
 );
 
 impl Effect {
-    /// The action that a bulk job applies to the items of a queue. `None` for the jobs that work on trees.
-    pub fn of_job(action: &BulkAction) -> Option<Self> {
+    /// The action that a job applies to the items of a queue. `None` for the jobs that work on trees.
+    pub fn of_job(action: &JobAction) -> Option<Self> {
         Some(match action {
-            BulkAction::Requeue { .. } => Self::ItemsRequeued,
-            BulkAction::GiveBack { to, .. } => Self::ItemsGivenBack { position: *to },
-            BulkAction::DeadLetter {} => Self::ItemsDeadLettered,
-            BulkAction::Replay {} => Self::ItemsReplayed,
-            BulkAction::Delete {} => Self::ItemsDeleted,
-            BulkAction::SetAcl { .. }
-            | BulkAction::Restore {}
-            | BulkAction::Import {}
-            | BulkAction::Copy {}
-            | BulkAction::Move {} => return None,
+            JobAction::Requeue { .. } => Self::ItemsRequeued,
+            JobAction::GiveBack { to, .. } => Self::ItemsGivenBack { position: *to },
+            JobAction::DeadLetter {} => Self::ItemsDeadLettered,
+            JobAction::Replay {} => Self::ItemsReplayed,
+            JobAction::Delete {} => Self::ItemsDeleted,
+            JobAction::SetAcl { .. }
+            | JobAction::Restore {}
+            | JobAction::Import {}
+            | JobAction::Copy {}
+            | JobAction::Move {} => return None,
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Removes hidden paths and masked data from plans.
 
 use super::{ExcludedZnode, ExpectedZnode, OperationPlan, Step, Transaction};
-use crate::action::{Batches, TransferPlan};
+use crate::action::{Job, TransferPlan};
 use crate::redact::{Reader, Redact};
 
 // The patterns name every field, so that a new one is not forgotten.
@@ -56,7 +56,7 @@ impl Redact for Transaction {
 }
 
 /// Only a reader who can see all changed znodes may get the plan, so their number stays. The caller counts the excluded ones.
-impl Redact for Batches {
+impl Redact for Job {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
             action: _,

@@ -73,27 +73,27 @@ impl Wording for OperationRefusal {
             Self::EmptySelection => "no items are selected; select some, or change the filter",
             Self::TargetSelectedTwice => "`targets` contains the same path twice",
             Self::TooManyItems { max } => &format!(
-                "a bulk job can have at most {max} items; select fewer, or raise `limits.bulk_items` in the configuration"
+                "a job can have at most {max} items; select fewer, or raise `limits.job_items` in the configuration"
             ),
             Self::AllItemsRefused { first, refusal } => &format!(
                 "all items were refused; the first, `{}`: {refusal}",
                 first.text()
             ),
             Self::JobNotLogged => {
-                "the audit log has no bulk job with this digest in this cluster that can be restored"
+                "the audit log has no job with this digest in this cluster that can be restored"
             }
             Self::JobsOverlap { path } => &format!(
                 "a running job also works on `{}`; wait until it has ended, and plan again",
                 path.text()
             ),
             Self::TooManyJobs { max } => {
-                &format!("{max} bulk jobs are already running; wait for one of them, or stop one")
+                &format!("{max} jobs are already running; wait for one of them, or stop one")
             }
             Self::JobAlreadyStarted => {
-                "this bulk job was already started with another `idempotency_key`; see its progress"
+                "this job was already started with another `idempotency_key`; see its progress"
             }
-            Self::JobNotStarted => "this bulk job has not started, so it cannot be stopped",
-            Self::StopNeedsOperator => "stopping a bulk job requires the role operator",
+            Self::JobNotStarted => "this job has not started, so it cannot be stopped",
+            Self::StopNeedsOperator => "stopping a job requires the role operator",
         };
         sentence.to_owned()
     }

@@ -2,8 +2,8 @@ use super::refusal::assert_refusals;
 use super::{assert_sentences, path};
 use crate::action::Prompt;
 use crate::action::refusal::{ExecutionRefusal, OperationRefusal};
-use crate::bulk::StopReason;
 use crate::fact::Verbatim;
+use crate::job::StopReason;
 use crate::{Refusal, Role};
 
 fn cause() -> Refusal {

@@ -1,4 +1,4 @@
-//! Bulk actions: one action on many items of a queue or znodes of a subtree, in several transactions.
+//! Jobs: one action on many items of a queue or znodes of a subtree, in several transactions.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,8 +8,8 @@ use crate::fact::{Statement, fact};
 use crate::{Refusal, RefusalCode, Timestamp, ZnodePath};
 
 pub use crate::action::{
-    Batches, BulkAction, BulkPlan, BulkRequest, LeftOverFilter, QueueFilter, SelectedItems,
-    SelectedJob, SelectedTree, SelectedTrees, Selection, TransferPlan,
+    Job, JobAction, JobPlan, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob,
+    SelectedTree, SelectedTrees, Selection, TransferPlan,
 };
 
 /// A page of the changes of a job on trees, in the order of their execution.
@@ -54,11 +54,11 @@ pub struct ChangeContent {
     pub is_outdated: bool,
 }
 
-/// The progress of a bulk action.
+/// The progress of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct BulkProgress {
-    pub state: BulkState,
+pub struct JobProgress {
+    pub state: JobState,
     /// Why it ended before all items were processed.
     pub stop_reason: Option<Statement<StopReason>>,
     /// The number of items. Like all other numbers, it leaves out those that are hidden from the reader.
@@ -78,18 +78,18 @@ pub struct BulkProgress {
     pub ended: Option<Timestamp>,
     /// A page of the results, in the order of their processing. The stream has the first ones, starting with those that are not
     /// done. Empty in lists.
-    pub results: Vec<BulkResult>,
+    pub results: Vec<JobResult>,
     /// The value of `after` for the next page. `None` if there are no more results yet.
     pub next: Option<u32>,
 }
 
-/// The state of a bulk action.
+/// The state of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
-pub enum BulkState {
+pub enum JobState {
     Running,
     /// It will stop after the current transaction.
     Stopping,
@@ -97,7 +97,7 @@ pub enum BulkState {
     Stopped,
     /// It could not continue, for example because too many items failed.
     Broken,
-    /// All items are processed. Some may have been skipped, see [`BulkProgress::missing`].
+    /// All items are processed. Some may have been skipped, see [`JobProgress::missing`].
     Done,
 }
 
@@ -125,10 +125,10 @@ fact!(
 /// The result for one item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct BulkResult {
+pub struct JobResult {
     /// The item.
     pub path: ZnodePath,
-    pub outcome: BulkOutcome,
+    pub outcome: JobOutcome,
     /// The reason, for programs.
     pub code: Option<RefusalCode>,
     /// Why it was not done, or what is uncertain about it.
@@ -143,7 +143,7 @@ pub struct BulkResult {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum BulkOutcome {
+pub enum JobOutcome {
     Done,
     /// Skipped, because it had changed.
     Changed,
@@ -153,7 +153,7 @@ pub enum BulkOutcome {
     Unknown,
 }
 
-impl BulkProgress {
+impl JobProgress {
     /// The number of requested items that are not done, including those that the plan has left out.
     pub fn missing(&self) -> u32 {
         let not_done = self.count.saturating_sub(self.done);
@@ -163,7 +163,7 @@ impl BulkProgress {
     pub fn is_finished(&self) -> bool {
         matches!(
             self.state,
-            BulkState::Stopped | BulkState::Broken | BulkState::Done
+            JobState::Stopped | JobState::Broken | JobState::Done
         )
     }
 }

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 use crate::action::{DeadLetter, Due, GiveBack, Requeue, ReturnPosition, SetAcl};
 use crate::{AclEntry, Action, ActionKind, Target, ZnodePath};
 
-/// The request for the plan of a bulk job.
+/// The request for the plan of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
-pub struct BulkRequest {
+pub struct JobRequest {
     /// The action on each item.
-    pub action: BulkAction,
+    pub action: JobAction,
     pub select: Selection,
 }
 
@@ -19,7 +19,7 @@ pub struct BulkRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
-pub enum BulkAction {
+pub enum JobAction {
     /// Move them to the tail, optionally with another priority or time.
     Requeue {
         /// See [`Requeue::priority`].
@@ -180,7 +180,7 @@ impl SelectedTrees {
     }
 }
 
-impl BulkAction {
+impl JobAction {
     /// The kind of the action on each item.
     pub fn kind(&self) -> ActionKind {
         match self {
@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bulk_request_json_matches_contract() {
+    fn job_request_json_matches_contract() {
         for text in [
             r#"{"action":{"type":"requeue","priority":5},"select":{"queue":"/q","q":"poison","taken":false}}"#,
             r#"{"action":{"type":"dead_letter"},"select":{"targets":[{"path":"/q/a","czxid":"7","version":0,"session":null}]}}"#,
@@ -245,7 +245,7 @@ mod tests {
             r#"{"action":{"type":"delete"},"select":{"left_over_in":"/locks"}}"#,
             r#"{"action":{"type":"restore"},"select":{"job":"00ff"}}"#,
         ] {
-            let request: BulkRequest = serde_json::from_str(text).unwrap();
+            let request: JobRequest = serde_json::from_str(text).unwrap();
             assert_eq!(serde_json::to_string(&request).unwrap(), text);
         }
 
@@ -256,7 +256,7 @@ mod tests {
             r#"{"action":{"type":"delete"},"select":{}}"#,
         ] {
             assert!(
-                serde_json::from_str::<BulkRequest>(wrong).is_err(),
+                serde_json::from_str::<JobRequest>(wrong).is_err(),
                 "{wrong}"
             );
         }

@@ -1,9 +1,9 @@
-//! Requests for bulk jobs.
+//! Requests for jobs.
 
 use std::time::Duration;
 
-use zooscope_protocol::bulk::{
-    BulkAction, BulkRequest, BulkState, QueueFilter, SelectedJob, SelectedTree, Selection,
+use zooscope_protocol::job::{
+    JobAction, JobRequest, JobState, QueueFilter, SelectedJob, SelectedTree, Selection,
 };
 use zooscope_protocol::{Target, ZnodePath};
 
@@ -12,42 +12,42 @@ use crate::Console;
 /// Enough for the 100,000 znodes of `make soak`.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(1_200);
 
-pub fn bulk_deletion(tree: Target) -> BulkRequest {
-    BulkRequest {
-        action: BulkAction::Delete {},
+pub fn job_deletion(tree: Target) -> JobRequest {
+    JobRequest {
+        action: JobAction::Delete {},
         select: Selection::Tree(SelectedTree { tree }),
     }
 }
 
-/// Restores everything that a bulk job has deleted.
+/// Restores everything that a job has deleted.
 pub async fn restore_job(console: &Console, job: &str) {
     let select = Selection::Job(SelectedJob {
         job: job.to_owned(),
     });
     let plan = console
-        .plan_bulk(&BulkRequest {
-            action: BulkAction::Restore {},
+        .plan_job(&JobRequest {
+            action: JobAction::Restore {},
             select,
         })
         .await
         .unwrap();
-    let ended = console.run_bulk(&plan, RESTORE_TIMEOUT).await;
+    let ended = console.run_job(&plan, RESTORE_TIMEOUT).await;
 
     assert_eq!(
         (ended.state, ended.done),
-        (BulkState::Done, plan.work.count),
+        (JobState::Done, plan.work.count),
         "{:?}",
         ended.results
     );
 }
 
 /// All items of a queue whose data contains a text.
-pub fn bulk_request(action: BulkAction, queue: &str, text: Option<&str>) -> BulkRequest {
+pub fn job_request(action: JobAction, queue: &str, text: Option<&str>) -> JobRequest {
     let queue = ZnodePath::parse(queue).unwrap();
     let select = Selection::Queue(QueueFilter {
         queue,
         q: text.map(str::to_owned),
         taken: None,
     });
-    BulkRequest { action, select }
+    JobRequest { action, select }
 }

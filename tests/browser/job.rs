@@ -11,10 +11,10 @@ use crate::helpers::{
     PLAN_DIALOG, click_in_row, open_screen, row_paths, row_selector, wait_for_focus, wait_for_rows,
 };
 
-const QUEUE: &str = "/bulk/mail";
-const ENTRIES: &str = "/bulk/mail/entries";
-const DEAD_LETTERS: &str = "/bulk/mail-dead-letter";
-const PROGRESS: &str = "[data-testid=bulk-progress]";
+const QUEUE: &str = "/job/mail";
+const ENTRIES: &str = "/job/mail/entries";
+const DEAD_LETTERS: &str = "/job/mail-dead-letter";
+const PROGRESS: &str = "[data-testid=job-progress]";
 
 #[tokio::test]
 async fn marked_items_are_dead_lettered_and_replayed() {
@@ -41,7 +41,7 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     wait_for_rows(&browser, "item", &[&items[0], &items[2], &items[3]]).await;
     click_in_row(&browser, "item", &items[0], "item-mark").await;
     browser
-        .wait_for_exact_text("[data-testid=bulk-count]", "1 selected")
+        .wait_for_exact_text("[data-testid=job-count]", "1 selected")
         .await;
     browser
         .script(&format!(
@@ -52,15 +52,15 @@ async fn marked_items_are_dead_lettered_and_replayed() {
 
     browser.type_keys("X").await;
     browser
-        .wait_for_exact_text("[data-testid=bulk-count]", "3 selected")
+        .wait_for_exact_text("[data-testid=job-count]", "3 selected")
         .await;
 
-    browser.click("bulk-dead_letter").await;
+    browser.click("job-dead_letter").await;
     browser
-        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
     wait_for_focus(&browser, "[data-testid=plan-reason]").await;
-    check_appearance(&browser, "bulk").await;
+    check_appearance(&browser, "job").await;
     browser.fill("plan-reason", "they break the worker").await;
 
     browser.click("plan-execute").await;
@@ -68,11 +68,11 @@ async fn marked_items_are_dead_lettered_and_replayed() {
         .wait_for_attribute(PROGRESS, "data-state", "done")
         .await;
     browser
-        .wait_for_exact_text("[data-testid=bulk-done]", "3")
+        .wait_for_exact_text("[data-testid=job-done]", "3")
         .await;
-    assert_eq!(browser.count("[data-testid=bulk-result]").await, 3);
+    assert_eq!(browser.count("[data-testid=job-result]").await, 3);
 
-    check_appearance(&browser, "bulk-done").await;
+    check_appearance(&browser, "job-done").await;
     browser.click("plan-close").await;
     browser.wait_until_gone(PLAN_DIALOG).await;
     assert_eq!(
@@ -108,11 +108,11 @@ async fn marked_items_are_dead_lettered_and_replayed() {
 async fn replay_all_letters(browser: &Browser) {
     browser.click("mark-all").await;
     browser
-        .wait_for_exact_text("[data-testid=bulk-count]", "3 selected")
+        .wait_for_exact_text("[data-testid=job-count]", "3 selected")
         .await;
-    browser.click("bulk-replay").await;
+    browser.click("job-replay").await;
     browser
-        .wait_for_attribute("[data-testid=bulk-plan]", "data-count", "3")
+        .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "the worker is fixed").await;
     // Consumers process the items again, which cannot be undone.
@@ -122,7 +122,7 @@ async fn replay_all_letters(browser: &Browser) {
         .wait_for_attribute(PROGRESS, "data-state", "done")
         .await;
     browser
-        .wait_for_exact_text("[data-testid=bulk-done]", "3")
+        .wait_for_exact_text("[data-testid=job-done]", "3")
         .await;
 }
 
@@ -146,12 +146,12 @@ async fn assert_items_are_back(observer: &Client) {
 }
 
 #[tokio::test]
-async fn running_bulk_is_shown_after_page_reload() {
+async fn running_job_is_shown_after_page_reload() {
     // Not shared, because the failpoint and the toast would affect other tests.
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let console = &fixture.console;
-    let queue = "/bulk/long";
+    let queue = "/job/long";
     zookeeper::create_children(
         &fixture.client().await,
         queue,
@@ -163,10 +163,10 @@ async fn running_bulk_is_shown_after_page_reload() {
 
     console.wait_for_items(queue, 200).await;
     let request = json!({"action": {"type": "requeue"}, "select": {"queue": queue}});
-    let plan = console.plan_bulk(&request).await.unwrap();
+    let plan = console.plan_job(&request).await.unwrap();
     console.arm_failpoint("batch", 1);
     console
-        .start_bulk(
+        .start_job(
             &plan.digest,
             &confirmation(&plan.confirm.expected, "reload"),
         )
@@ -179,7 +179,7 @@ async fn running_bulk_is_shown_after_page_reload() {
     browser
         .wait_for_attribute(PROGRESS, "data-state", "running")
         .await;
-    browser.click("bulk-stop").await;
+    browser.click("job-stop").await;
     browser.wait_for_text(PROGRESS, "Stopping").await;
     console.disarm_failpoint();
     browser

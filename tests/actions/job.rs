@@ -3,29 +3,29 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use harness::bulk::bulk_request;
+use harness::job::job_request;
 use harness::queue_fixture::{count_items, create_items};
 use harness::{Console, Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
-use zooscope_protocol::bulk::{
-    BulkAction, BulkOutcome, BulkRequest, BulkState, SelectedItems, Selection,
+use zooscope_protocol::job::{
+    JobAction, JobOutcome, JobRequest, JobState, SelectedItems, Selection,
 };
 use zooscope_protocol::{RefusalCode, Target, Zxid};
 
-const BULK_TIMEOUT: Duration = Duration::from_secs(60);
+const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn bulk_skips_changed_items() {
+async fn job_skips_changed_items() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
-    create_items(&client, "/bulk/queue", "good", 60).await;
-    create_items(&client, "/bulk/queue", "poison", 130).await;
-    console.wait_for_items("/bulk/queue", 190).await;
+    create_items(&client, "/job/queue", "good", 60).await;
+    create_items(&client, "/job/queue", "poison", 130).await;
+    console.wait_for_items("/job/queue", 190).await;
 
-    let request = bulk_request(BulkAction::DeadLetter {}, "/bulk/queue", Some("POISON"));
-    let plan = console.plan_bulk(&request).await.unwrap();
+    let request = job_request(JobAction::DeadLetter {}, "/job/queue", Some("POISON"));
+    let plan = console.plan_job(&request).await.unwrap();
     assert_eq!(
         (plan.work.count, plan.work.batches, plan.work.excluded_count),
         (130, 3, 0)
@@ -33,7 +33,7 @@ async fn bulk_skips_changed_items() {
     assert_eq!(plan.confirm.expected, "130");
 
     // Two items are consumed during the review, and one is changed.
-    let mut poison = console.wait_for_items("/bulk/queue", 190).await;
+    let mut poison = console.wait_for_items("/job/queue", 190).await;
     poison.retain(|item| item.preview.0.starts_with(b"poison"));
     for item in &poison[..2] {
         client.delete(item.path.as_str(), None).await.unwrap();
@@ -45,13 +45,13 @@ async fn bulk_skips_changed_items() {
         .unwrap();
 
     let started = console
-        .start_bulk(&plan.digest, &confirmation("130", "k"))
+        .start_job(&plan.digest, &confirmation("130", "k"))
         .await
         .unwrap();
     assert_eq!(started.count, 130);
 
     let again = console
-        .start_bulk(&plan.digest, &confirmation("130", "k"))
+        .start_job(&plan.digest, &confirmation("130", "k"))
         .await
         .unwrap();
     assert_eq!(
@@ -60,15 +60,15 @@ async fn bulk_skips_changed_items() {
     );
 
     let other = console
-        .start_bulk(&plan.digest, &confirmation("130", "other"))
+        .start_job(&plan.digest, &confirmation("130", "other"))
         .await
         .unwrap_err();
     assert_eq!(other.code, RefusalCode::BadRequest);
 
-    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    let finished = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done, finished.changed),
-        (BulkState::Done, 127, 3),
+        (JobState::Done, 127, 3),
         "{finished:?}"
     );
     assert_eq!((finished.failed, finished.left), (0, 0), "{finished:?}");
@@ -84,7 +84,7 @@ async fn bulk_skips_changed_items() {
     for result in finished
         .results
         .iter()
-        .filter(|result| result.outcome == BulkOutcome::Done)
+        .filter(|result| result.outcome == JobOutcome::Done)
     {
         assert!(
             result
@@ -92,11 +92,11 @@ async fn bulk_skips_changed_items() {
                 .as_ref()
                 .unwrap()
                 .as_str()
-                .starts_with("/bulk/queue-dead-letter/letter-")
+                .starts_with("/job/queue-dead-letter/letter-")
         );
     }
 
-    let all = count_items(&client, &["/bulk/queue", "/bulk/queue-dead-letter"]).await;
+    let all = count_items(&client, &["/job/queue", "/job/queue-dead-letter"]).await;
     assert_eq!(
         (all.len(), all.values().sum::<usize>()),
         (188, 188),
@@ -108,7 +108,7 @@ async fn bulk_skips_changed_items() {
 
 async fn replay_dead_letters(console: &Console, client: &Client) {
     eventually("each letter has its origin", TIMEOUT, async || {
-        let letters = console.wait_for_items("/bulk/queue-dead-letter", 127).await;
+        let letters = console.wait_for_items("/job/queue-dead-letter", 127).await;
         letters
             .into_iter()
             .find(|letter| letter.dead_letter_origin.is_none())
@@ -116,17 +116,17 @@ async fn replay_dead_letters(console: &Console, client: &Client) {
     })
     .await;
 
-    let replay = bulk_request(BulkAction::Replay {}, "/bulk/queue-dead-letter", None);
-    let plan = console.plan_bulk(&replay).await.unwrap();
+    let replay = job_request(JobAction::Replay {}, "/job/queue-dead-letter", None);
+    let plan = console.plan_job(&replay).await.unwrap();
     console
-        .start_bulk(&plan.digest, &confirmation("127", "back"))
+        .start_job(&plan.digest, &confirmation("127", "back"))
         .await
         .unwrap();
 
-    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
-    assert_eq!((finished.done, finished.state), (127, BulkState::Done));
+    let finished = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await;
+    assert_eq!((finished.done, finished.state), (127, JobState::Done));
     assert_eq!(
-        count_items(client, &["/bulk/queue"])
+        count_items(client, &["/job/queue"])
             .await
             .values()
             .sum::<usize>(),
@@ -136,7 +136,7 @@ async fn replay_dead_letters(console: &Console, client: &Client) {
 }
 
 #[tokio::test]
-async fn bulk_checks_marked_items_and_can_be_stopped() {
+async fn job_checks_marked_items_and_can_be_stopped() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
@@ -152,15 +152,15 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         })
     };
 
-    let action = BulkAction::Requeue {
+    let action = JobAction::Requeue {
         priority: Some(7),
         not_before: None,
     };
-    let request = BulkRequest {
+    let request = JobRequest {
         action: action.clone(),
         select: select(&targets),
     };
-    let plan = console.plan_bulk(&request).await.unwrap();
+    let plan = console.plan_job(&request).await.unwrap();
     assert_eq!((plan.work.count, plan.work.excluded_count), (399, 1));
     assert_eq!(
         (plan.excluded[0].refusal.code, &plan.excluded[0].path),
@@ -169,7 +169,7 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
 
     let twice = [targets[0].clone(), targets[0].clone()];
     let problem = console
-        .plan_bulk(&BulkRequest {
+        .plan_job(&JobRequest {
             action,
             select: select(&twice),
         })
@@ -177,29 +177,29 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
         .unwrap_err();
     assert_eq!(problem.code, RefusalCode::BadRequest);
 
-    let nothing = bulk_request(BulkAction::Delete {}, "/stop/queue", Some("nowhere"));
+    let nothing = job_request(JobAction::Delete {}, "/stop/queue", Some("nowhere"));
     assert_eq!(
-        console.plan_bulk(&nothing).await.unwrap_err().code,
+        console.plan_job(&nothing).await.unwrap_err().code,
         RefusalCode::BadRequest
     );
 
     // The third batch is still running when the stop arrives.
     console.arm_failpoint("batch", 3);
     console
-        .start_bulk(&plan.digest, &confirmation("399", "stop"))
+        .start_job(&plan.digest, &confirmation("399", "stop"))
         .await
         .unwrap();
     console.wait_for_failpoint().await;
 
-    console.stop_bulk(&plan.digest).await.unwrap();
+    console.stop_job(&plan.digest).await.unwrap();
     console.disarm_failpoint();
-    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    let finished = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done, finished.left),
-        (BulkState::Stopped, 150, 249)
+        (JobState::Stopped, 150, 249)
     );
 
-    let stops: serde_json::Value = console.get_json("/audit?kind=bulk").await;
+    let stops: serde_json::Value = console.get_json("/audit?kind=job").await;
     let detail = stops["items"][0]["detail"].to_string();
     assert!(detail.contains("of the cluster test"), "{stops}");
 
@@ -211,31 +211,31 @@ async fn bulk_checks_marked_items_and_can_be_stopped() {
 }
 
 #[tokio::test]
-async fn unknown_outcome_ends_bulk() {
+async fn unknown_outcome_ends_job() {
     let (fixture, proxy) = Fixture::start_behind_proxy("").await;
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/unknown/queue", "item", 130).await;
     console.wait_for_items("/unknown/queue", 130).await;
 
-    let request = bulk_request(BulkAction::DeadLetter {}, "/unknown/queue", None);
-    let plan = console.plan_bulk(&request).await.unwrap();
+    let request = job_request(JobAction::DeadLetter {}, "/unknown/queue", None);
+    let plan = console.plan_job(&request).await.unwrap();
     assert_eq!(plan.work.batches, 3);
 
     // Stop the traffic before the second batch is sent.
     console.arm_failpoint("read_again", 2);
     console
-        .start_bulk(&plan.digest, &confirmation("130", "unknown"))
+        .start_job(&plan.digest, &confirmation("130", "unknown"))
         .await
         .unwrap();
     console.wait_for_failpoint().await;
     proxy.stall();
     console.disarm_failpoint();
 
-    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    let finished = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done, finished.left),
-        (BulkState::Broken, 50, 30),
+        (JobState::Broken, 50, 30),
         "{:?}",
         finished.stop_reason
     );
@@ -250,13 +250,13 @@ async fn unknown_outcome_ends_bulk() {
     let unknown = finished
         .results
         .iter()
-        .filter(|result| result.outcome == BulkOutcome::Unknown)
+        .filter(|result| result.outcome == JobOutcome::Unknown)
         .count();
     assert_eq!(unknown, 50);
 
     proxy.heal();
     // The audit log learns the outcome later.
-    eventually("the audit log has all outcomes", BULK_TIMEOUT, async || {
+    eventually("the audit log has all outcomes", JOB_TIMEOUT, async || {
         let reply = console
             .get("/audit?each=action&outcome=open&limit=100")
             .await;
@@ -277,7 +277,7 @@ async fn unknown_outcome_ends_bulk() {
 }
 
 #[tokio::test]
-async fn three_failures_in_a_row_end_bulk() {
+async fn three_failures_in_a_row_end_job() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
@@ -294,19 +294,19 @@ async fn three_failures_in_a_row_end_bulk() {
     create_items(&client, "/broken/queue", "item", 10).await;
     console.wait_for_items("/broken/queue", 10).await;
 
-    let request = bulk_request(BulkAction::Delete {}, "/broken/queue", None);
-    let plan = console.plan_bulk(&request).await.unwrap();
+    let request = job_request(JobAction::Delete {}, "/broken/queue", None);
+    let plan = console.plan_job(&request).await.unwrap();
     assert_eq!(plan.work.count, 10);
 
     console
-        .start_bulk(&plan.digest, &confirmation("10", "broken"))
+        .start_job(&plan.digest, &confirmation("10", "broken"))
         .await
         .unwrap();
 
-    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    let finished = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await;
     assert_eq!(
         (finished.state, finished.done),
-        (BulkState::Broken, 0),
+        (JobState::Broken, 0),
         "{finished:?}"
     );
     assert_eq!((finished.failed, finished.left), (3, 7), "{finished:?}");
@@ -326,20 +326,20 @@ async fn three_failures_in_a_row_end_bulk() {
 }
 
 #[tokio::test]
-async fn freeze_ends_running_bulk() {
+async fn freeze_ends_running_job() {
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
     create_items(&client, "/frozen/queue", "item", 120).await;
     console.wait_for_items("/frozen/queue", 120).await;
 
-    let request = bulk_request(BulkAction::Delete {}, "/frozen/queue", None);
-    let plan = console.plan_bulk(&request).await.unwrap();
+    let request = job_request(JobAction::Delete {}, "/frozen/queue", None);
+    let plan = console.plan_job(&request).await.unwrap();
 
     // The first batch is still running.
     console.arm_failpoint("batch", 1);
     console
-        .start_bulk(&plan.digest, &confirmation("120", "frozen"))
+        .start_job(&plan.digest, &confirmation("120", "frozen"))
         .await
         .unwrap();
     console.wait_for_failpoint().await;
@@ -350,7 +350,7 @@ async fn freeze_ends_running_bulk() {
     assert_eq!(frozen.status, 200, "{}", frozen.text);
 
     console.disarm_failpoint();
-    let finished = console.wait_for_bulk(&plan.digest, BULK_TIMEOUT).await;
+    let finished = console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await;
     assert_eq!(
         (
             finished.state,
@@ -358,7 +358,7 @@ async fn freeze_ends_running_bulk() {
             finished.failed,
             finished.left
         ),
-        (BulkState::Broken, 50, 50, 20)
+        (JobState::Broken, 50, 50, 20)
     );
     assert!(
         finished

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{Due, ReturnPosition};
-use zooscope_protocol::bulk::{BulkAction, BulkRequest, QueueFilter, SelectedItems, Selection};
+use zooscope_protocol::job::{JobAction, JobRequest, QueueFilter, SelectedItems, Selection};
 use zooscope_protocol::{DeadLetterOrigin, Item, Permission};
 
 use crate::browser::use_effect;
@@ -16,32 +16,32 @@ pub(crate) const FILTER_KEY: &str = "has";
 
 const REQUEUE: ItemControl = ItemControl {
     label: "Requeue…",
-    testid: "bulk-requeue",
+    testid: "job-requeue",
     permission: Permission::Requeue,
 };
 const MAKE_AVAILABLE: ItemControl = ItemControl {
     label: "Make available now…",
-    testid: "bulk-now",
+    testid: "job-now",
     permission: Permission::Requeue,
 };
 const GIVE_BACK: ItemControl = ItemControl {
     label: "Return…",
-    testid: "bulk-give_back",
+    testid: "job-give_back",
     permission: Permission::GiveBack,
 };
 const DEAD_LETTER: ItemControl = ItemControl {
     label: "Move to dead letters…",
-    testid: "bulk-dead_letter",
+    testid: "job-dead_letter",
     permission: Permission::DeadLetter,
 };
 const REPLAY: ItemControl = ItemControl {
     label: "Put back…",
-    testid: "bulk-replay",
+    testid: "job-replay",
     permission: Permission::Replay,
 };
 const DELETE: ItemControl = ItemControl {
     label: "Delete…",
-    testid: "bulk-delete",
+    testid: "job-delete",
     permission: Permission::Delete,
 };
 
@@ -60,7 +60,7 @@ pub(crate) fn item_matches(item: &Item, text: &str) -> bool {
         || item.dead_letter_origin.as_ref().is_some_and(has_origin)
 }
 
-pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
+pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
     let router = expect_context::<Router>();
     let selection = context.selection;
     let filtered = Memo::new(move |_| !filter_text(router).is_empty());
@@ -80,7 +80,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
         (!selection.is_all_selected()).then(|| {
             let label = if filtered.get() { "Select all matching items" } else { "Select all items" };
             view! {
-                <button type="button" class="link" data-testid="bulk-all" on:click=move |_| selection.select_all()>
+                <button type="button" class="link" data-testid="job-all" on:click=move |_| selection.select_all()>
                     {label}
                 </button>
             }
@@ -105,25 +105,25 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     });
 
     let buttons = move || {
-        let button = |control, action| bulk_button(context, control, action);
+        let button = |control, action| job_button(context, control, action);
         if is_dead_letter_queue.get() {
             return view! {
-                {button(REPLAY, BulkAction::Replay {})}
-                {button(DELETE, BulkAction::Delete {})}
+                {button(REPLAY, JobAction::Replay {})}
+                {button(DELETE, JobAction::Delete {})}
             }
             .into_any();
         }
 
-        let tail = BulkAction::Requeue {
+        let tail = JobAction::Requeue {
             priority: None,
             not_before: None,
         };
-        let now = BulkAction::Requeue {
+        let now = JobAction::Requeue {
             priority: None,
             not_before: Some(Due::Now),
         };
 
-        let back = BulkAction::GiveBack {
+        let back = JobAction::GiveBack {
             to: ReturnPosition::Same,
             force: false,
         };
@@ -132,19 +132,19 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
             {button(REQUEUE, tail)}
             {supports_delays.get().then(|| button(MAKE_AVAILABLE, now))}
             {button(GIVE_BACK, back)}
-            {button(DEAD_LETTER, BulkAction::DeadLetter {})}
-            {button(DELETE, BulkAction::Delete {})}
+            {button(DEAD_LETTER, JobAction::DeadLetter {})}
+            {button(DELETE, JobAction::Delete {})}
         }
         .into_any()
     };
 
     let bar = move || {
         view! {
-            <div class="bulk-bar" role="toolbar" aria-label="Actions on the selected items" data-testid="bulk-bar">
-                <span class="strong num" aria-live="polite" data-testid="bulk-count">{dynamic(label)}</span>
+            <div class="selection-bar" role="toolbar" aria-label="Actions on the selected items" data-testid="job-bar">
+                <span class="strong num" aria-live="polite" data-testid="job-count">{dynamic(label)}</span>
                 {dynamic(select_all_button)}
                 {dynamic(move || has_selection.get().then(|| view! {
-                    <button type="button" class="link" data-testid="bulk-clear" on:click=move |_| selection.clear()>
+                    <button type="button" class="link" data-testid="job-clear" on:click=move |_| selection.clear()>
                         "Clear selection"
                     </button>
                 }))}
@@ -156,7 +156,7 @@ pub(crate) fn bulk_bar(context: QueueContext) -> impl IntoView {
     when(move || has_selection.get() || filtered.get(), bar)
 }
 
-fn bulk_button(context: QueueContext, control: ItemControl, action: BulkAction) -> impl IntoView {
+fn job_button(context: QueueContext, control: ItemControl, action: JobAction) -> impl IntoView {
     let reviews = expect_context::<Reviews>();
     let router = expect_context::<Router>();
     let press = move || {
@@ -168,7 +168,7 @@ fn bulk_button(context: QueueContext, control: ItemControl, action: BulkAction) 
         let select = if untrack(|| context.selection.is_all_selected()) {
             let q = Some(untrack(|| filter_text(router))).filter(|q| !q.is_empty());
             // Only taken items can be returned.
-            let taken = matches!(action, BulkAction::GiveBack { .. }).then_some(true);
+            let taken = matches!(action, JobAction::GiveBack { .. }).then_some(true);
             Selection::Queue(QueueFilter {
                 queue: queue.clone(),
                 q,
@@ -179,7 +179,7 @@ fn bulk_button(context: QueueContext, control: ItemControl, action: BulkAction) 
                 targets: context.selection.targets(),
             })
         };
-        let request = BulkRequest {
+        let request = JobRequest {
             action: action.clone(),
             select,
         };
