@@ -133,7 +133,7 @@ pub(crate) enum ViewCommand {
         /// Also list the resolved ones.
         #[arg(long)]
         all: bool,
-        /// Also print the meaning and the cure of each problem.
+        /// Also print the meaning and the fix of each problem.
         #[arg(long, conflicts_with = "json")]
         explain: bool,
         /// Exit with 3 if an open problem has at least this severity.

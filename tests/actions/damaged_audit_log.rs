@@ -100,7 +100,7 @@ async fn damaged_log_disables_actions_until_it_is_set_aside() {
     );
 }
 
-async fn assert_cured_by_command(console: &Console) {
+async fn assert_fixed_by_command(console: &Console) {
     console
         .wait_for_json("/session", |user: &UserBody| user.audit_damage.is_some())
         .await;
@@ -132,7 +132,7 @@ async fn log_that_is_deleted_during_a_run_stops_the_actions() {
         RefusalCode::NoAudit
     );
     assert_eq!(clients[0].list_children("/lock").await.unwrap().len(), 2);
-    assert_cured_by_command(console).await;
+    assert_fixed_by_command(console).await;
 }
 
 #[tokio::test]
@@ -149,7 +149,7 @@ async fn log_with_a_damaged_header_can_be_set_aside() {
         log.unwrap().write_all_at(&[byte], offset).unwrap();
 
         console.restart().await;
-        assert_cured_by_command(&console).await;
+        assert_fixed_by_command(&console).await;
     }
 }
 

@@ -145,7 +145,7 @@ async fn old_deletion_appears_and_is_downloaded() {
     browser
         .wait_for_texts(
             "[data-testid=start-verdict]",
-            &["cannot start", "log.ffff", "Cure"],
+            &["cannot start", "log.ffff", "Fix"],
         )
         .await;
     browser

@@ -1,4 +1,4 @@
-//! The list of problems, the page of a problem, and their cures.
+//! The list of problems, the page of a problem, and their fixes.
 
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
 
     // Both locks are used for the first time, so they might be elections.
     let explanation = FindingCode::Deadlock.explanation();
-    browser.wait_for_text(TO_DO, &explanation.cure).await;
+    browser.wait_for_text(TO_DO, &explanation.fix).await;
     browser
         .wait_for_count(&format!("{TO_DO} [data-testid=mark-election]"), 2)
         .await;
@@ -290,7 +290,7 @@ async fn assert_is_copied(browser: &Browser, what: &str, parts: &[&str]) {
 }
 
 #[tokio::test]
-async fn poison_item_is_cured_from_its_row() {
+async fn poison_item_is_fixed_from_its_row() {
     let fixture = Fixture::start_with(options(), THRESHOLDS).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
@@ -313,16 +313,14 @@ async fn poison_item_is_cured_from_its_row() {
         .wait_for_texts(BANNER, &["Poison item", "/jobs/mail"])
         .await;
 
-    let cure = "[data-testid=dead-letter-button]";
+    let fix = "[data-testid=dead-letter-button]";
     open_screen(&browser, &fixture.console, "queue?path=/jobs/mail").await;
-    browser
-        .find(&format!("[data-testid=item-row] {cure}"))
-        .await;
+    browser.find(&format!("[data-testid=item-row] {fix}")).await;
     assert_eq!(browser.count("[data-testid=requeue-button]").await, 0);
 
     let open_row = format!("{ROW}[data-code=poison_loop][data-state=open]");
     open_screen(&browser, &fixture.console, "problems").await;
-    browser.click_selector(&format!("{open_row} {cure}")).await;
+    browser.click_selector(&format!("{open_row} {fix}")).await;
     assert!(plan_text(&browser).await.contains("mail-dead-letter"));
     let confirmation = match browser.count(&format!("{PLAN_DIALOG} .expected")).await {
         0 => String::new(),

@@ -1,4 +1,4 @@
-//! The options for a stuck lock: ask the holder, evict a session, cure.
+//! The options for a stuck lock: ask the holder, evict a session, fix.
 
 use std::time::Duration;
 
@@ -229,7 +229,7 @@ async fn evict_releases_all_but_excluded_locks() {
 }
 
 #[tokio::test]
-async fn stuck_lock_is_cured_from_its_finding() {
+async fn stuck_lock_is_fixed_from_its_finding() {
     let fixture = fixture().await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
@@ -255,25 +255,25 @@ async fn stuck_lock_is_cured_from_its_finding() {
         .get_and_watch_data(&format!("{lock}/{writer}"))
         .await
         .unwrap();
-    eventually("a cure is offered", TIMEOUT, async || {
-        let cures = fixture
+    eventually("a fix is offered", TIMEOUT, async || {
+        let fixes = fixture
             .console
             .lock(lock)
             .await
-            .and_then(|lock| lock.cures)
+            .and_then(|lock| lock.fixes)
             .unwrap_or_default();
-        if cures.is_empty() { Err(()) } else { Ok(()) }
+        if fixes.is_empty() { Err(()) } else { Ok(()) }
     })
     .await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
-    let cure = "[data-testid=finding][data-code=watches_successor] [data-testid=cure]";
+    let fix = "[data-testid=finding][data-code=watches_successor] [data-testid=fix]";
     browser
-        .wait_for_texts(cure, &["kazoo before 2.9", writer])
+        .wait_for_texts(fix, &["kazoo before 2.9", writer])
         .await;
-    check_appearance(&browser, "cure").await;
+    check_appearance(&browser, "fix").await;
     browser
-        .click_selector(&format!("{cure} [data-testid=cure-button]"))
+        .click_selector(&format!("{fix} [data-testid=fix-button]"))
         .await;
     browser
         .wait_for_texts(PLAN_DIALOG, &["old reader", writer])
@@ -283,6 +283,6 @@ async fn stuck_lock_is_cured_from_its_finding() {
     let event = tokio::time::timeout(Duration::from_secs(5), watcher.changed()).await;
     assert!(event.is_ok(), "the reader is notified");
     browser.click("plan-close").await;
-    browser.wait_until_gone("[data-testid=cure]").await;
+    browser.wait_until_gone("[data-testid=fix]").await;
     browser.close().await;
 }

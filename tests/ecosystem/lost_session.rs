@@ -12,7 +12,7 @@ const ELECTION: &str = "/cleaner";
 const LATCH: &str = "_c_00000000-0cf9-4763-bb37-1e94d0ab7deb-latch-";
 
 #[tokio::test]
-async fn leader_without_a_session_is_found_and_cured() {
+async fn leader_without_a_session_is_found_and_fixed() {
     let port = unused_port();
     let source = std::fs::read_to_string(package_file("peers/ForgetfulServer.java")).unwrap();
     let jars = zookeeper_home().join("lib/*");
@@ -31,9 +31,9 @@ async fn leader_without_a_session_is_found_and_cured() {
     let _watch = client.get_and_watch_data(&leader).await.unwrap();
 
     let console = Console::start_live(&connect).await;
-    let cure = eventually("a cure is offered", Duration::from_secs(40), async || {
-        let cures = console.lock(ELECTION).await.and_then(|lock| lock.cures);
-        cures.into_iter().flatten().next().ok_or(())
+    let fix = eventually("a fix is offered", Duration::from_secs(40), async || {
+        let fixes = console.lock(ELECTION).await.and_then(|lock| lock.fixes);
+        fixes.into_iter().flatten().next().ok_or(())
     })
     .await;
 
@@ -42,7 +42,7 @@ async fn leader_without_a_session_is_found_and_cured() {
     assert_eq!(codes, [FindingCode::HolderWithoutSession]);
 
     console
-        .execute_action(&Action::Cure(cure.target.unwrap()))
+        .execute_action(&Action::Fix(fix.target.unwrap()))
         .await;
     assert_eq!(
         console.wait_for_holder(ELECTION).await.path.as_str(),

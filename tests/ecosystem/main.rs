@@ -1,7 +1,7 @@
 //! `make test-ecosystem`: the console with Curator, Spark, Zuul, reverse proxies, Prometheus, Schemathesis and libfaketime.
 
 mod clock_jumps;
-mod curator_cures;
+mod curator_fixes;
 mod curator_items;
 mod curator_queues;
 mod curator_recipes;

@@ -63,7 +63,7 @@ async fn leading_master_cannot_be_released() {
     assert_eq!(refusal, RefusalCode::NotAllowed);
     assert!(!second.log().contains(ALIVE));
 
-    // The cure that the console names leaves one leader.
+    // The fix that the console names leaves one leader.
     drop(first);
     wait_until_alive(&second).await;
     let standby = &lock.waiters[0];

@@ -646,15 +646,15 @@ fn session_in(sentence: &str) -> String {
     sentence[start..start + 18].to_owned()
 }
 
-pub async fn wait_for_cure(fixture: &LockFixture, path: &str, limit: Duration) -> Remedy {
-    eventually(&format!("a cure of {path} is offered"), limit, async || {
-        let cures = fixture
+pub async fn wait_for_fix(fixture: &LockFixture, path: &str, limit: Duration) -> Remedy {
+    eventually(&format!("a fix of {path} is offered"), limit, async || {
+        let fixes = fixture
             .console()
             .lock(path)
             .await
-            .and_then(|lock| lock.cures)
+            .and_then(|lock| lock.fixes)
             .unwrap_or_default();
-        cures.into_iter().next().ok_or(())
+        fixes.into_iter().next().ok_or(())
     })
     .await
 }

@@ -80,7 +80,7 @@ async fn reading_works_directly_and_through_console() {
             "{problems}"
         );
         assert!(problems.contains("--explain"), "{problems}");
-        expect("problems --explain", variables, 0, "Cure: ").await;
+        expect("problems --explain", variables, 0, "Fix: ").await;
         expect("problems --fail-on critical", variables, 0, "/app/lock").await;
 
         let root = expect("ls", variables, 0, "/many").await;

@@ -48,8 +48,8 @@ fn findings_are_current() {
         let (initial, rest) = name.split_at(1);
         let title = initial.to_uppercase() + rest;
 
-        let Explanation { meaning, cure } = code.explanation();
-        format!("## `{code}`\n\n*{title}.* {meaning}\n\n**Cure:** {cure}\n\n")
+        let Explanation { meaning, fix } = code.explanation();
+        format!("## `{code}`\n\n*{title}.* {meaning}\n\n**Fix:** {fix}\n\n")
     };
 
     let sections: String = FindingCode::iter().map(section).collect();

@@ -362,7 +362,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
         "replay",
         "delete",
         "delete_tree",
-        "cure",
+        "fix",
     ] {
         let mut action = target.clone();
         action["type"] = json!(kind);

@@ -123,7 +123,7 @@ pub(crate) async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> 
 }
 
 #[tokio::test]
-async fn cured_problem_keeps_its_culprit() {
+async fn fixed_problem_keeps_its_culprit() {
     const LOCK: &str = "/locks/pay";
     const KEY: &str = "lock:/locks/pay";
     const VICTIMS: [&str; 3] = ["ok-1", "ok-2", "ok-3"];
@@ -271,7 +271,7 @@ async fn poison_report_has_the_data_unless_it_is_masked() {
     .await;
 
     let row = wait_for_problem(&ann, KEY, |row| row.since.is_some()).await;
-    let target = row.cure.unwrap().target.unwrap();
+    let target = row.fix.unwrap().target.unwrap();
     ann.execute_action(&Action::DeadLetter(DeadLetter { target, to: None }))
         .await;
     wait_for_children(&fixture.client().await, "/jobs/mail/entries", 0).await;
@@ -288,7 +288,7 @@ async fn poison_report_has_the_data_unless_it_is_masked() {
     assert_eq!(detail.problem.item.unwrap().data, None);
 
     let explanation = FindingCode::PoisonLoop.explanation();
-    assert!(masked.contains(&explanation.cure), "{masked}");
+    assert!(masked.contains(&explanation.fix), "{masked}");
     assert_eq!(detail.explanation, explanation);
 
     let by_code = vic.get("/findings/poison_loop").await;

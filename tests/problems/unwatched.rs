@@ -17,14 +17,14 @@ fn config(receiver_port: u16, name: &str, address: &str) -> String {
 }
 
 #[tokio::test]
-async fn only_a_cured_lock_is_resolved() {
+async fn only_a_fixed_lock_is_resolved() {
     let server = zookeeper::start(options()).await;
     let connect = server.connect();
     let clients = [
         private::client(&connect).await,
         private::client(&connect).await,
     ];
-    for lock in ["/cured", "/hidden", "/removed"] {
+    for lock in ["/fixed", "/hidden", "/removed"] {
         block_lock(&clients, lock).await;
     }
     zookeeper::put(&clients[0], "/declared", b"").await;
@@ -39,7 +39,7 @@ async fn only_a_cured_lock_is_resolved() {
     assert_eq!(console.post("/recipes", &recipe).await.status, 200);
     receiver.wait_for_messages(4, TIMEOUT * 2).await;
 
-    let holder = console.wait_for_holder("/cured").await;
+    let holder = console.wait_for_holder("/fixed").await;
     clients[0].delete(holder.path.as_str(), None).await.unwrap();
     private::tighten(&clients[0], "/hidden").await;
     assert_eq!(console.delete("/recipes/own").await.status, 200);
@@ -55,7 +55,7 @@ async fn only_a_cured_lock_is_resolved() {
     });
 
     let expected = [
-        ("/cured", "resolved"),
+        ("/fixed", "resolved"),
         ("/declared", "unwatched"),
         ("/hidden", "unwatched"),
         ("/removed", "unwatched"),

@@ -5,7 +5,7 @@ use harness::lock_fixture::release_action;
 use harness::zookeeper::options;
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
-use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::{FindingCode, Severity};
@@ -92,8 +92,8 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
         rows[0].sentence
     );
     assert_eq!(
-        rows[1].cure.as_ref().map(|cure| cure.kind),
-        Some(CureKind::Release)
+        rows[1].fix.as_ref().map(|fix| fix.kind),
+        Some(FixKind::Release)
     );
     assert_eq!(rows[1].possible_elections.len(), 1);
 

@@ -32,7 +32,7 @@ pub(crate) struct Judge {
 pub(crate) struct Verdict {
     pub(crate) code: &'static str,
     pub(crate) severity: Option<&'static str>,
-    pub(crate) cure: Option<&'static str>,
+    pub(crate) fix: Option<&'static str>,
 }
 
 /// An open problem, or a finding that is a warning or critical.
@@ -41,7 +41,7 @@ struct Alarm {
     is_problem: bool,
     code: String,
     severity: String,
-    cure: Option<String>,
+    fix: Option<String>,
     /// The finding as JSON, with all its paths.
     json: String,
 }
@@ -175,7 +175,7 @@ impl Verdict {
         Self {
             code,
             severity: None,
-            cure: None,
+            fix: None,
         }
     }
 }
@@ -183,8 +183,8 @@ impl Verdict {
 impl Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let severity = self.severity.unwrap_or("any");
-        let cure = self.cure.unwrap_or("any");
-        write!(f, "{severity} {} (cure: {cure})", self.code)
+        let fix = self.fix.unwrap_or("any");
+        write!(f, "{severity} {} (fix: {fix})", self.code)
     }
 }
 
@@ -199,7 +199,7 @@ impl Alarm {
             is_problem: false,
             code: text("code"),
             severity: text("severity"),
-            cure: None,
+            fix: None,
             json: finding.to_string(),
         }
     }
@@ -207,7 +207,7 @@ impl Alarm {
     fn of_problem(problem: &Value) -> Self {
         Self {
             is_problem: true,
-            cure: problem["cure"]["kind"].as_str().map(str::to_owned),
+            fix: problem["fix"]["kind"].as_str().map(str::to_owned),
             ..Self::of_finding(&problem["finding"])
         }
     }
@@ -219,16 +219,16 @@ impl Alarm {
                 .severity
                 .is_none_or(|severity| self.severity == severity)
             && verdict
-                .cure
-                .is_none_or(|cure| self.cure.as_deref() == Some(cure))
+                .fix
+                .is_none_or(|fix| self.fix.as_deref() == Some(fix))
     }
 }
 
 impl Display for Alarm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.severity, self.code)?;
-        match &self.cure {
-            Some(cure) => write!(f, " (cure: {cure})"),
+        match &self.fix {
+            Some(fix) => write!(f, " (fix: {fix})"),
             None => Ok(()),
         }
     }

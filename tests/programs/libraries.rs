@@ -23,12 +23,12 @@ const FLAPPING_TERM_COUNT: usize = 14;
 const UNDECIDED: Verdict = Verdict {
     code: "held_long_or_election",
     severity: Some("warn"),
-    cure: Some("release"),
+    fix: Some("release"),
 };
 const STUCK: Verdict = Verdict {
     code: "held_long",
     severity: Some("critical"),
-    cure: Some("release"),
+    fix: Some("release"),
 };
 const DEADLOCK: Verdict = Verdict {
     severity: Some("critical"),

@@ -286,7 +286,7 @@ async fn expired_sessions_are_lost_and_closed_ones_are_not() {
 
 #[tokio::test]
 async fn end_of_the_zxid_is_announced_and_explains_the_election() {
-    // Each leader starts with this counter, so the cure needs servers without the flag.
+    // Each leader starts with this counter, so the fix needs servers without the flag.
     let flags = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(
         &flags,

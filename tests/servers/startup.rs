@@ -1,4 +1,4 @@
-//! The start check agrees with a real ZooKeeper on damaged copies of real directories, and ZooKeeper starts after its cures.
+//! The start check agrees with a real ZooKeeper on damaged copies of real directories, and ZooKeeper starts after its fixes.
 
 mod damage;
 mod directory;
@@ -13,7 +13,7 @@ use harness::wait::env_count;
 use harness::{data_directory, print_line};
 use strum::IntoEnumIterator as _;
 use zooscope_protocol::startup::{
-    StartCauseCode, StartCheck, StartCure, StartHeadline, StartHeadlineCode, StartVerdict,
+    StartCauseCode, StartCheck, StartFix, StartHeadline, StartHeadlineCode, StartVerdict,
 };
 use zooscope_replay::{DirectoryListing, check_start};
 
@@ -42,11 +42,11 @@ struct Counts {
     starts_with_loss: u32,
     does_not_start: u32,
     unknown: u32,
-    member_cures: u32,
+    member_fixes: u32,
 }
 
 #[test]
-fn verdicts_and_cures_hold_for_zookeeper() {
+fn verdicts_and_fixes_hold_for_zookeeper() {
     let mut loader = Loader::compile();
     let mut random = Random::seeded("startup");
     let mut counts = Counts::default();
@@ -94,28 +94,28 @@ fn verdicts_and_cures_hold_for_zookeeper() {
             }
             causes.extend(check.obstacles.iter().map(|obstacle| obstacle.cause.code()));
 
-            if let Some(cure) = check
+            if let Some(fix) = check
                 .obstacles
                 .iter()
-                .find_map(|obstacle| obstacle.member_cure.as_ref())
+                .find_map(|obstacle| obstacle.member_fix.as_ref())
             {
                 let member = directory.copy();
-                apply_cure(&member, &member.snapshot_folder, cure.fact().unwrap());
+                apply_fix(&member, &member.snapshot_folder, fix.fact().unwrap());
                 loader.start(&member, &[]).expect(&context);
-                counts.member_cures += 1;
+                counts.member_fixes += 1;
             }
 
-            let cured = match check.verdict {
+            let fixed = match check.verdict {
                 StartVerdict::Starts => actual,
-                _ => loader.start(&directory, &apply_cures(&directory, &check)),
+                _ => loader.start(&directory, &apply_fixes(&directory, &check)),
             };
             // The files cannot show that the end of an epoch is missing.
             let comparable = healthy.filter(|tree| tree.last.0 >> 32 == 0);
-            assert_loss(&check, cured.expect(&context), comparable, &context);
+            assert_loss(&check, fixed.expect(&context), comparable, &context);
         }
     }
 
-    print_line(&format!("startup: all verdicts and cures hold: {counts:?}"));
+    print_line(&format!("startup: all verdicts and fixes hold: {counts:?}"));
     assert_eq!(causes, StartCauseCode::iter().collect());
 }
 
@@ -191,10 +191,10 @@ fn assert_verdict(check: &StartCheck, actual: &Result<LoadedTree, String>, conte
 }
 
 /// A rollback ends at its zxid. Without a named loss, a tree at the last zxid equals the healthy one.
-fn assert_loss(check: &StartCheck, cured: LoadedTree, healthy: Option<LoadedTree>, context: &str) {
+fn assert_loss(check: &StartCheck, fixed: LoadedTree, healthy: Option<LoadedTree>, context: &str) {
     for obstacle in &check.obstacles {
-        if let Some(&StartCure::RollBack { last_good, .. }) = obstacle.cure.fact() {
-            assert_eq!(cured.last, last_good, "{context}");
+        if let Some(&StartFix::RollBack { last_good, .. }) = obstacle.fix.fact() {
+            assert_eq!(fixed.last, last_good, "{context}");
         }
     }
 
@@ -202,50 +202,50 @@ fn assert_loss(check: &StartCheck, cured: LoadedTree, healthy: Option<LoadedTree
         .obstacles
         .iter()
         .all(|obstacle| obstacle.last_good.is_none());
-    if let Some(healthy) = healthy.filter(|healthy| is_lossless && healthy.last == cured.last) {
-        assert_eq!(cured.digest, healthy.digest, "{context}");
+    if let Some(healthy) = healthy.filter(|healthy| is_lossless && healthy.last == fixed.last) {
+        assert_eq!(fixed.digest, healthy.digest, "{context}");
     }
 }
 
 /// Returns the system properties for the next start.
-fn apply_cures(directory: &Directory, check: &StartCheck) -> Vec<String> {
+fn apply_fixes(directory: &Directory, check: &StartCheck) -> Vec<String> {
     let obstacles = check.obstacles.iter();
     obstacles
         .filter_map(|obstacle| {
-            apply_cure(
+            apply_fix(
                 directory,
                 obstacle.file.as_ref(),
-                obstacle.cure.fact().unwrap(),
+                obstacle.fix.fact().unwrap(),
             )
         })
         .collect()
 }
 
-fn apply_cure(directory: &Directory, file: &Path, cure: &StartCure) -> Option<String> {
+fn apply_fix(directory: &Directory, file: &Path, fix: &StartFix) -> Option<String> {
     let cut = |length| match length {
         0 => fs::remove_file(file).unwrap(),
         _ => edit(file, |bytes| bytes.truncate(length as usize)),
     };
 
-    match *cure {
-        StartCure::TrustEmptySnapshot => return Some("zookeeper.snapshot.trust.empty=true".into()),
-        StartCure::DisableDigest => return Some("zookeeper.digest.enabled=false".into()),
-        StartCure::DisableCloseList => {
+    match *fix {
+        StartFix::TrustEmptySnapshot => return Some("zookeeper.snapshot.trust.empty=true".into()),
+        StartFix::DisableDigest => return Some("zookeeper.digest.enabled=false".into()),
+        StartFix::DisableCloseList => {
             return Some("zookeeper.closeSessionTxn.enabled=false".into());
         }
-        StartCure::RaiseMaxBuffer { bytes } => return Some(format!("jute.maxbuffer={bytes}")),
-        StartCure::LoadFromLeader | StartCure::RestoreOrStartEmpty => directory.remove_all(""),
-        StartCure::MoveLogs => move_files(&directory.files("log."), &directory.log_folder),
-        StartCure::MoveSnapshots => {
+        StartFix::RaiseMaxBuffer { bytes } => return Some(format!("jute.maxbuffer={bytes}")),
+        StartFix::LoadFromLeader | StartFix::RestoreOrStartEmpty => directory.remove_all(""),
+        StartFix::MoveLogs => move_files(&directory.files("log."), &directory.log_folder),
+        StartFix::MoveSnapshots => {
             move_files(&directory.files("snapshot."), &directory.snapshot_folder);
         }
-        StartCure::RemoveSnapshot => fs::remove_file(file).unwrap(),
-        StartCure::RewriteHeader => edit(file, |bytes| bytes[..4].copy_from_slice(b"ZKLG")),
-        StartCure::RemoveBytes { from, until, .. } => edit(file, |bytes| {
+        StartFix::RemoveSnapshot => fs::remove_file(file).unwrap(),
+        StartFix::RewriteHeader => edit(file, |bytes| bytes[..4].copy_from_slice(b"ZKLG")),
+        StartFix::RemoveBytes { from, until, .. } => edit(file, |bytes| {
             drop(bytes.drain(from as usize..until as usize));
         }),
-        StartCure::CutLog { length, .. } => cut(length),
-        StartCure::RollBack { length, .. } => {
+        StartFix::CutLog { length, .. } => cut(length),
+        StartFix::RollBack { length, .. } => {
             for later in directory
                 .files("log.")
                 .iter()
@@ -255,8 +255,8 @@ fn apply_cure(directory: &Directory, file: &Path, cure: &StartCure) -> Option<St
             }
             cut(length);
         }
-        StartCure::WriteEpoch { epoch } => fs::write(file, epoch.to_string()).unwrap(),
-        StartCure::RestoreOrAcceptLoss => {}
+        StartFix::WriteEpoch { epoch } => fs::write(file, epoch.to_string()).unwrap(),
+        StartFix::RestoreOrAcceptLoss => {}
     }
     None
 }

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
-use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::view::LockList;
 use zooscope_protocol::{
@@ -242,18 +242,18 @@ impl Commands {
     }
 
     fn dead_letter_offer(self, problem: &ProblemRow, query: &str) -> Option<Offer> {
-        let cure = problem
-            .cure
+        let fix = problem
+            .fix
             .as_ref()
-            .filter(|cure| cure.kind == CureKind::DeadLetter)?;
-        let label = format!("Move the poison item of {} to dead letters…", cure.path);
-        if !matches(&label, query) || !self.is_allowed(&cure.path, Permission::DeadLetter) {
+            .filter(|fix| fix.kind == FixKind::DeadLetter)?;
+        let label = format!("Move the poison item of {} to dead letters…", fix.path);
+        if !matches(&label, query) || !self.is_allowed(&fix.path, Permission::DeadLetter) {
             return None;
         }
 
         let command = Command::DeadLetter {
-            queue: cure.path.clone(),
-            item: cure.target.clone()?,
+            queue: fix.path.clone(),
+            item: fix.target.clone()?,
         };
         Some(Offer::new(label, command))
     }

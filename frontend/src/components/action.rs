@@ -5,7 +5,7 @@ use zooscope_protocol::action::{
     DeadLetter, ExpectedZnode, GiveBack, ReturnPosition, SessionTarget,
 };
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::protection::Protection;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
@@ -78,14 +78,14 @@ const FORCE_RELEASE: ActionButton = ActionButton {
     permission: Permission::Release,
     shortcut: None,
 };
-const CURE: ActionButton = ActionButton {
+const FIX: ActionButton = ActionButton {
     label: "Repair…",
     working: "Repairing…",
-    testid: "cure-button",
-    permission: Permission::Cure,
+    testid: "fix-button",
+    permission: Permission::Fix,
     shortcut: None,
 };
-const CURE_BY_RELEASE: ActionButton = ActionButton {
+const FIX_BY_RELEASE: ActionButton = ActionButton {
     shortcut: None,
     ..RELEASE_LOCK
 };
@@ -334,7 +334,7 @@ pub(crate) fn remedy_button(
     let button = match kind {
         RemedyKind::Revoke => REVOKE,
         RemedyKind::Release => FORCE_RELEASE,
-        RemedyKind::Cure => CURE,
+        RemedyKind::Fix => FIX,
         RemedyKind::Stop => return None,
     };
 
@@ -357,7 +357,7 @@ pub(crate) fn remedy_button(
         let action = match (kind, &seen) {
             (RemedyKind::Revoke, Some(seen)) => Action::Revoke(seen.target()),
             (RemedyKind::Release, Some(seen)) => Action::Release(seen.target()),
-            (RemedyKind::Cure, _) => Action::Cure(target),
+            (RemedyKind::Fix, _) => Action::Fix(target),
             (RemedyKind::Revoke | RemedyKind::Release | RemedyKind::Stop, _) => return,
         };
         reviews.start(lock.clone(), action, seen);
@@ -372,9 +372,9 @@ pub(crate) fn remedy_button(
     ))
 }
 
-/// Reviews the cure that the problem has when the button is pressed. `None` if the cure is not an action.
-pub(crate) fn cure_button(
-    kind: CureKind,
+/// Reviews the fix that the problem has when the button is pressed. `None` if the fix is not an action.
+pub(crate) fn fix_button(
+    kind: FixKind,
     scope: ZnodePath,
     problem: Memo<Option<ProblemRow>>,
 ) -> Option<AnyView> {
@@ -382,22 +382,22 @@ pub(crate) fn cure_button(
     let toasts = expect_context::<Toasts>();
 
     let (button, action): (ActionButton, fn(Target) -> Action) = match kind {
-        CureKind::Release => (CURE_BY_RELEASE, Action::Release),
-        CureKind::Cure => (CURE, Action::Cure),
-        CureKind::DeadLetter => (DEAD_LETTER, |target| {
+        FixKind::Release => (FIX_BY_RELEASE, Action::Release),
+        FixKind::Fix => (FIX, Action::Fix),
+        FixKind::DeadLetter => (DEAD_LETTER, |target| {
             Action::DeadLetter(DeadLetter { target, to: None })
         }),
-        CureKind::GiveBack => (GIVE_BACK, |target| {
+        FixKind::GiveBack => (GIVE_BACK, |target| {
             Action::GiveBack(GiveBack {
                 target,
                 to: ReturnPosition::Same,
                 force: false,
             })
         }),
-        CureKind::Dismiss => return None,
+        FixKind::Dismiss => return None,
     };
 
-    let target = move || problem.read().as_ref()?.cure.as_ref()?.target.clone();
+    let target = move || problem.read().as_ref()?.fix.as_ref()?.target.clone();
     let owner_name = move |target: &Target| {
         let problem = problem.read_untracked();
         let mut clients = problem.as_ref()?.clients.iter();
@@ -414,7 +414,7 @@ pub(crate) fn cure_button(
 
         // An item may have a new znode by now. The plan follows it.
         let scope = scope.clone();
-        if matches!(kind, CureKind::DeadLetter | CureKind::GiveBack) {
+        if matches!(kind, FixKind::DeadLetter | FixKind::GiveBack) {
             return reviews.start(scope, action(target), None);
         }
 

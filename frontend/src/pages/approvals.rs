@@ -312,7 +312,7 @@ fn page_of(request: &Operation, plan: Option<&OperationPlan>) -> Page {
         (_, Some(Action::Evict(owner))) => Page::Session(owner.session.to_string()),
         // The scope of a deleted item is its queue.
         (_, Some(Action::Delete(target))) if target.path != request.scope => Page::Queue(scope),
-        (ActionKind::Release | ActionKind::Revoke | ActionKind::Cure | ActionKind::Evict, _) => {
+        (ActionKind::Release | ActionKind::Revoke | ActionKind::Fix | ActionKind::Evict, _) => {
             Page::Lock(scope)
         }
         (

@@ -193,7 +193,7 @@ fn current_state(
     view! {
         {when(move || state.get() == DetailState::Found, move || headline(lock, holder))}
         {dynamic(move || protection.get().map(protection_note))}
-        {remedies::findings_with_cures(view, path, other_findings)}
+        {remedies::findings_with_fixes(view, path, other_findings)}
         {dynamic(body)}
         <p class="dots soft lock-facts">{dynamic(move || lock.read().as_ref().map(lock_facts))}</p>
         {mark::mark_buttons(lock)}

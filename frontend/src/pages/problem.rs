@@ -17,9 +17,9 @@ use zooscope_protocol::{FindingCode, Timestamp, View};
 pub(super) use self::banner::problem_banner;
 use self::mute::mute_control;
 pub(crate) use self::parts::copy_report;
-pub(super) use self::parts::queue_cure;
+pub(super) use self::parts::queue_fix;
 use self::parts::{
-    ProblemMemo, blocked_count, copy_text, cure, page_of, problem_age, problem_name, problem_part,
+    ProblemMemo, blocked_count, copy_text, fix, page_of, problem_age, problem_name, problem_part,
     problem_subject, problem_summary, report_button, scope_link, scope_page, state_pill,
 };
 use crate::browser::{find_element, set_focus};
@@ -184,20 +184,20 @@ fn to_do(level: Level, advice: AnyView, buttons: AnyView) -> AnyView {
     .into_any()
 }
 
-/// The cure of an open problem.
+/// The fix of an open problem.
 fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
     let advice = move || {
-        let cure = detail.last_value(|detail| prose(&detail.explanation.cure));
+        let fix = detail.last_value(|detail| prose(&detail.explanation.fix));
         let note = problem
             .read()
             .as_ref()
             .and_then(|problem| finding_note(&problem.finding));
-        view! { <p>{cure}</p> {note} }
+        view! { <p>{fix}</p> {note} }
     };
 
     problem_part(problem, state, move |(state, level)| match state {
-        ProblemState::Open => to_do(level, dynamic(advice).into_any(), cure(problem)),
+        ProblemState::Open => to_do(level, dynamic(advice).into_any(), fix(problem)),
         ProblemState::Unconfirmed => footnote(text::PROBLEM_UNCONFIRMED),
         ProblemState::Unwatched => footnote(text::PROBLEM_UNWATCHED),
         ProblemState::Resolved => ().into_any(),
@@ -233,7 +233,7 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
                     <a class="link" href=router.live_href(page)>"Show details"</a>
                 </p>
             };
-            to_do(level, advice.into_any(), cure(follow_up))
+            to_do(level, advice.into_any(), fix(follow_up))
         },
     )
 }

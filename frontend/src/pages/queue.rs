@@ -34,7 +34,7 @@ use crate::pages::list::{
 use crate::pages::lock::declaration_link;
 use crate::pages::node::data_view;
 use crate::pages::oldest_item_age;
-use crate::pages::problem::queue_cure;
+use crate::pages::problem::queue_fix;
 use crate::pages::queue::add_item::{put_button, put_dialog};
 use crate::pages::queue::context::{QueueContext, SelectionMode};
 use crate::pages::queue::menu::{item_menu, menu_button};
@@ -114,7 +114,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
                 {declaration_link(declare_href)}
                 {dynamic(move || protection.get().map(protection_note))}
                 {dynamic(move || findings.with(|findings| finding_list(findings)))}
-                {queue_cure(context.path.get_value())}
+                {queue_fix(context.path.get_value())}
             </div>
             {charts}
             // Keep the tools while the number of rows changes, because they contain a text field.

@@ -1,4 +1,4 @@
-//! Remedies for each holder of a lock, safest first, and cures for its findings.
+//! Remedies for each holder of a lock, safest first, and fixes for its findings.
 
 use leptos::prelude::*;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
@@ -180,39 +180,39 @@ fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
     }
 }
 
-pub(crate) fn findings_with_cures(
+pub(crate) fn findings_with_fixes(
     view: ViewHandle,
     lock: &ZnodePath,
     findings: Memo<Vec<Finding>>,
 ) -> impl IntoView + use<> {
-    let cures = view.select(|detail: &LockDetail| detail.cures.clone());
+    let fixes = view.select(|detail: &LockDetail| detail.fixes.clone());
     let lock = lock.clone();
 
     dynamic(move || {
-        let mut remaining = cures.get();
-        let cure_row = |remedy: Remedy| cure_row(view, &lock, remedy);
-        let finding_with_cures = |finding: &Finding| {
-            let cures = remaining.extract_if(.., |remedy| cures_finding(remedy, finding));
-            finding_item(finding, cures.map(cure_row).collect_view())
+        let mut remaining = fixes.get();
+        let fix_row = |remedy: Remedy| fix_row(view, &lock, remedy);
+        let finding_with_fixes = |finding: &Finding| {
+            let fixes = remaining.extract_if(.., |remedy| fixes_finding(remedy, finding));
+            finding_item(finding, fixes.map(fix_row).collect_view())
         };
 
-        let rows: Vec<_> = findings.read().iter().map(finding_with_cures).collect();
+        let rows: Vec<_> = findings.read().iter().map(finding_with_fixes).collect();
         view! {
             {(!rows.is_empty()).then(|| view! { <ul class="findings">{rows}</ul> })}
-            {remaining.into_iter().map(cure_row).collect_view()}
+            {remaining.into_iter().map(fix_row).collect_view()}
         }
     })
 }
 
-/// Whether the cure deletes a znode that the finding mentions.
-fn cures_finding(remedy: &Remedy, finding: &Finding) -> bool {
+/// Whether the fix deletes a znode that the finding mentions.
+fn fixes_finding(remedy: &Remedy, finding: &Finding) -> bool {
     remedy
         .target
         .as_ref()
         .is_some_and(|target| finding.members.contains(&target.path))
 }
 
-fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
+fn fix_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     let target = remedy.target.as_ref().map(|target| target.path.clone());
     let member = view.select(move |detail: &LockDetail| {
         let mut members = detail.waiters.iter().chain(&detail.holders);
@@ -239,13 +239,13 @@ fn cure_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     let remedy = Memo::new(move |_| Some(remedy.clone()));
 
     view! {
-        <div class="remedy cure" class:refused=!offered data-testid="cure" data-offered=offered.to_string()>
+        <div class="remedy fix" class:refused=!offered data-testid="fix" data-offered=offered.to_string()>
             <div class="remedy-text">
                 <p class="strong">{title}</p>
                 {description.map(|description| view! { <p>{prose(&description)}</p> })}
                 <p class="soft">{prose(&text::as_sentence(&reason))}</p>
             </div>
-            {remedy_button(lock, RemedyKind::Cure, remedy, member)}
+            {remedy_button(lock, RemedyKind::Fix, remedy, member)}
         </div>
     }
     .into_any()

@@ -17,7 +17,7 @@ pub fn review_title(kind: ActionKind) -> &'static str {
         ActionKind::Release => "Release",
         ActionKind::Revoke => "Ask the holder to release",
         ActionKind::Evict => "Release all locks of",
-        ActionKind::Cure => "Repair",
+        ActionKind::Fix => "Repair",
         ActionKind::GiveBack => "Return an item to",
         ActionKind::DeadLetter => "Move to dead letters: an item of",
         ActionKind::Replay => "Put back an item of",
@@ -42,7 +42,7 @@ pub fn execute_button(kind: ActionKind) -> &'static str {
         ActionKind::Release => "Release by force",
         ActionKind::Revoke => "Ask holder",
         ActionKind::Evict => "Release all",
-        ActionKind::Cure => "Delete znode",
+        ActionKind::Fix => "Delete znode",
         ActionKind::GiveBack => "Return item",
         ActionKind::DeadLetter => "Move to dead letters",
         ActionKind::Replay => "Put item back",
@@ -66,7 +66,7 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
         ActionKind::Release => "Released {}",
         ActionKind::Revoke => "Asked the holder {} to release the lock",
         ActionKind::Evict => "Released all locks of {}",
-        ActionKind::Cure => "Deleted {}",
+        ActionKind::Fix => "Deleted {}",
         ActionKind::GiveBack => "Returned {}",
         ActionKind::DeadLetter => "Moved {} to dead letters",
         ActionKind::Replay => "Put back {}",
@@ -102,7 +102,7 @@ pub fn request_title(kind: ActionKind) -> &'static str {
         ActionKind::Release => "Release a lock",
         ActionKind::Revoke => "Ask a holder to release its lock",
         ActionKind::Evict => "Release all locks of a session",
-        ActionKind::Cure => "Repair a lock",
+        ActionKind::Fix => "Repair a lock",
         ActionKind::GiveBack => "Return an item",
         ActionKind::DeadLetter => "Move an item to dead letters",
         ActionKind::Replay => "Put an item back",
@@ -124,7 +124,7 @@ pub fn is_destructive(kind: ActionKind) -> bool {
     match kind {
         ActionKind::Release
         | ActionKind::Evict
-        | ActionKind::Cure
+        | ActionKind::Fix
         | ActionKind::Delete
         | ActionKind::DeleteTree
         | ActionKind::Move
@@ -154,7 +154,7 @@ pub fn remedy_title(kind: RemedyKind) -> &'static str {
         RemedyKind::Revoke => "Ask the holder to release",
         RemedyKind::Stop => "Stop the client",
         RemedyKind::Release => "Release by force",
-        RemedyKind::Cure => "Repair",
+        RemedyKind::Fix => "Repair",
     }
 }
 
@@ -240,7 +240,7 @@ pub fn job_title(kind: ActionKind) -> &'static str {
         | ActionKind::Release
         | ActionKind::Revoke
         | ActionKind::Evict
-        | ActionKind::Cure
+        | ActionKind::Fix
         | ActionKind::DeleteTree
         | ActionKind::Create
         | ActionKind::SetData
@@ -314,7 +314,7 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Release => "Release",
         AuditKind::Revoke => "Ask to release",
         AuditKind::Evict => "Evict",
-        AuditKind::Cure => "Repair",
+        AuditKind::Fix => "Repair",
         AuditKind::Requeue => "Requeue",
         AuditKind::GiveBack => "Return item",
         AuditKind::DeadLetter => "Dead-letter",

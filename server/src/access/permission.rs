@@ -47,7 +47,7 @@ fn action_paths(action: &Action) -> Vec<&ZnodePath> {
     match action {
         Action::Release(target)
         | Action::Revoke(target)
-        | Action::Cure(target)
+        | Action::Fix(target)
         | Action::Replay(target)
         | Action::Delete(target)
         | Action::DeleteTree(target)

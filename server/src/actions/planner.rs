@@ -25,7 +25,7 @@ impl ActionContext {
     pub(super) async fn fresh_revision(&self, action: &Action) -> Arc<Revision> {
         let depends_on_sessions = |action: &Action| matches!(action, Action::GiveBack(_));
         match action {
-            Action::Revoke(target) | Action::Cure(target) => {
+            Action::Revoke(target) | Action::Fix(target) => {
                 if let Some(path) = views::lock_around(&self.mirror.current(), &target.path) {
                     self.cluster.refresh_watches(&path).await;
                 }

@@ -10,7 +10,7 @@ use super::{Failure, left_out, one_line};
 const TEXT_WIDTH: usize = 88;
 const LABEL_WIDTH: usize = 12;
 const MAX_NAMED_CLIENTS: usize = 5;
-const EXPLAIN_HINT: &str = "\nAdd --explain for the meaning and the cure of each problem.\n";
+const EXPLAIN_HINT: &str = "\nAdd --explain for the meaning and the fix of each problem.\n";
 
 /// The text that follows that of [`describe_start`].
 pub(super) fn describe(list: &ProblemList, start: &[StartCheck], explain: bool) -> String {
@@ -98,7 +98,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool) -> String {
             .map(|text| format!("Meaning: {}", text.meaning)),
         explanation
             .as_ref()
-            .map(|text| format!("Cure: {}", text.cure)),
+            .map(|text| format!("Fix: {}", text.fix)),
     ];
 
     labelled(label, paragraphs.into_iter().flatten())

@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::problem::{Cause, CausesQuery, DismissRequest, ProblemKey};
 use zooscope_protocol::request::ProblemRequest;
 
@@ -51,7 +51,7 @@ pub(super) async fn dismiss(
 
     let causes = context.visible().revision().get(&CausesQuery);
     let is_note = |cause: &Cause| {
-        cause.finding.profile().cure == Some(CureKind::Dismiss)
+        cause.finding.profile().fix == Some(FixKind::Dismiss)
             && cause.finding.about.path() == Some(&path)
     };
     if !causes.iter().any(is_note) {

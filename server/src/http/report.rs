@@ -199,8 +199,8 @@ impl Report {
     }
 
     fn explanation(&self) -> String {
-        let Explanation { meaning, cure } = self.problem.finding.code().explanation();
-        format!("## What this means\n\n{meaning}\n\n**Cure:** {cure}\n")
+        let Explanation { meaning, fix } = self.problem.finding.code().explanation();
+        format!("## What this means\n\n{meaning}\n\n**Fix:** {fix}\n")
     }
 
     fn holders(&self) -> Vec<String> {

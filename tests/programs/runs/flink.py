@@ -108,7 +108,7 @@ with Run("Flink", "2.3.0") as run:
 
     assert len(leaders(second, standby)) == 2
 
-    # Less than a full restart may be no cure. The old leader deletes the job's `connection_info` when it stops, which the new one
+    # Less than a full restart may be no fix. The old leader deletes the job's `connection_info` when it stops, which the new one
     # may never publish again, and the TaskManager may no longer follow the leader.
     for process in (task_manager, second, standby):
         process.stop()

@@ -56,7 +56,7 @@ pub(super) fn summary(
     let members = Memo::new(move |_| Members::of(target));
     let card = review.seen.clone().map(|seen| match review.action {
         Action::Release(_) | Action::Revoke(_) => holder(seen, members, gone),
-        Action::Cure(_) => target_card("Znode", &seen),
+        Action::Fix(_) => target_card("Znode", &seen),
         _ if seen.path == review.scope => target_card("Znode", &seen),
         _ => target_card("Item", &seen),
     });

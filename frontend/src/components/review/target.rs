@@ -48,7 +48,7 @@ pub(super) fn replan_on_change(
 
         let is_on_lock = matches!(
             action,
-            Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Cure(_)
+            Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Fix(_)
         );
         let view = View::Queue {
             path: scope,

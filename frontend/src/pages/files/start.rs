@@ -1,4 +1,4 @@
-//! Whether ZooKeeper starts from the files, with the cause and the cure if not.
+//! Whether ZooKeeper starts from the files, with the cause and the fix if not.
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;

@@ -243,7 +243,7 @@ fn fetch_releaser(lock: String, hold: Memo<Option<WorstHold>>) -> Fetch<Option<S
         let (acquired, ended) = hold.span;
 
         let request = AuditRequest {
-            kind: Some("release,cure".to_owned()),
+            kind: Some("release,fix".to_owned()),
             outcome: Some("done".to_owned()),
             cluster: Some(router.cluster()),
             path: Some(lock.clone()),

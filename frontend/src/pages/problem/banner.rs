@@ -1,4 +1,4 @@
-//! The top of the Overview: the worst problem with its cure, and links to the next ones.
+//! The top of the Overview: the worst problem with its fix, and links to the next ones.
 
 use leptos::prelude::*;
 use zooscope_protocol::problem::ProblemList;

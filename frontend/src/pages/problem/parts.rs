@@ -1,13 +1,13 @@
 //! The parts of a problem that its page, the list and the Overview share.
 
 use leptos::prelude::*;
-use zooscope_protocol::finding::{CureKind, HarmLevel};
+use zooscope_protocol::finding::{FixKind, HarmLevel};
 use zooscope_protocol::problem::{ProblemRow, ProblemState};
 use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
 use crate::components::{
-    Icon, age, cure_button, dynamic, guarded_button, icon, level_pill, local_and_utc, name_text,
+    Icon, age, dynamic, fix_button, guarded_button, icon, level_pill, local_and_utc, name_text,
     path_text, problem_level, prose, text_of, write_clipboard,
 };
 use crate::format::{Level, UNKNOWN, format_duration, identity_name};
@@ -148,22 +148,22 @@ pub(super) fn scope_link(problem: ProblemMemo) -> AnyView {
 #[derive(Clone, Copy, PartialEq)]
 enum MainAction {
     /// A stuck lock looks like an election, so both answers are offered.
-    CureOrMark,
-    Cure,
+    FixOrMark,
+    Fix,
     OpenScope,
     CopyReport,
 }
 
-/// The cure, or else the way to the subject. A problem that has ended offers its report.
+/// The fix, or else the way to the subject. A problem that has ended offers its report.
 pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
     let choose = |problem: &ProblemRow| {
         let is_deadlock = problem.harm.level == HarmLevel::Deadlock;
 
         match problem.state {
             ProblemState::Open if !is_deadlock && !problem.possible_elections.is_empty() => {
-                MainAction::CureOrMark
+                MainAction::FixOrMark
             }
-            ProblemState::Open if problem.cure.is_some() => MainAction::Cure,
+            ProblemState::Open if problem.fix.is_some() => MainAction::Fix,
             ProblemState::Open => MainAction::OpenScope,
             ProblemState::Unconfirmed | ProblemState::Unwatched | ProblemState::Resolved => {
                 MainAction::CopyReport
@@ -172,15 +172,15 @@ pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
     };
 
     problem_part(problem, choose, move |action| match action {
-        MainAction::CureOrMark => cure(problem),
-        MainAction::Cure => cure_action(problem),
+        MainAction::FixOrMark => fix(problem),
+        MainAction::Fix => fix_action(problem),
         MainAction::OpenScope => scope_link(problem),
         MainAction::CopyReport => report_button(problem),
     })
 }
 
 /// The buttons that end the problem: its action, and a mark for each lock that may be an election.
-pub(crate) fn cure(problem: ProblemMemo) -> AnyView {
+pub(crate) fn fix(problem: ProblemMemo) -> AnyView {
     let elections = |problem: &ProblemRow| {
         let label = match problem.harm.level {
             HarmLevel::Deadlock => ElectionLabel::WithLockName,
@@ -192,7 +192,7 @@ pub(crate) fn cure(problem: ProblemMemo) -> AnyView {
     let marks = problem_part(problem, elections, |(locks, label)| {
         election_buttons(&locks, label).into_any()
     });
-    (marks, cure_action(problem), left_over_action(problem)).into_any()
+    (marks, fix_action(problem), left_over_action(problem)).into_any()
 }
 
 fn left_over_action(problem: ProblemMemo) -> AnyView {
@@ -211,19 +211,14 @@ fn left_over_action(problem: ProblemMemo) -> AnyView {
     })
 }
 
-fn cure_action(problem: ProblemMemo) -> AnyView {
+fn fix_action(problem: ProblemMemo) -> AnyView {
     // The target is left out: a poison item has a new znode after each retry, and the button must keep its focus.
-    let cure = |problem: &ProblemRow| {
-        problem
-            .cure
-            .as_ref()
-            .map(|cure| (cure.kind, cure.path.clone()))
-    };
+    let fix = |problem: &ProblemRow| problem.fix.as_ref().map(|fix| (fix.kind, fix.path.clone()));
 
-    problem_part(problem, cure, move |cure| {
-        let button = cure.and_then(|(kind, path)| match kind {
-            CureKind::Dismiss => Some(dismiss_button(path)),
-            _ => cure_button(kind, path, problem),
+    problem_part(problem, fix, move |fix| {
+        let button = fix.and_then(|(kind, path)| match kind {
+            FixKind::Dismiss => Some(dismiss_button(path)),
+            _ => fix_button(kind, path, problem),
         });
         button.into_any()
     })
@@ -250,12 +245,12 @@ fn dismiss_button(lock: ZnodePath) -> AnyView {
     guarded_button("problem-dismiss", "Dismiss", disabled_reason, dismiss)
 }
 
-/// The cure for the problem of a queue, for the page of that queue.
-pub(crate) fn queue_cure(queue: ZnodePath) -> AnyView {
+/// The fix for the problem of a queue, for the page of that queue.
+pub(crate) fn queue_fix(queue: ZnodePath) -> AnyView {
     let problems = expect_context::<OpenProblems>();
-    let is_cure =
-        move |problem: &ProblemRow| problem.cure.as_ref().is_some_and(|cure| cure.path == queue);
-    cure(Memo::new(move |_| problems.find(&is_cure)))
+    let is_fix =
+        move |problem: &ProblemRow| problem.fix.as_ref().is_some_and(|fix| fix.path == queue);
+    fix(Memo::new(move |_| problems.find(&is_fix)))
 }
 
 pub(super) fn report_button(problem: ProblemMemo) -> AnyView {

@@ -1,10 +1,10 @@
-//! A fault that stays away for a while after the user has cured it.
+//! A fault that stays away for a while after the user has fixed it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The time from a cure to the return of the fault.
-pub(crate) const CURE_DURATION: Duration = Duration::from_secs(5 * 60);
+/// The time from a fix to the return of the fault.
+pub(crate) const FIX_DURATION: Duration = Duration::from_secs(5 * 60);
 
 /// Shared by several clients, of which at most one has the fault.
 #[derive(Debug, Clone)]
@@ -16,7 +16,7 @@ enum State {
     Active,
 }
 
-/// Dropping it cures the fault.
+/// Dropping it fixes the fault.
 #[derive(Debug)]
 pub(crate) struct ActiveFault(Fault);
 
@@ -43,7 +43,7 @@ impl Fault {
 
 impl Drop for ActiveFault {
     fn drop(&mut self) {
-        *self.0.state() = State::DueAt(Instant::now() + CURE_DURATION);
+        *self.0.state() = State::DueAt(Instant::now() + FIX_DURATION);
     }
 }
 
@@ -52,14 +52,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cured_fault_returns_later() {
+    fn fixed_fault_returns_later() {
         let start = Instant::now();
         let fault = Fault::due_at(start);
         let active = fault.begin(start).unwrap();
-        assert!(fault.begin(start + 2 * CURE_DURATION).is_none());
+        assert!(fault.begin(start + 2 * FIX_DURATION).is_none());
 
         drop(active);
-        assert!(fault.begin(start + CURE_DURATION / 2).is_none());
-        assert!(fault.begin(Instant::now() + CURE_DURATION).is_some());
+        assert!(fault.begin(start + FIX_DURATION / 2).is_none());
+        assert!(fault.begin(Instant::now() + FIX_DURATION).is_some());
     }
 }

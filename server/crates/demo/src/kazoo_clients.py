@@ -1,6 +1,6 @@
 """The kazoo clients of Zooscope's demo, each with a session of its own.
 
-Arguments: ZooKeeper's connect string, the seconds between two deadlocks, and the seconds for which a cured fault stays away. It exits
+Arguments: ZooKeeper's connect string, the seconds between two deadlocks, and the seconds for which a fixed fault stays away. It exits
 when its standard input is closed, and writes one JSON object per event to the standard output.
 """
 
@@ -20,9 +20,9 @@ from kazoo.recipe.queue import LockingQueue, Queue
 logging.disable(logging.CRITICAL)
 CONNECT = sys.argv[1]
 DEADLOCK_PERIOD = float(sys.argv[2])
-CURE_DURATION = float(sys.argv[3])
+FIX_DURATION = float(sys.argv[3])
 CLIENTS = []
-# Deadlocks begin at this time and after each period. A cure moves it into the future.
+# Deadlocks begin at this time and after each period. A fix moves it into the future.
 first_deadlock = time.monotonic()
 
 
@@ -133,7 +133,7 @@ def producer(make, path, interval, priority=lambda number: 100):
             # Consumers take at most two items in one interval, so the user has deleted the others.
             depth = len(queue)
             if depth < last_depth - 2:
-                slow_until = time.monotonic() + CURE_DURATION
+                slow_until = time.monotonic() + FIX_DURATION
             last_depth = depth
 
             number += 1
@@ -182,7 +182,7 @@ def stuck_consumer(path):
         while queue.holds_lock():
             time.sleep(5)
         client.report("lost", queue=path)
-        time.sleep(CURE_DURATION)
+        time.sleep(FIX_DURATION)
 
     return behavior
 
@@ -209,7 +209,7 @@ def transfer(first, second, timeout):
             lost = client.zk.exists(client.lock_node(mine)) is None
         client.report("lost" if lost else "released", lock=first)
         if lost:
-            first_deadlock = time.monotonic() + CURE_DURATION
+            first_deadlock = time.monotonic() + FIX_DURATION
 
         # Both clients must start at the same time, or they would not deadlock again.
         time.sleep(DEADLOCK_PERIOD - (time.monotonic() - first_deadlock) % DEADLOCK_PERIOD)

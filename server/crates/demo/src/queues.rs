@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use zookeeper_client::{Acls, CreateMode, Error};
 
 use crate::client::{Client, Clients};
-use crate::fault::CURE_DURATION;
+use crate::fault::FIX_DURATION;
 
 const WEBHOOKS: &str = "/jobs/webhooks";
 const IMPORTS: &str = "/jobs/imports";
@@ -62,14 +62,14 @@ async fn put_failing_item(client: &Client) -> Result<(), Error> {
     put(client, WEBHOOKS, &item).await
 }
 
-/// Adds a new failing item when the last one has been gone for [`CURE_DURATION`].
+/// Adds a new failing item when the last one has been gone for [`FIX_DURATION`].
 async fn restore_failing_item(client: &Client) -> Result<(), Error> {
     let mut last_seen = Instant::now();
     loop {
         tokio::time::sleep(Duration::from_secs(10)).await;
         if has_failing_item(client).await? {
             last_seen = Instant::now();
-        } else if last_seen.elapsed() >= CURE_DURATION {
+        } else if last_seen.elapsed() >= FIX_DURATION {
             put_failing_item(client).await?;
             last_seen = Instant::now();
         }

@@ -18,7 +18,7 @@
 //! | `/app/config` | the JSON settings of staging and production, with five differences | zookeeper-client |
 //! | `/app/members` | the ephemeral members of two services | zookeeper-client |
 //!
-//! A fault that the user has cured returns after five minutes. The cure of the growing queue is to delete its items.
+//! A fault that the user has fixed returns after five minutes. The fix of the growing queue is to delete its items.
 //!
 //! Every client has a session of its own, and writes its name as data if the library allows it.
 
@@ -32,7 +32,7 @@ use tokio_util::task::TaskTracker;
 use crate::child::Child;
 use crate::client::Clients;
 use crate::client_log::ClientLog;
-use crate::fault::CURE_DURATION;
+use crate::fault::FIX_DURATION;
 use crate::{application, locks, queues};
 
 const KAZOO_SCRIPT: &str = include_str!("kazoo_clients.py");
@@ -177,7 +177,7 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
             KAZOO_SCRIPT,
             &options.connect,
             &options.deadlock_period.as_secs().to_string(),
-            &CURE_DURATION.as_secs().to_string(),
+            &FIX_DURATION.as_secs().to_string(),
         ])
         .stdin(Stdio::piped())
         .stdout(log);

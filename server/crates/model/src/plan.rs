@@ -11,11 +11,11 @@ use crate::state::ClusterState;
 
 mod batch;
 mod checks;
-mod cure;
 mod dead_letter;
 mod delete;
 mod draft;
 mod evict;
+mod fix;
 mod give_back;
 mod handover;
 mod holder;
@@ -34,7 +34,7 @@ mod subtree;
 mod znodes;
 
 pub use checks::target;
-pub(crate) use cure::cures;
+pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
 pub use new_children::{NewChildren, item_claim, new_children};
 pub use protection::{
@@ -102,7 +102,7 @@ fn draft_without_notes(
         Action::Release(target) => release::release(state, target),
         Action::Revoke(target) => revoke::revoke(state, target),
         Action::Evict(session) => evict::evict(state, session),
-        Action::Cure(target) => cure::cure(state, target),
+        Action::Fix(target) => fix::fix(state, target),
         Action::Requeue(action) => requeue::requeue(state, action, taken),
         Action::GiveBack(action) => give_back::give_back(state, action),
         Action::DeadLetter(action) => dead_letter::dead_letter(state, action, taken),

@@ -25,7 +25,7 @@ pub use job::{
     SelectedTrees, Selection,
 };
 pub use plan::{
-    AclGrant, ComparedVersion, CurableFinding, Effect, EffectCode, ExcludedZnode, ExpectedZnode,
+    AclGrant, ComparedVersion, Effect, EffectCode, ExcludedZnode, ExpectedZnode, FixableFinding,
     Guard, GuardCode, Job, JobPlan, JobUnit, NamedLock, OperationPlan, Plan, Preview, SavedContent,
     Step, TailPosition, TouchedZnode, Transaction, TransferPlan, Work,
 };
@@ -59,7 +59,7 @@ pub enum Action {
     /// Release all locks of a session in one transaction.
     Evict(SessionTarget),
     /// Delete the znode that blocks a lock, as named by a finding.
-    Cure(Target),
+    Fix(Target),
     /// Replace an item by a new one at the tail or the head, with the same data and ACL.
     Requeue(Requeue),
     /// Return an item that a consumer has taken to its queue.
@@ -139,7 +139,7 @@ impl Action {
         match self {
             Self::Release(target)
             | Self::Revoke(target)
-            | Self::Cure(target)
+            | Self::Fix(target)
             | Self::Replay(target)
             | Self::Delete(target)
             | Self::DeleteTree(target) => Some(target),
@@ -183,7 +183,7 @@ impl Action {
             Self::Revoke(_) => Permission::Revoke,
             // Evicting a session releases its locks.
             Self::Evict(_) => return BTreeSet::from([Permission::Evict, Permission::Release]),
-            Self::Cure(_) => Permission::Cure,
+            Self::Fix(_) => Permission::Fix,
             Self::Requeue(_) => Permission::Requeue,
             Self::GiveBack(_) => Permission::GiveBack,
             Self::DeadLetter(_) => Permission::DeadLetter,
@@ -215,7 +215,7 @@ impl Action {
             Self::Release(_)
             | Self::Revoke(_)
             | Self::Evict(_)
-            | Self::Cure(_)
+            | Self::Fix(_)
             | Self::Requeue(_)
             | Self::GiveBack(_)
             | Self::DeadLetter(_)

@@ -150,7 +150,7 @@ pub struct LockBody {
     pub remedies: Option<Vec<HolderRemedies>>,
     /// Remedies for known causes of a stuck lock. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cures: Option<Vec<Remedy>>,
+    pub fixes: Option<Vec<Remedy>>,
 }
 
 /// A queue with the age of its oldest item.
@@ -397,7 +397,7 @@ impl LockBody {
         Some(Self {
             detection_reason: detail.detection_reason,
             remedies: Some(detail.remedies),
-            cures: Some(detail.cures),
+            fixes: Some(detail.fixes),
             ..Self::at(lock, now)
         })
     }
@@ -414,7 +414,7 @@ impl LockBody {
         Self {
             detection_reason: None,
             remedies: None,
-            cures: None,
+            fixes: None,
             held_ms: lock.held_since.map(|since| since.millis_until(now)),
             longest_wait_ms: lock.waiting_since.map(|since| since.millis_until(now)),
             lock,

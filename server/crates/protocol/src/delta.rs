@@ -38,7 +38,7 @@ pub enum Delta {
         detection_reason: Option<Statement<DetectionReason>>,
         remedies: RowChanges<HolderRemedies>,
         /// Remedies for known causes of a stuck lock.
-        cures: Vec<Remedy>,
+        fixes: Vec<Remedy>,
     },
     /// Changes in a list of queues.
     Queues {
@@ -119,7 +119,7 @@ impl Delta {
                 waiters: RowChanges::between(&a.waiters, &b.waiters),
                 detection_reason: b.detection_reason.clone(),
                 remedies: RowChanges::between(&a.remedies, &b.remedies),
-                cures: b.cures.clone(),
+                fixes: b.fixes.clone(),
             }),
             (Content::Queues(a), Content::Queues(b)) if a.sort == b.sort => Some(Self::Queues {
                 total: b.total,
@@ -180,12 +180,12 @@ impl Content {
                     waiters,
                     detection_reason,
                     remedies,
-                    cures,
+                    fixes,
                 },
             ) => {
                 detail.lock = Some(lock);
                 detail.detection_reason = detection_reason;
-                detail.cures = cures;
+                detail.fixes = fixes;
                 remedies.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
                 holders.apply(&mut detail.holders, Member::order);
                 waiters.apply(&mut detail.waiters, Member::order);

@@ -18,7 +18,7 @@ pub use facts::{
     QuotaUnit, RefusedHost, RetryEvidence, SplitEvidence,
 };
 pub use harm::{Harm, HarmLevel};
-pub use profile::{CureKind, Evidence, Figure, FindingRole, Profile, Threshold};
+pub use profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
 
 /// A problem that the console has detected. In JSON the fields of its statement are at the top level.
 ///
@@ -86,7 +86,7 @@ pub struct Explanation {
     /// When the finding is reported, and what follows from it.
     pub meaning: String,
     /// What an operator should do, the safest way first.
-    pub cure: String,
+    pub fix: String,
 }
 
 impl Finding {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::finding::{CureKind, Evidence, Explanation, FindingRole, Harm, HarmLevel};
+use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
 use crate::redact::{Reader, Redact};
 use crate::{Bytes, Finding, FindingScope, SessionId, Target, Timestamp, ZnodePath, Zxid};
@@ -29,7 +29,7 @@ pub struct Cause {
     pub harm: Harm,
     /// Those that cause it first, at most [`Cause::MAX_CLIENTS`].
     pub clients: Vec<ProblemClient>,
-    pub cure: Option<Cure>,
+    pub fix: Option<Fix>,
     /// Its locks that may be elections. Marking one as an election ends the problem.
     pub possible_elections: Vec<ZnodePath>,
     /// The holders that keep its waiters blocked, one for each lock.
@@ -116,8 +116,8 @@ pub struct ProblemClient {
 /// The action that ends a problem. It can be planned, but the caller may lack the permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Cure {
-    pub kind: CureKind,
+pub struct Fix {
+    pub kind: FixKind,
     /// The lock or queue.
     pub path: ZnodePath,
     /// The holder, the blocking znode or the item. `None` for `dismiss`.
@@ -175,7 +175,7 @@ pub struct ProblemRow {
     /// Its poison item. `None` in a list.
     pub item: Option<ProblemItem>,
     /// `None` unless it is open.
-    pub cure: Option<Cure>,
+    pub fix: Option<Fix>,
     /// Its locks that may be elections. Declaring one with `kind = "election"` ends the problem. Empty unless it is open.
     pub possible_elections: Vec<ZnodePath>,
     /// How often it has occurred, including now.
@@ -323,7 +323,7 @@ impl Cause {
     pub const MAX_SYMPTOMS: usize = 20;
     pub const MAX_CLIENTS: usize = 100;
 
-    /// A finding without symptoms, clients and cure.
+    /// A finding without symptoms, clients and fix.
     pub fn alone(finding: Finding) -> Self {
         Self {
             harm: Harm {
@@ -333,7 +333,7 @@ impl Cause {
             finding,
             symptoms: Vec::new(),
             clients: Vec::new(),
-            cure: None,
+            fix: None,
             culprits: Vec::new(),
             item: None,
             possible_elections: Vec::new(),
@@ -463,8 +463,8 @@ impl Redact for Vec<Cause> {
             cause.culprits.redact(reader);
             cause.item = cause.item.take().and_then(|item| item.redacted(reader));
             cause
-                .cure
-                .take_if(|cure| cure.target.as_ref().is_some_and(is_hidden));
+                .fix
+                .take_if(|fix| fix.target.as_ref().is_some_and(is_hidden));
         }
     }
 }

@@ -6,10 +6,10 @@ fact!(
     #[code(ProtectionCode)]
     /// Why actions are disabled, or need a rule of the policy that allows them by name.
     pub enum Protection {
-        /// The znode belongs to a system such as Kafka. `cure` says what to do instead.
+        /// The znode belongs to a system such as Kafka. `fix` says what to do instead.
         OtherSystem {
             system: Verbatim,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// The recipe forbids actions, and no known system owns the znode.
         ProtectedRecipe {

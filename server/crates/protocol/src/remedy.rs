@@ -52,8 +52,8 @@ pub enum RemedyKind {
     Stop,
     /// Delete the holder's znode: the action `release`.
     Release,
-    /// Delete the znode that blocks the lock: the action `cure`.
-    Cure,
+    /// Delete the znode that blocks the lock: the action `fix`.
+    Fix,
 }
 
 fact!(
@@ -81,7 +81,7 @@ fact!(
         ForceRelease {
             warnings: Vec<Warning>,
         },
-        Cure {
+        Fix {
             blockage: Blockage,
         },
         Unavailable {

@@ -1,4 +1,4 @@
-//! Whether ZooKeeper starts from a data directory, and the cures if it does not.
+//! Whether ZooKeeper starts from a data directory, and the fixes if it does not.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +20,7 @@ pub struct StartCheck {
     pub folder: String,
     pub verdict: StartVerdict,
     pub headline: Statement<StartHeadline>,
-    /// In the order in which their cures must be applied. Empty if the verdict is `starts`.
+    /// In the order in which their fixes must be applied. Empty if the verdict is `starts`.
     pub obstacles: Vec<StartObstacle>,
 }
 
@@ -41,13 +41,13 @@ pub enum StartVerdict {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StartObstacle {
-    /// The path of the file or folder that cause and cure refer to.
+    /// The path of the file or folder that cause and fix refer to.
     pub file: String,
     pub cause: Statement<StartCause>,
-    /// The cure if the other servers have a leader. `null` for a standalone server, or if `cure` is the best for members too.
-    pub member_cure: Option<Statement<StartCure>>,
-    /// The cure if this is the only server.
-    pub cure: Statement<StartCure>,
+    /// The fix if the other servers have a leader. `null` for a standalone server, or if `fix` is the best for members too.
+    pub member_fix: Option<Statement<StartFix>>,
+    /// The fix if this is the only server.
+    pub fix: Statement<StartFix>,
     /// The last transaction before a loss. `null` if this obstacle loses nothing, or everything.
     pub last_good: Option<Zxid>,
 }
@@ -148,9 +148,9 @@ fact!(
 );
 
 fact!(
-    #[code(StartCureCode)]
-    /// A change of an obstacle's file or of a setting. Offsets are in bytes, and assume that the earlier cures were applied.
-    pub enum StartCure {
+    #[code(StartFixCode)]
+    /// A change of an obstacle's file or of a setting. Offsets are in bytes, and assume that the earlier fixes were applied.
+    pub enum StartFix {
         LoadFromLeader,
         MoveLogs,
         MoveSnapshots,
@@ -208,8 +208,8 @@ impl Redact for StartCheck {
 
         for obstacle in &mut self.obstacles {
             obstacle.cause.redact(reader);
-            obstacle.member_cure.redact(reader);
-            obstacle.cure.redact(reader);
+            obstacle.member_fix.redact(reader);
+            obstacle.fix.redact(reader);
         }
     }
 }

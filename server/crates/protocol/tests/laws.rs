@@ -208,9 +208,9 @@ prop_compose! {
         holders in rows(member(), Member::order),
         waiters in rows(member(), Member::order),
         remedies in rows(holder_remedies(), |a, b| a.path.cmp(&b.path)),
-        cures in vec(remedy(), 0..2),
+        fixes in vec(remedy(), 0..2),
     ) -> LockDetail {
-        LockDetail { lock, holders, waiters, detection_reason: None, remedies, cures }
+        LockDetail { lock, holders, waiters, detection_reason: None, remedies, fixes }
     }
 }
 

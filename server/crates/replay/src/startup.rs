@@ -1,5 +1,5 @@
 //! Predicts whether ZooKeeper 3.9.6 starts from a directory, by following `FileTxnSnapLog.restore` and `QuorumPeer.loadDataBase`.
-//! The verdict is for the files as they are, while each obstacle assumes the cures before it.
+//! The verdict is for the files as they are, while each obstacle assumes the fixes before it.
 
 mod epochs;
 mod logs;
@@ -11,7 +11,7 @@ mod snapshot_file;
 mod snapshots;
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartCheck, StartCure, StartHeadline};
+use zooscope_protocol::startup::{StartCause, StartCheck, StartFix, StartHeadline};
 
 use crate::listing::DirectoryListing;
 use epochs::{EpochFiles, epoch_of};
@@ -117,13 +117,13 @@ fn plan_repair(
         .logs
         .first()
         .is_some_and(|log| FIRST_ZXIDS.contains(&log.zxid));
-    let (mut repair, cure) = if has_first_log {
-        (repair_from(Zxid(0))?, StartCure::TrustEmptySnapshot)
+    let (mut repair, fix) = if has_first_log {
+        (repair_from(Zxid(0))?, StartFix::TrustEmptySnapshot)
     } else {
-        (logs::Repair::default(), StartCure::RestoreOrStartEmpty)
+        (logs::Repair::default(), StartFix::RestoreOrStartEmpty)
     };
 
-    let obstacle = Obstacle::new(&server.snapshot_folder, StartCause::NoSnapshot, cure);
+    let obstacle = Obstacle::new(&server.snapshot_folder, StartCause::NoSnapshot, fix);
     repair.obstacles.insert(0, obstacle);
     Ok(repair)
 }

@@ -174,7 +174,7 @@ fn actions(revision: &Revision) -> Vec<Action> {
         let kinds = [
             Action::Release,
             Action::Revoke,
-            Action::Cure,
+            Action::Fix,
             Action::Replay,
             Action::Delete,
         ];

@@ -92,7 +92,7 @@ impl ServerCounters {
 
         let since = self.refusals.growth.since()?;
         let host = match (&self.refused, details.busiest_host()) {
-            // After the cure, an innocent host has the most connections.
+            // After the fix, an innocent host has the most connections.
             (Some((_, known)), _) if *known != RefusedHost::Unknown => known.clone(),
             (_, Some(_)) if details.settings.value().is_some() => RefusedHost::NoneAtLimit,
             (_, Some((host, _))) => RefusedHost::Busiest {

@@ -152,7 +152,7 @@ impl IncidentRecord {
 
         let mut has_news = is_worse || self.symptoms.len() != symptom_count;
         for client in &cause.clients {
-            // Those that get the lock after the cure are not to blame.
+            // Those that get the lock after the fix are not to blame.
             let is_successor =
                 !client.is_waiter && cause.culprits.is_empty() && !self.culprits.is_empty();
             has_news |= !is_successor && self.add_client(client);
@@ -213,7 +213,7 @@ impl IncidentRecord {
         }
     }
 
-    /// Ends it. The waits after the cure are only consequences, so the finding of its worst phase returns.
+    /// Ends it. The waits after the fix are only consequences, so the finding of its worst phase returns.
     pub(super) fn close(&mut self, until: Timestamp) {
         self.until = Some(until);
         for culprit in &mut self.culprits {

@@ -64,13 +64,13 @@ impl RestoredIncident {
     /// Whether the fault may go on, although the console has not found it yet.
     fn may_continue(&self, record: &IncidentRecord, now: Instant) -> bool {
         let mut culprits = record.culprits.iter();
-        let is_cured = if record.culprits.is_empty() {
+        let is_fixed = if record.culprits.is_empty() {
             record.acted_at > Some(self.restarted)
         } else {
             culprits.all(|culprit| culprit.end.is_some())
         };
 
-        !is_cured && self.deadline.is_none_or(|deadline| now < deadline)
+        !is_fixed && self.deadline.is_none_or(|deadline| now < deadline)
     }
 }
 
@@ -388,7 +388,7 @@ impl Incidents {
             let Some(record) = record.filter(|record| record.remaining_mute(now).is_none()) else {
                 continue;
             };
-            // It was cured before its first alert.
+            // It was fixed before its first alert.
             if gone_since.is_some() && record.announced.is_none() {
                 continue;
             }
@@ -1171,7 +1171,7 @@ mod tests {
             let (mut run, _) = restarted(code);
             run.run(1, &[]);
             run.incidents.record_action(&path, run.now().time);
-            assert_eq!(run.run(11, &[]).len(), 1, "{code:?} is cured");
+            assert_eq!(run.run(11, &[]).len(), 1, "{code:?} is fixed");
         }
     }
 

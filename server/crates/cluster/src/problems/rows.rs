@@ -272,7 +272,7 @@ fn row(
         clients: cause.clients,
         culprits,
         item: cause.item,
-        cure: cause.cure,
+        fix: cause.fix,
         possible_elections: cause.possible_elections,
         count: u32::try_from(count).unwrap_or(u32::MAX),
         first_since: records.iter().map(|record| record.since).min(),

@@ -658,7 +658,7 @@ fn is_removal(event: &Event) -> bool {
         Some(EventNote::Action {
             kind: AuditKind::Release
                 | AuditKind::Evict
-                | AuditKind::Cure
+                | AuditKind::Fix
                 | AuditKind::Delete
                 | AuditKind::DeleteTree,
             outcome: Some(AuditOutcome::Done),
@@ -712,7 +712,7 @@ mod tests {
         assert!(is_removal(&event(AuditKind::Release, AuditOutcome::Done)));
         assert!(is_removal(&event(AuditKind::Evict, AuditOutcome::Done)));
         assert!(!is_removal(&event(AuditKind::Revoke, AuditOutcome::Done)));
-        assert!(!is_removal(&event(AuditKind::Cure, AuditOutcome::Refused)));
+        assert!(!is_removal(&event(AuditKind::Fix, AuditOutcome::Refused)));
     }
 
     #[test]

@@ -69,7 +69,7 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
 
 fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> FindingFact {
     let system = Verbatim::new(symptom.system);
-    let cure = RecipeText::new(symptom.cure);
+    let fix = RecipeText::new(symptom.fix);
     let evidence = (&symptom.evidence).into();
 
     // The name of a shard's member is the data of its child `instance`.
@@ -90,7 +90,7 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
                 _ => Client::new(&symptom.evidence, None, None),
             },
             since: first_seen,
-            cure,
+            fix,
         },
         SymptomKind::OtherLeader { role, session } => {
             let tenure = state.observations.tenures.get(&symptom.about);
@@ -102,7 +102,7 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
                 published: Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session)),
                 first_candidate: first.map(|(.., candidate)| Client::of(&candidate)),
                 since: first_seen,
-                cure,
+                fix,
             }
         }
         SymptomKind::BlockedQueue {
@@ -117,13 +117,13 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             since: *since,
             is_running: *is_running,
             waiting: *waiting,
-            cure,
+            fix,
         },
         SymptomKind::PersistentMembers => FindingFact::PersistentRegistration {
             system,
             example: evidence,
             count: symptom.count,
-            cure,
+            fix,
         },
         SymptomKind::Backlog { unit, .. } => FindingFact::Backlog {
             system,
@@ -135,21 +135,21 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
                 .map(|name| Excerpt::new(&symptom.evidence, name)),
             count: symptom.count,
             since: first_seen,
-            cure,
+            fix,
         },
         SymptomKind::DeadMemberHasWork { member } => FindingFact::DeadMemberHasWork {
             system,
             shard: evidence,
             member: assigned(member),
             since: first_seen,
-            cure,
+            fix,
         },
         SymptomKind::JobBlocked { member, .. } => FindingFact::JobBlocked {
             system,
             shard: evidence,
             member: assigned(member),
             since: first_seen,
-            cure,
+            fix,
         },
         SymptomKind::NoProvider => FindingFact::NoProvider {
             system,
@@ -161,7 +161,7 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             service: (&symptom.about).into(),
             consumer_count: symptom.count,
             since: first_seen,
-            cure,
+            fix,
         },
         SymptomKind::PartWithoutLeader { unit } => FindingFact::PartWithoutLeader {
             system,
@@ -170,13 +170,13 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             name: Excerpt::new(&symptom.evidence, symptom.name.clone().unwrap_or_default()),
             count: symptom.count,
             since: first_seen,
-            cure,
+            fix,
         },
         SymptomKind::InactiveMember => FindingFact::InactiveMember {
             system,
             member: evidence,
             since: first_seen,
-            cure,
+            fix,
         },
     }
 }

@@ -58,7 +58,7 @@ fn silent_waiter_finding(
             waiter: client,
             znode,
             watched: later.into(),
-            has_cure: false,
+            has_fix: false,
         },
         (None, Some(deleted)) => FindingFact::PredecessorGone {
             waiter: client,
@@ -93,7 +93,7 @@ pub(super) fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) 
                 waiter: Client::of(&reader),
                 znode: (&reader.path).into(),
                 watched: (&writer.path).into(),
-                has_cure: true,
+                has_fix: true,
             };
             let members = vec![reader.path, writer.path];
             found.push(lock_finding(

@@ -134,7 +134,7 @@ pub(super) fn other_system(state: &ClusterState, znode: &ZnodePath) -> Option<Wa
     }
 }
 
-/// The warning for a path in the subtree of a known system, with the system's cure, or in one whose actions are switched off. The znode
+/// The warning for a path in the subtree of a known system, with the system's fix, or in one whose actions are switched off. The znode
 /// need not exist.
 pub fn system_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
     let of_system = state.catalog.systems.owner(path).map(System::protection);

@@ -7,8 +7,8 @@ use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{Refusal, Target, ZnodePath};
 
 use super::checks::current_znode;
-use super::cure::cure_first;
 use super::draft::Draft;
+use super::fix::fix_first;
 use super::holder::LockMember;
 use crate::plan::handover::lock_effects;
 use crate::recipes::OldHolder;
@@ -25,7 +25,7 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
     draft.steps = holder.delete_steps(state)?;
     draft.guards.extend(holder.holder_guards());
     draft.warnings = warnings(state, &holder);
-    draft.warnings.extend(cure_first(state, &holder.lock_path));
+    draft.warnings.extend(fix_first(state, &holder.lock_path));
     draft.warnings.extend(program_warnings([&holder]));
 
     draft.effects = lock_effects(state, &[&holder], None);

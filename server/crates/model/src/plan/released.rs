@@ -6,11 +6,11 @@ use crate::released_holders::ReleasedHolder;
 use crate::state::ClusterState;
 
 impl ReleasedHolder {
-    /// The first 20 holders that a plan deletes. `state` is from before its execution. A cure deletes only znodes that no client uses.
+    /// The first 20 holders that a plan deletes. `state` is from before its execution. A fix deletes only znodes that no client uses.
     pub fn of_plan(state: &ClusterState, plan: &Plan, released: Timestamp) -> Vec<Self> {
         const MAX_HOLDERS: usize = 20;
 
-        if matches!(plan.work.action, Action::Cure(_)) {
+        if matches!(plan.work.action, Action::Fix(_)) {
             return Vec::new();
         }
 

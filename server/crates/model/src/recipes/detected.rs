@@ -128,7 +128,7 @@ impl DetectedRecipe {
     /// Everything that a system owns is protected, whatever its recipe allows elsewhere.
     pub(super) fn assign_to(&mut self, system: Option<&'static System>) {
         self.system = system.map(|system| system.name);
-        self.protection = self.protection.or(system.map(|system| system.cure));
+        self.protection = self.protection.or(system.map(|system| system.fix));
     }
 
     pub(crate) fn is_protected(&self) -> bool {
@@ -140,7 +140,7 @@ impl DetectedRecipe {
         let text = RecipeText::new(self.protection?);
 
         Some(match self.system.map(Verbatim::new) {
-            Some(system) => Protection::OtherSystem { system, cure: text },
+            Some(system) => Protection::OtherSystem { system, fix: text },
             None => Protection::ProtectedRecipe { description: text },
         })
     }

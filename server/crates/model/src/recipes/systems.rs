@@ -98,7 +98,7 @@ pub(crate) struct System {
     /// The other systems that it uses in its own znodes.
     embedded: &'static [&'static str],
     /// Why its znodes must not be changed and what to do instead, as sentences.
-    pub(crate) cure: &'static str,
+    pub(crate) fix: &'static str,
     /// Its locks and queues with their directories, in the order in which they are tried.
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
     /// The main role first.
@@ -152,7 +152,7 @@ pub(super) struct Leadership {
     /// Whether an operator has switched the election off.
     is_suspended: fn(&SystemRoot<'_>) -> bool,
     /// The consequence of having no leader and what to do, as sentences.
-    cure: &'static str,
+    fix: &'static str,
 }
 
 /// An election whose winner publishes itself in other ephemeral znodes. Clients follow these, not the order of the candidates.
@@ -162,7 +162,7 @@ struct Publication {
     /// `$1` and `$2` are the names at the wildcards of `election`.
     published: &'static str,
     /// The consequence if another session owns them than the first candidate, and what to do, as sentences.
-    cure: &'static str,
+    fix: &'static str,
 }
 
 impl System {
@@ -178,7 +178,7 @@ impl System {
         secret_signatures: &[],
         extent: Extent::Root,
         embedded: &[],
-        cure: "",
+        fix: "",
         recipes: &[],
         leaderships: &[],
         publications: &[],
@@ -246,7 +246,7 @@ impl System {
     pub(crate) fn protection(&self) -> Protection {
         Protection::OtherSystem {
             system: Verbatim::new(self.name),
-            cure: RecipeText::new(self.cure),
+            fix: RecipeText::new(self.fix),
         }
     }
 }
@@ -279,6 +279,6 @@ impl Leadership {
         queues: &[],
         grace_seconds: 0,
         is_suspended: |_| false,
-        cure: "",
+        fix: "",
     };
 }

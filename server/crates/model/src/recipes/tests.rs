@@ -49,7 +49,7 @@ fn recipes_have_sentences() {
 
     for (system, recipe) in all_recipes() {
         listing.start(&recipe.names.join(", "));
-        listing.add("system", system.map_or("", |system| system.cure));
+        listing.add("system", system.map_or("", |system| system.fix));
         listing.add("layout", recipe.layout);
         listing.add("protection", recipe.protection.unwrap_or_default());
         listing.add_release(&recipe.release);

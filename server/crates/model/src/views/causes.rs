@@ -1,9 +1,9 @@
-//! The causes of a revision with their clients and their cures.
+//! The causes of a revision with their clients and their fixes.
 
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
-use zooscope_protocol::finding::{CureKind, FindingRole};
+use zooscope_protocol::finding::{FindingRole, FixKind};
 use zooscope_protocol::problem::{
-    Cause, CausesQuery, Culprit, Cure, HoldStart, ProblemClient, ProblemItem, ProblemKey,
+    Cause, CausesQuery, Culprit, Fix, HoldStart, ProblemClient, ProblemItem, ProblemKey,
 };
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{
@@ -11,7 +11,7 @@ use zooscope_protocol::{
 };
 
 use super::{Query, deadlocks, protection};
-use crate::plan::{assess, cures, is_item_away, plan_following, target};
+use crate::plan::{assess, fixes, is_item_away, plan_following, target};
 use crate::queue_items::item_data;
 use crate::released_holders::ReleasedHolder;
 use crate::revision::{Group, Revision};
@@ -22,18 +22,18 @@ impl Query for CausesQuery {
     type Answer = Vec<Cause>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        /// Each cure is planned.
-        const MAX_CURES: usize = 200;
+        /// Each fix is planned.
+        const MAX_FIXES: usize = 200;
 
         let mut causes = causes(revision);
-        for cause in causes.iter_mut().take(MAX_CURES) {
-            cause.cure = cure(revision, &cause.finding);
+        for cause in causes.iter_mut().take(MAX_FIXES) {
+            cause.fix = fix(revision, &cause.finding);
         }
         causes
     }
 }
 
-/// All causes without their cures, the worst first. The first 1,000 have their clients, culprits and items.
+/// All causes without their fixes, the worst first. The first 1,000 have their clients, culprits and items.
 pub fn causes(revision: &Revision) -> Vec<Cause> {
     const MAX_WITH_CLIENTS: usize = 1_000;
 
@@ -48,7 +48,7 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
             symptoms: symptoms.map(|index| findings[*index].clone()).collect(),
             harm: group.harm,
             clients: Vec::new(),
-            cure: None,
+            fix: None,
             culprits: Vec::new(),
             item: None,
             possible_elections: possible_elections(revision, &findings[group.cause]),
@@ -263,66 +263,66 @@ fn possible_elections(revision: &Revision, finding: &Finding) -> Vec<ZnodePath> 
     unsure.take(MAX_LOCKS).cloned().collect()
 }
 
-fn cure(revision: &Revision, finding: &Finding) -> Option<Cure> {
+fn fix(revision: &Revision, finding: &Finding) -> Option<Fix> {
     match &finding.about {
-        FindingScope::Lock(path) => lock_cure(revision, path, finding),
-        FindingScope::Queue(path) => queue_cure(revision, path, finding),
+        FindingScope::Lock(path) => lock_fix(revision, path, finding),
+        FindingScope::Queue(path) => queue_fix(revision, path, finding),
         FindingScope::Sessions(_) => {
             let victims = deadlocks(revision).into_iter();
             let mut victims = victims.filter_map(|deadlock| deadlock.victim);
             let victim = victims.find(|victim| finding.members.contains(&victim.member))?;
             release(revision, &victim.lock, &victim.member)
         }
-        FindingScope::Directory(path) if finding.profile().cure == Some(CureKind::Dismiss) => {
-            Some(new_cure(CureKind::Dismiss, path, None))
+        FindingScope::Directory(path) if finding.profile().fix == Some(FixKind::Dismiss) => {
+            Some(new_fix(FixKind::Dismiss, path, None))
         }
         _ => None,
     }
 }
 
-fn lock_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<Cure> {
+fn lock_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<Fix> {
     let state = revision.full();
-    let mut blockages = cures(state, path).into_iter().map(|(target, _)| target);
-    let blockage = blockages.find(|target| assess(state, &Action::Cure(target.clone())).is_ok());
+    let mut blockages = fixes(state, path).into_iter().map(|(target, _)| target);
+    let blockage = blockages.find(|target| assess(state, &Action::Fix(target.clone())).is_ok());
     if blockage.is_some() {
-        return Some(new_cure(CureKind::Cure, path, blockage));
+        return Some(new_fix(FixKind::Fix, path, blockage));
     }
 
-    match finding.profile().cure? {
-        CureKind::Release => release(revision, path, finding.members.first()?),
-        CureKind::Cure | CureKind::DeadLetter | CureKind::GiveBack | CureKind::Dismiss => None,
+    match finding.profile().fix? {
+        FixKind::Release => release(revision, path, finding.members.first()?),
+        FixKind::Fix | FixKind::DeadLetter | FixKind::GiveBack | FixKind::Dismiss => None,
     }
 }
 
-fn release(revision: &Revision, lock: &ZnodePath, holder: &ZnodePath) -> Option<Cure> {
+fn release(revision: &Revision, lock: &ZnodePath, holder: &ZnodePath) -> Option<Fix> {
     let holder = target(holder.clone(), revision.tree.get(holder)?);
     assess(revision.full(), &Action::Release(holder.clone())).ok()?;
-    Some(new_cure(CureKind::Release, lock, Some(holder)))
+    Some(new_fix(FixKind::Release, lock, Some(holder)))
 }
 
-fn queue_cure(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<Cure> {
+fn queue_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<Fix> {
     let state = revision.full();
     let item = finding.members.first()?;
     if protection(revision, path, &state.queue(path)?.recipe).is_some() {
         return None;
     }
 
-    let kind = finding.profile().cure?;
+    let kind = finding.profile().fix?;
     let action = match kind {
-        CureKind::DeadLetter => Action::DeadLetter(DeadLetter {
+        FixKind::DeadLetter => Action::DeadLetter(DeadLetter {
             target: returning_target(state, path, item)?,
             to: None,
         }),
-        CureKind::GiveBack => Action::GiveBack(GiveBack {
+        FixKind::GiveBack => Action::GiveBack(GiveBack {
             target: target(item.clone(), state.tree.get(item)?),
             to: ReturnPosition::Same,
             force: true,
         }),
-        CureKind::Release | CureKind::Cure | CureKind::Dismiss => return None,
+        FixKind::Release | FixKind::Fix | FixKind::Dismiss => return None,
     };
 
     let is_possible = is_item_away(state, &action) || plan_following(state, "", &action).is_ok();
-    is_possible.then(|| new_cure(kind, path, action.target().cloned()))
+    is_possible.then(|| new_fix(kind, path, action.target().cloned()))
 }
 
 /// While a returning item has no znode, an action finds it by its last one.
@@ -343,8 +343,8 @@ fn returning_target(state: &Revision, queue: &ZnodePath, item: &ZnodePath) -> Op
     })
 }
 
-fn new_cure(kind: CureKind, path: &ZnodePath, target: Option<Target>) -> Cure {
-    Cure {
+fn new_fix(kind: FixKind, path: &ZnodePath, target: Option<Target>) -> Fix {
+    Fix {
         kind,
         path: path.clone(),
         target,

@@ -47,7 +47,7 @@ impl Query for LockQuery<'_> {
         let Some(mut lock) = lock(revision, self.path, self.max_members) else {
             return LockDetail::default();
         };
-        let (remedies, cures) = remedies(revision, self.path);
+        let (remedies, fixes) = remedies(revision, self.path);
 
         if let Some(watches) = revision.session_report.watches.get(self.path) {
             for waiter in &mut lock.waiters {
@@ -63,7 +63,7 @@ impl Query for LockQuery<'_> {
             lock: Some(Box::new(lock)),
             detection_reason: lock_detection_reason(revision, self.path),
             remedies,
-            cures,
+            fixes,
         }
     }
 }

@@ -5,10 +5,10 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
 use zooscope_protocol::{Action, Member, Refusal, Target, ZnodePath};
 
-use crate::plan::{assess, cures};
+use crate::plan::{assess, fixes};
 use crate::revision::Revision;
 
-/// The remedies for the first holders of a lock, sorted by path, and the cures for the lock itself.
+/// The remedies for the first holders of a lock, sorted by path, and the fixes for the lock itself.
 pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, Vec<Remedy>) {
     const MAX_HOLDERS: usize = 20;
 
@@ -31,14 +31,14 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
     // Holders that are listed in one znode share its path.
     remedies.dedup_by(|a, b| a.path == b.path);
 
-    let cure = |(target, blockage)| {
-        let advice = assess(revision.full(), &Action::Cure(Target::clone(&target)))
-            .map(|_| Advice::Cure { blockage });
-        remedy(RemedyKind::Cure, advice, target)
+    let fix = |(target, blockage)| {
+        let advice = assess(revision.full(), &Action::Fix(Target::clone(&target)))
+            .map(|_| Advice::Fix { blockage });
+        remedy(RemedyKind::Fix, advice, target)
     };
-    let cures = cures(revision.full(), path).into_iter().map(cure);
+    let fixes = fixes(revision.full(), path).into_iter().map(fix);
 
-    (remedies, cures.collect())
+    (remedies, fixes.collect())
 }
 
 fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {

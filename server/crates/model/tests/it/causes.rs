@@ -3,7 +3,7 @@
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::finding::{CureKind, HarmLevel};
+use zooscope_protocol::finding::{FixKind, HarmLevel};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::queue::QueueSort;
@@ -49,9 +49,9 @@ fn problems_locks_and_overview_are_ranked_by_harm() {
         keys(&causes),
         ["deadlock:/d/x,/d/y", "lock:/b/billing", "lock:/a/standby"]
     );
-    let cure = |cause: &Cause| cause.cure.as_ref().map(|cure| cure.kind);
-    let cures: Vec<_> = causes.iter().map(cure).collect();
-    assert_eq!(cures, [Some(CureKind::Release); 3]);
+    let fix = |cause: &Cause| cause.fix.as_ref().map(|fix| fix.kind);
+    let fixes: Vec<_> = causes.iter().map(fix).collect();
+    assert_eq!(fixes, [Some(FixKind::Release); 3]);
 
     let deadlock = &causes[0];
     assert_eq!(deadlock.symptoms.len(), 6, "a hold and a wait at each lock");
@@ -163,7 +163,7 @@ fn short_wait_is_no_problem() {
 }
 
 #[test]
-fn moving_line_is_a_long_wait_without_a_cure() {
+fn moving_line_is_a_long_wait_without_a_fix() {
     let mut zk = TestTree::default();
     zk.go("/l", &[1, 2, 3, 4]);
     let before = zk.revision();
@@ -173,7 +173,7 @@ fn moving_line_is_a_long_wait_without_a_cure() {
     let cause = causes(&zk.after(&before)).remove(0);
 
     assert_eq!(cause.finding.title(), "Long wait: /l");
-    assert_eq!((cause.harm.level, cause.cure), (HarmLevel::Critical, None));
+    assert_eq!((cause.harm.level, cause.fix), (HarmLevel::Critical, None));
 }
 
 #[test]

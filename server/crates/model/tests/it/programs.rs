@@ -492,7 +492,7 @@ fn blocked_table_lock_of_accumulo_names_its_transaction() {
     let [cause] = views::causes(&later(&revision, 600)).try_into().unwrap();
     assert_eq!(cause.finding.code(), FindingCode::HeldLong);
     assert_eq!(
-        cause.cure, None,
+        cause.fix, None,
         "the console never releases the lock of a system"
     );
 }

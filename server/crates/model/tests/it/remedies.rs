@@ -1,4 +1,4 @@
-//! Remedies for the holders of locks, cures for blocked locks, and evicting sessions.
+//! Remedies for the holders of locks, fixes for blocked locks, and evicting sessions.
 
 use std::collections::BTreeSet;
 
@@ -37,8 +37,8 @@ pub(crate) fn release(revision: &Revision, path: &str) -> Result<Plan, Refusal> 
     plan(revision, "c", &Action::Release(target(revision, path)))
 }
 
-fn cure(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
-    plan(revision, "c", &Action::Cure(target(revision, path)))
+fn fix(revision: &Revision, path: &str) -> Result<Plan, Refusal> {
+    plan(revision, "c", &Action::Fix(target(revision, path)))
 }
 
 pub(crate) fn evict(revision: &Revision, session: i64) -> Result<Plan, Refusal> {
@@ -425,8 +425,8 @@ fn likely_and_system_locks_have_no_remedies() {
         let revision = fixture(&file);
         for path in views::lock_paths(&revision, "", LockSort::Path) {
             let lock = views::lock(&revision, &path, usize::MAX).unwrap();
-            let (remedies, cures) = views::remedies(&revision, &path);
-            assert_eq!(cures, [], "{file}: no lock is blocked");
+            let (remedies, fixes) = views::remedies(&revision, &path);
+            assert_eq!(fixes, [], "{file}: no lock is blocked");
 
             let holders = lock
                 .holders
@@ -591,26 +591,26 @@ fn evict_beyond_one_transaction_is_refused() {
 }
 
 #[test]
-fn wedged_semaphore_is_cured_by_pending_lease() {
+fn wedged_semaphore_is_fixed_by_pending_lease() {
     let revision = fixture("curator-5.7-semaphore-wedged");
     let lock = first_lock(&revision).path;
     let pending = first_lock(&revision).waiters.remove(0);
     assert_eq!(pending.state, MemberState::Pending);
     assert_eq!(
-        cure(&revision, pending.path.as_str()).unwrap_err().code,
+        fix(&revision, pending.path.as_str()).unwrap_err().code,
         RefusalCode::NotAllowed,
         "the lease may still be granted"
     );
 
     let now = after_seconds(revision, 125);
-    let (_, cures) = views::remedies(&now, &lock);
-    let [offered] = cures.as_slice() else {
-        panic!("{cures:?}")
+    let (_, fixes) = views::remedies(&now, &lock);
+    let [offered] = fixes.as_slice() else {
+        panic!("{fixes:?}")
     };
 
-    assert!(offered.offered && offered.kind == RemedyKind::Cure);
+    assert!(offered.offered && offered.kind == RemedyKind::Fix);
     assert_eq!(offered.target.as_ref().unwrap().path, pending.path);
-    let planned = cure(&now, pending.path.as_str()).unwrap();
+    let planned = fix(&now, pending.path.as_str()).unwrap();
     assert_eq!(
         planned.work.steps,
         [Step::Delete {
@@ -627,12 +627,12 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
     let holder = first_lock(&now).holders.remove(0);
     let planned = release(&now, holder.path.as_str()).unwrap();
     assert!(
-        codes(&planned.warnings).contains(&"cure_first"),
+        codes(&planned.warnings).contains(&"fix_first"),
         "{:?}",
         planned.warnings
     );
     assert_eq!(
-        cure(&now, holder.path.as_str()).unwrap_err().code,
+        fix(&now, holder.path.as_str()).unwrap_err().code,
         RefusalCode::NotAllowed
     );
 
@@ -643,7 +643,7 @@ fn wedged_semaphore_is_cured_by_pending_lease() {
 }
 
 #[test]
-fn stuck_kazoo_reader_is_cured_by_later_writer() {
+fn stuck_kazoo_reader_is_fixed_by_later_writer() {
     let mut zk = TestTree::default();
     let name = |kind: &str, number: u32| format!("/l/{}__{kind}__{number:010}", hex(number + 1));
     zk.ephemeral(&name("rlock", 1), 2);
@@ -655,7 +655,7 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     let healthy = with_same_reports(&now, "/l", &[(&reader, &[3])]);
     assert_eq!(views::remedies(&healthy, &at("/l")).1, []);
     assert_eq!(
-        cure(&healthy, &writer).unwrap_err().code,
+        fix(&healthy, &writer).unwrap_err().code,
         RefusalCode::NotAllowed
     );
 
@@ -663,15 +663,15 @@ fn stuck_kazoo_reader_is_cured_by_later_writer() {
     let found = finding_list(&stuck, Some(FindingCode::WatchesSuccessor), 9).rows;
     assert_eq!(found[0].members, [at(&reader), at(&writer)], "{found:?}");
 
-    let (_, cures) = views::remedies(&stuck, &at("/l"));
-    assert_eq!(cures[0].target, Some(target(&now, &writer)));
-    let planned = cure(&stuck, &writer).unwrap();
+    let (_, fixes) = views::remedies(&stuck, &at("/l"));
+    assert_eq!(fixes[0].target, Some(target(&now, &writer)));
+    let planned = fix(&stuck, &writer).unwrap();
     assert!(
         matches!(planned.work.steps.as_slice(), [Step::Pin { .. }, Step::Delete { path, .. }] if path.as_str() == writer)
     );
     assert_eq!(codes(&planned.effects), ["reader_acquires", "queues_again"]);
     assert_eq!(
-        cure(&stuck, &reader).unwrap_err().code,
+        fix(&stuck, &reader).unwrap_err().code,
         RefusalCode::NotAllowed
     );
 

@@ -23,8 +23,8 @@ fn try_lock(zk: &mut TestTree, mut now: Revision, directory: &str, seconds: u32)
     now
 }
 
-fn cure(revision: &Revision, path: &str) -> Result<Vec<&'static str>, RefusalCode> {
-    let plan = try_plan(revision, &Action::Cure(target(revision, path)))?;
+fn fix(revision: &Revision, path: &str) -> Result<Vec<&'static str>, RefusalCode> {
+    let plan = try_plan(revision, &Action::Fix(target(revision, path)))?;
     Ok(codes(&plan.effects))
 }
 
@@ -86,7 +86,7 @@ fn short_turns_are_not_failed_attempts() {
 }
 
 #[test]
-fn forgotten_waiter_of_free_semaphore_is_cured() {
+fn forgotten_waiter_of_free_semaphore_is_fixed() {
     let mut zk = TestTree::default();
     zk.semaphore("/full", &[1, 2], &[3, 4]);
     zk.create("/s", 0, b"2");
@@ -95,7 +95,7 @@ fn forgotten_waiter_of_free_semaphore_is_cured() {
 
     let now = after_seconds(zk.revision(), 115);
     assert_eq!(find(&now, FindingCode::BlockedSemaphore), None);
-    assert_eq!(cure(&now, &first), Err(RefusalCode::NotAllowed));
+    assert_eq!(fix(&now, &first), Err(RefusalCode::NotAllowed));
 
     let now = after_seconds(now, 10);
     assert_eq!(
@@ -103,8 +103,8 @@ fn forgotten_waiter_of_free_semaphore_is_cured() {
         [at(&first)]
     );
     assert_eq!(find(&now, FindingCode::WedgedSemaphore), None);
-    assert_eq!(cure(&now, &first), Ok(vec!["pending_lease_acquired"]));
-    assert_eq!(cure(&now, &second), Err(RefusalCode::NotAllowed));
+    assert_eq!(fix(&now, &first), Ok(vec!["pending_lease_acquired"]));
+    assert_eq!(fix(&now, &second), Err(RefusalCode::NotAllowed));
     assert_same_views(&now, &recorded_znodes(&now), "blocked");
 }
 
@@ -143,7 +143,7 @@ fn reported(now: &Revision, sessions: &[i64], lists_all_sessions: bool) -> Revis
 }
 
 #[test]
-fn leader_without_a_session_is_cured() {
+fn leader_without_a_session_is_fixed() {
     let latch = |number| format!("/leader/_c_{}-latch-{number:010}", guid(number));
     let mut zk = TestTree::default();
     zk.ephemeral(&latch(0), 1);
@@ -159,7 +159,7 @@ fn leader_without_a_session_is_cured() {
     );
     assert_eq!(found(&reported(&once, &[1, 2], true)), None);
     assert_eq!(found(&reported(&once, &[2], false)), None);
-    assert_eq!(cure(&once, &latch(0)), Err(RefusalCode::NotAllowed));
+    assert_eq!(fix(&once, &latch(0)), Err(RefusalCode::NotAllowed));
 
     let twice = reported(&once, &[2], true);
     assert_eq!(found(&twice), Some(vec![at(&latch(0))]));
@@ -168,7 +168,7 @@ fn leader_without_a_session_is_cured() {
         found(&twice),
         "it outlasts the report"
     );
-    assert!(cure(&twice, &latch(0)).unwrap().contains(&"next_holder"));
+    assert!(fix(&twice, &latch(0)).unwrap().contains(&"next_holder"));
 
     let (holders, _) = views::remedies(&twice, &at("/leader"));
     let stop = holders[0]

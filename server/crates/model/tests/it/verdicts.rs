@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{ReleasedHolder, Revision, SessionReport, views};
-use zooscope_protocol::finding::CureKind;
+use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::recipe::DeclaredKind;
@@ -172,7 +172,7 @@ fn long_hold_is_judged_by_layout_and_name() {
 }
 
 #[test]
-fn hold_without_evidence_has_facts_and_both_cures() {
+fn hold_without_evidence_has_facts_and_both_fixes() {
     let mut run = Run::new();
     run.join("/locks/deploy", KAZOO, 1);
     run.join("/locks/deploy", KAZOO, 2);
@@ -187,7 +187,7 @@ fn hold_without_evidence_has_facts_and_both_cures() {
         run.sentence(),
         "api-1 has held /locks/deploy for 12m. 1 client waits."
     );
-    assert_eq!(cause.cure.map(|cure| cure.kind), Some(CureKind::Release));
+    assert_eq!(cause.fix.map(|fix| fix.kind), Some(FixKind::Release));
     assert_eq!(cause.possible_elections, [at("/locks/deploy")]);
 }
 
@@ -534,7 +534,7 @@ fn released_leader_is_named_until_its_session_ends() {
     let cause = run.causes().remove(0);
     assert_eq!(cause.key().as_str(), "released_holder_alive:/leader");
     assert_eq!(cause.clients[0].label(), "api-1");
-    assert_eq!(cause.cure.map(|cure| cure.kind), Some(CureKind::Dismiss));
+    assert_eq!(cause.fix.map(|fix| fix.kind), Some(FixKind::Dismiss));
     assert_contains(&run.sentence(), "cannot see whether its session lives on");
 
     let report = |now: &Revision, sessions: &[i64], lists_all_sessions| {

@@ -27,11 +27,11 @@ fn in_flight(revision: &Revision, queue: &str) -> Option<u32> {
 }
 
 #[track_caller]
-fn assert_release_is_refused(revision: &Revision, path: &str, cure: &str) {
+fn assert_release_is_refused(revision: &Revision, path: &str, fix: &str) {
     let release = Action::Release(Target::from(&lock_at(revision, path).holders[0]));
     let refusal = zooscope_model::plan(revision, "demo", &release).unwrap_err();
     assert_eq!(refusal.code, RefusalCode::NotAllowed);
-    assert_contains(&refusal.to_string(), cure);
+    assert_contains(&refusal.to_string(), fix);
 }
 
 #[track_caller]

@@ -15,7 +15,7 @@ use crate::fact::{FactPath, Statement};
 use crate::{AclEntry, Bytes, SessionId, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
-pub use guard::{ComparedVersion, CurableFinding, Guard, GuardCode, TouchedZnode};
+pub use guard::{ComparedVersion, FixableFinding, Guard, GuardCode, TouchedZnode};
 
 /// What an action or a job will do, as its reviewer reads it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

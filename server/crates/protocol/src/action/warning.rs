@@ -46,8 +46,8 @@ fact!(
         LockBlocked {
             blockage: Blockage,
         },
-        /// A cure that deletes `znode` is available.
-        CureFirst {
+        /// A fix that deletes `znode` is available.
+        FixFirst {
             znode: FactPath,
         },
         /// An eviction skips this many locks.
@@ -194,7 +194,7 @@ fact!(
 fact!(
     /// Why the console cannot undo a change.
     pub enum IrreversibleChange {
-        Cure,
+        Fix,
         Release,
         GiveBack,
         DeleteInsideLock,

@@ -19,7 +19,7 @@ pub enum Permission {
     Release,
     Revoke,
     Evict,
-    Cure,
+    Fix,
     Requeue,
     GiveBack,
     DeadLetter,
@@ -52,7 +52,7 @@ impl Permission {
             Self::Release
             | Self::Revoke
             | Self::Evict
-            | Self::Cure
+            | Self::Fix
             | Self::Requeue
             | Self::GiveBack
             | Self::DeadLetter
@@ -80,7 +80,7 @@ impl Permission {
             Self::Release
             | Self::Revoke
             | Self::Evict
-            | Self::Cure
+            | Self::Fix
             | Self::Requeue
             | Self::GiveBack
             | Self::DeadLetter

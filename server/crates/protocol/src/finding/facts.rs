@@ -20,7 +20,7 @@ fact!(
             count: u32,
             /// Since when the console has seen no progress.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// One host does not finish an item of a system's queue, so later items wait.
         BlockedQueue {
@@ -32,7 +32,7 @@ fact!(
             is_running: bool,
             /// The number of later items that wait for the host.
             waiting: u32,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// The first waiter of a semaphore does not take its turn, and blocks all others.
         BlockedSemaphore {
@@ -62,7 +62,7 @@ fact!(
             member: Excerpt,
             /// When the console first saw it.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// Sessions wait for each other.
         Deadlock {
@@ -117,7 +117,7 @@ fact!(
             member: FactPath,
             /// When the console first saw it.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// A system cannot assign its work until one member has finished a shard.
         JobBlocked {
@@ -126,7 +126,7 @@ fact!(
             member: Excerpt,
             /// When the console first saw it.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// An election has had many short terms in a row.
         LeaderFlapping {
@@ -187,7 +187,7 @@ fact!(
             member: Client,
             /// When the console first saw it.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// Clients of a system use a service that no member provides.
         NoProvider {
@@ -198,7 +198,7 @@ fact!(
             consumer_count: u32,
             /// When the console first saw it.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// Consumers have claims on items that do not exist.
         OrphanedClaim { count: u32, example: FactPath },
@@ -214,7 +214,7 @@ fact!(
             count: u32,
             /// When the console first saw it.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// A contender remains when its client dies.
         PersistentContender { znode: FactPath },
@@ -223,7 +223,7 @@ fact!(
             system: Verbatim,
             example: FactPath,
             count: u32,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// A session watches a contender, but has no znode in the lock.
         PhantomWaiter {
@@ -261,7 +261,7 @@ fact!(
             first_candidate: Option<Client>,
             /// When the console first saw it.
             since: Timestamp,
-            cure: RecipeText,
+            fix: RecipeText,
         },
         /// More items arrive than consumers take, so the queue grows steadily.
         QueueGrows {
@@ -371,8 +371,8 @@ fact!(
             waiter: Client,
             znode: FactPath,
             watched: FactPath,
-            /// Whether the action `cure` can delete the watched znode.
-            has_cure: bool,
+            /// Whether the action `fix` can delete the watched znode.
+            has_fix: bool,
         },
         /// A Curator semaphore grants no more leases.
         WedgedSemaphore { lease: FactPath, since: Timestamp },

@@ -9,8 +9,8 @@ use super::FindingCode;
 pub struct Profile {
     pub role: FindingRole,
     pub evidence: Evidence,
-    /// What ends it: mostly an action on the first znode of its evidence. A lock's known blockage is cured first, whatever this says.
-    pub cure: Option<CureKind>,
+    /// What ends it: mostly an action on the first znode of its evidence. A lock's known blockage is fixed first, whatever this says.
+    pub fix: Option<FixKind>,
     /// The figure on a page that takes its colour.
     pub figure: Option<Figure>,
 }
@@ -78,9 +78,9 @@ pub enum Figure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum CureKind {
+pub enum FixKind {
     Release,
-    Cure,
+    Fix,
     DeadLetter,
     GiveBack,
     Dismiss,
@@ -90,13 +90,13 @@ impl FindingCode {
     /// There is no default: a new finding compiles only when it has its row.
     #[rustfmt::skip]
     pub const fn profile(self) -> Profile {
-        use CureKind::{DeadLetter, Dismiss, GiveBack, Release};
+        use FixKind::{DeadLetter, Dismiss, GiveBack, Release};
         use Evidence::{Changes, Ensemble, Reports, Tree};
         use Figure::{LongestWait, OldestItem, TimeHeld};
         use FindingRole::{Deadlock, DoubtsHolders, ExplainsStall, Fault, FollowsLostServer, Hold, LostServer, Outage, Routine, Wait};
         use Threshold::{Abandoned, Growing, Held, LeaderChanges, Queue, Returns, Waiting, Wedged};
 
-        let (role, evidence, cure, figure) = match self {
+        let (role, evidence, fix, figure) = match self {
             Self::Backlog =>                (Routine,           Changes(Queue),         None,             None),
             Self::BlockedQueue =>           (ExplainsStall,     Tree,                   None,             Some(OldestItem)),
             Self::BlockedSemaphore =>       (ExplainsStall,     Changes(Wedged),        None,             None),
@@ -162,6 +162,6 @@ impl FindingCode {
             Self::ZxidWentBack =>           (Fault,             Tree,                   None,             None),
         };
 
-        Profile { role, evidence, cure, figure }
+        Profile { role, evidence, fix, figure }
     }
 }

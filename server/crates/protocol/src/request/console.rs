@@ -38,7 +38,7 @@ impl Request for RecipesRequest {
     type Answer = RecipesBody;
 }
 
-/// The meaning and the cure of a finding. Metrics and alerts name its code.
+/// The meaning and the fix of a finding. Metrics and alerts name its code.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

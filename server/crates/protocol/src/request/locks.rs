@@ -69,6 +69,6 @@ impl Redact for LockBody {
         self.lock.redact(reader);
         self.detection_reason.redact(reader);
         self.remedies.redact(reader);
-        self.cures.redact(reader);
+        self.fixes.redact(reader);
     }
 }

@@ -57,7 +57,7 @@ pub struct LockDetail {
     /// Remedies for the first 20 holders, sorted by path.
     pub remedies: Vec<HolderRemedies>,
     /// Remedies for known causes of a stuck lock.
-    pub cures: Vec<Remedy>,
+    pub fixes: Vec<Remedy>,
 }
 
 already_restricted!(Member);
@@ -85,7 +85,7 @@ impl Redact for LockDetail {
             waiters,
             detection_reason,
             remedies,
-            cures,
+            fixes,
         } = self;
 
         lock.redact(reader);
@@ -93,6 +93,6 @@ impl Redact for LockDetail {
         waiters.redact(reader);
         detection_reason.redact(reader);
         remedies.redact(reader);
-        cures.redact(reader);
+        fixes.redact(reader);
     }
 }

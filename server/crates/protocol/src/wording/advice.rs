@@ -29,7 +29,7 @@ impl Wording for Advice {
                     + &also_deleted(*other_ephemerals)
             }
             Self::ForceRelease { warnings } => join(None, warnings),
-            Self::Cure { blockage } => blockage.sentence(),
+            Self::Fix { blockage } => blockage.sentence(),
             Self::Unavailable { refusal } => refusal.to_string(),
         }
     }

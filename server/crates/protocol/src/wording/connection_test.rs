@@ -1,4 +1,4 @@
-//! The checks of a connection test. Their cures name the fields of the form.
+//! The checks of a connection test. Their fixes name the fields of the form.
 
 use super::{Wording, counted};
 use crate::connection_test::{ConnectCause, ConnectionCheck};
@@ -34,7 +34,7 @@ impl Wording for ConnectionCheck {
     fn sentence(&self) -> String {
         match self {
             Self::ServersAnswer { version, round_trip_ms, leader, .. } => servers(version, *round_trip_ms, leader.as_ref()),
-            Self::ServersFail { cause, .. } => cause_and_cure(*cause).into(),
+            Self::ServersFail { cause, .. } => cause_and_fix(*cause).into(),
             Self::Encrypted => "The CA has signed the certificate of each server that answers.".into(),
             Self::PasswordUnencrypted => notice::UNENCRYPTED_PASSWORD.into(),
             Self::SaslAccepted { .. } => "ZooKeeper has checked the password.".into(),
@@ -52,7 +52,7 @@ impl Wording for ConnectionCheck {
 }
 
 #[rustfmt::skip]
-fn cause_and_cure(cause: ConnectCause) -> &'static str {
+fn cause_and_fix(cause: ConnectCause) -> &'static str {
     match cause {
         ConnectCause::UnknownHost => "The console's machine cannot resolve the host name. Check its spelling.",
         ConnectCause::LinkLocal => "The address is link-local. Only the configuration can name such a server.",

@@ -175,7 +175,7 @@ impl RefusedHost {
 }
 
 pub(super) fn connection_limit(server: &Verbatim, since: Timestamp, host: &RefusedHost) -> String {
-    const CURE: &str = "Restart the client that leaks connections there, or raise maxClientCnxns.";
+    const FIX: &str = "Restart the client that leaks connections there, or raise maxClientCnxns.";
 
     let server = server.text();
     let refusal = format!(
@@ -184,14 +184,14 @@ pub(super) fn connection_limit(server: &Verbatim, since: Timestamp, host: &Refus
     );
     match host {
         RefusedHost::AtLimit { host, limit } => format!(
-            "{} has used all {limit} of its connections to {server} since {since:#}, so new ones are refused. {CURE}",
+            "{} has used all {limit} of its connections to {server} since {since:#}, so new ones are refused. {FIX}",
             host.text()
         ),
         RefusedHost::Busiest { host } => format!(
-            "{refusal} {} has the most, and may be at its limit. {CURE}",
+            "{refusal} {} has the most, and may be at its limit. {FIX}",
             host.text()
         ),
-        RefusedHost::Console => format!("{refusal} That host is probably at its limit. {CURE}"),
+        RefusedHost::Console => format!("{refusal} That host is probably at its limit. {FIX}"),
         RefusedHost::NoneAtLimit => format!(
             "{refusal} No host is at maxClientCnxns now. Check maxCnxns, and read the server's log."
         ),

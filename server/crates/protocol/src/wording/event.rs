@@ -137,7 +137,7 @@ fn action_names(kind: AuditKind) -> Option<(&'static str, &'static str)> {
         AuditKind::Release => ("Force-released", "Release"),
         AuditKind::Revoke => ("Asked to release", "Release request"),
         AuditKind::Evict => ("Evicted", "Eviction"),
-        AuditKind::Cure => ("Lock unblocked", "Cure"),
+        AuditKind::Fix => ("Lock unblocked", "Fix"),
         AuditKind::Requeue => ("Requeued", "Requeue"),
         AuditKind::GiveBack => ("Given back", "Give-back"),
         AuditKind::DeadLetter => ("Moved to dead letters", "Move to dead letters"),

@@ -1,4 +1,4 @@
-//! The meaning and the cure of each finding. Problems, reports, alerts and `docs/reference/findings.md` show them.
+//! The meaning and the fix of each finding. Problems, reports, alerts and `docs/reference/findings.md` show them.
 
 use crate::finding::{Explanation, FindingCode};
 
@@ -9,7 +9,7 @@ impl FindingCode {
         reason = "a table with one row for each finding"
     )]
     pub fn explanation(self) -> Explanation {
-        let (meaning, cure) = match self {
+        let (meaning, fix) = match self {
             Self::Backlog => (
                 "A system has work that waits: ledgers that lack a copy, logs for a replication peer, messages for a participant, or topics to \
                  delete. It is information at first, and a warning when nothing has left for `thresholds.queue_s`.",
@@ -366,7 +366,7 @@ impl FindingCode {
 
         Explanation {
             meaning: meaning.to_owned(),
-            cure: cure.to_owned(),
+            fix: fix.to_owned(),
         }
     }
 }

@@ -175,19 +175,19 @@ impl StartCheck {
 }
 
 impl StartObstacle {
-    /// The cause and the cures, each with its title.
+    /// The cause and the fixes, each with its title.
     pub fn entries(&self) -> Vec<(String, String)> {
         let mut entries = vec![(format!("Cause, in {}", self.file), self.cause.to_string())];
-        let mut title = "Cure";
+        let mut title = "Fix";
 
-        if let Some(cure) = &self.member_cure {
+        if let Some(fix) = &self.member_fix {
             entries.push((
-                "Cure, if the other servers have a leader".to_owned(),
-                cure.to_string(),
+                "Fix, if the other servers have a leader".to_owned(),
+                fix.to_string(),
             ));
-            title = "Cure, if this is the only server";
+            title = "Fix, if this is the only server";
         }
-        entries.push((title.to_owned(), self.cure.to_string()));
+        entries.push((title.to_owned(), self.fix.to_string()));
         entries
     }
 }

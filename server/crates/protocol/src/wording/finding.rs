@@ -16,13 +16,13 @@ impl Wording for FindingFact {
     #[rustfmt::skip]
     fn sentence(&self) -> String {
         match self {
-            Self::Backlog { system, unit, oldest, worker, count, since, cure } => system::backlog(system, &system::backlog_size(*count, unit, worker.as_ref()), oldest, *since, cure),
-            Self::BlockedQueue { item, host, since, is_running, waiting, cure, .. } => system::blocked_queue(item, host, *since, *is_running, *waiting, cure),
+            Self::Backlog { system, unit, oldest, worker, count, since, fix } => system::backlog(system, &system::backlog_size(*count, unit, worker.as_ref()), oldest, *since, fix),
+            Self::BlockedQueue { item, host, since, is_running, waiting, fix, .. } => system::blocked_queue(item, host, *since, *is_running, *waiting, fix),
             Self::BlockedSemaphore { waiter, znode, since } => blocked_semaphore(waiter, znode, *since),
             Self::ConnectionLimit { server, since, host } => ensemble::connection_limit(server, *since, host),
             Self::ConsumerDisconnected { claim } => taken_item(claim, "is not finished"),
             Self::ContendersGiveUp { holder, since } => contenders_give_up(holder, *since),
-            Self::DeadMemberHasWork { shard, member, since, cure, .. } => system::dead_member_has_work(shard, member, *since, cure),
+            Self::DeadMemberHasWork { shard, member, since, fix, .. } => system::dead_member_has_work(shard, member, *since, fix),
             Self::Deadlock { session_count, since, cycle, advice } => deadlock(*session_count, *since, cycle, advice),
             Self::EnsembleDown { since, answering } => ensemble::down(*since, *answering),
             Self::FilesRunOut { server, since, limit } => ensemble::files_run_out(server, *since, *limit),
@@ -34,8 +34,8 @@ impl Wording for FindingFact {
             Self::HolderDisconnected { holder, expires } => holder_disconnected(holder, *expires),
             Self::HolderWaits { holder } => holder_waits(holder),
             Self::HolderWithoutSession { znode, session } => without_session(znode, *session),
-            Self::InactiveMember { system, member, since, cure } => system::inactive_member(system, member, *since, cure),
-            Self::JobBlocked { system, shard, member, since, cure } => system::job_blocked(system, shard, member, *since, cure),
+            Self::InactiveMember { system, member, since, fix } => system::inactive_member(system, member, *since, fix),
+            Self::JobBlocked { system, shard, member, since, fix } => system::job_blocked(system, shard, member, *since, fix),
             Self::LeaderFlapping { min_terms, since } => leader_flapping(*min_terms, *since),
             Self::LeakedContender { session, first, second, is_holding } => leaked_contender(*session, first, second, *is_holding),
             Self::LeaseEnded { end } => lease_ended(end),
@@ -46,17 +46,17 @@ impl Wording for FindingFact {
             Self::NeverPurged { server, since, size_gb } => ensemble::never_purged(server, *since, *size_gb),
             Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
             Self::NoConsumer { since, first_item, created, protection } => no_consumer(*since, first_item, *created, protection.as_ref()),
-            Self::NoLeader { system, role, member, since, cure } => system::no_leader(system, role, member, *since, cure),
-            Self::NoProvider { service, applications, consumer_count, since, cure, .. } => system::no_provider(service, applications.as_ref(), *consumer_count, *since, cure),
+            Self::NoLeader { system, role, member, since, fix } => system::no_leader(system, role, member, *since, fix),
+            Self::NoProvider { service, applications, consumer_count, since, fix, .. } => system::no_provider(service, applications.as_ref(), *consumer_count, *since, fix),
             Self::OrphanedClaim { count, example } => orphaned_claim(*count, example),
-            Self::PartWithoutLeader { system, unit, name, count, since, cure, .. } => system::part_without_leader(system, unit, name, *count, *since, cure),
+            Self::PartWithoutLeader { system, unit, name, count, since, fix, .. } => system::part_without_leader(system, unit, name, *count, *since, fix),
             Self::PersistentContender { znode } => persistent_contender(znode),
-            Self::PersistentRegistration { system, example, count, cure } => system::persistent_registration(system, example, *count, cure),
+            Self::PersistentRegistration { system, example, count, fix } => system::persistent_registration(system, example, *count, fix),
             Self::PhantomWaiter { session, watched } => phantom_waiter(*session, watched),
             Self::PoisonLoop { item, min_retries, since, evidence } => poison_loop(item, *min_retries, *since, *evidence),
             Self::PossiblyAbandoned { lease, holder_name, since } => possibly_abandoned(lease, holder_name.as_ref(), *since),
             Self::PredecessorGone { waiter, znode, watched } => predecessor_gone(waiter, znode, watched),
-            Self::PublishedLeaderDiffers { system, role, published, first_candidate, since, cure } => system::published_leader_differs(system, role, published, first_candidate.as_ref(), *since, cure),
+            Self::PublishedLeaderDiffers { system, role, published, first_candidate, since, fix } => system::published_leader_differs(system, role, published, first_candidate.as_ref(), *since, fix),
             Self::QueueGrows { since, until, added, removed, protection } => queue_grows(*since, *until, *added, *removed, protection.as_ref()),
             Self::QuorumAtRisk { available, voters } => ensemble::quorum_at_risk(*available, *voters),
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
@@ -74,7 +74,7 @@ impl Wording for FindingFact {
             Self::TwoLibraries { first, second, exclusion } => two_libraries(first, second, *exclusion),
             Self::UnlistedZnode { znode, session, server } => ensemble::unlisted_znode(znode, *session, server),
             Self::WaitingLong { waiter, since } => waiting_long(waiter, *since),
-            Self::WatchesSuccessor { waiter, znode, watched, has_cure } => watches_successor(waiter, znode, watched, *has_cure),
+            Self::WatchesSuccessor { waiter, znode, watched, has_fix } => watches_successor(waiter, znode, watched, *has_fix),
             Self::WedgedSemaphore { lease, since } => wedged_semaphore(lease, *since),
             Self::ZxidRunsOut { leader, percent, ends_in } => ensemble::zxid_runs_out(leader, *percent, *ends_in),
             Self::ZxidWentBack { at, from, to } => zxid_went_back(*at, *from, *to),
@@ -480,10 +480,10 @@ fn watches_successor(
     waiter: &Client,
     znode: &FactPath,
     watched: &FactPath,
-    has_cure: bool,
+    has_fix: bool,
 ) -> String {
     let watched = watched.name();
-    let advice = if has_cure {
+    let advice = if has_fix {
         format!("Delete {watched}, or end its session")
     } else {
         format!("End the session of {watched}")

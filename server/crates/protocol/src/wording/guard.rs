@@ -1,7 +1,7 @@
 //! The preconditions of plans, and the prompts of their confirmations.
 
 use super::Wording;
-use crate::action::{ComparedVersion, CurableFinding, Guard, Prompt, TouchedZnode};
+use crate::action::{ComparedVersion, FixableFinding, Guard, Prompt, TouchedZnode};
 
 impl Wording for Guard {
     fn sentence(&self) -> String {
@@ -24,10 +24,10 @@ impl Wording for Guard {
             }
             Self::StillHolder { znode } => format!("`{}` still holds the lock.", znode.name()),
             Self::AllStillHolders => "Each znode is still a holder.".into(),
-            Self::StillBlocked { finding: CurableFinding::WedgedSemaphore } => "The semaphore is still wedged.".into(),
-            Self::StillBlocked { finding: CurableFinding::WatchesSuccessor } => "The reader still waits for the later writer.".into(),
-            Self::StillBlocked { finding: CurableFinding::BlockedSemaphore } => "The first waiter still has not taken its turn.".into(),
-            Self::StillBlocked { finding: CurableFinding::HolderWithoutSession } => "No server reports the holder's session.".into(),
+            Self::StillBlocked { finding: FixableFinding::WedgedSemaphore } => "The semaphore is still wedged.".into(),
+            Self::StillBlocked { finding: FixableFinding::WatchesSuccessor } => "The reader still waits for the later writer.".into(),
+            Self::StillBlocked { finding: FixableFinding::BlockedSemaphore } => "The first waiter still has not taken its turn.".into(),
+            Self::StillBlocked { finding: FixableFinding::HolderWithoutSession } => "No server reports the holder's session.".into(),
             Self::AtomicRelease => "All locks are released in one transaction. If one has changed, none is released.".into(),
             Self::UniqueName { declared: true } => "The declared recipe says that the name is never used twice.".into(),
             Self::UniqueName { declared: false } => "The name contains a UUID that is never used twice.".into(),

@@ -1,8 +1,8 @@
-//! Whether ZooKeeper starts from a data directory. Causes and cures are shown beside the path of their file.
+//! Whether ZooKeeper starts from a data directory. Causes and fixes are shown beside the path of their file.
 
 use super::{Wording, counted};
 use crate::fact::FactPath;
-use crate::startup::{CHECKED_VERSION, MAX_LOADED_BYTES, StartCause, StartCure, StartHeadline};
+use crate::startup::{CHECKED_VERSION, MAX_LOADED_BYTES, StartCause, StartFix, StartHeadline};
 
 const NO_LOSS: &str = "Nothing is lost.";
 /// ZooKeeper also reads a copy such as `log.1.bak`.
@@ -101,7 +101,7 @@ impl Wording for StartCause {
     }
 }
 
-impl Wording for StartCure {
+impl Wording for StartFix {
     fn sentence(&self) -> String {
         match *self {
             Self::LoadFromLeader => "Move this server's version-2 folders aside, keep myid, and start it. It copies everything from the leader. \

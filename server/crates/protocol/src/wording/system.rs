@@ -1,4 +1,4 @@
-//! The sentences of findings about systems. The cure comes from the description of the system.
+//! The sentences of findings about systems. The fix comes from the description of the system.
 
 use super::counted;
 use crate::Timestamp;
@@ -9,14 +9,14 @@ pub(super) fn no_leader(
     role: &Verbatim,
     member: &Client,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     format!(
         "{} has had no {} since at least {since:#}, although members such as {} are alive. {}",
         system.text(),
         role.text(),
         member.label_in_sentence(&[]),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -26,7 +26,7 @@ pub(super) fn published_leader_differs(
     published: &Client,
     first_candidate: Option<&Client>,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     let election = match first_candidate {
         Some(candidate) => format!(
@@ -41,7 +41,7 @@ pub(super) fn published_leader_differs(
         published.text(),
         role.text(),
         system.text(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -51,7 +51,7 @@ pub(super) fn blocked_queue(
     since: Timestamp,
     is_running: bool,
     waiting: u32,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     let activity = if is_running {
         "has been running"
@@ -67,7 +67,7 @@ pub(super) fn blocked_queue(
         "Host {} {activity} {} since {since:#}. {later} for this host. {}",
         host.text(),
         item.name(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -75,13 +75,13 @@ pub(super) fn inactive_member(
     system: &Verbatim,
     member: &FactPath,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     format!(
         "{} is registered in {}, but has had no session since at least {since:#}. {}",
         member.name(),
         system.text(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -89,7 +89,7 @@ pub(super) fn persistent_registration(
     system: &Verbatim,
     example: &FactPath,
     count: u32,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     let others = match count {
         ..2 => String::new(),
@@ -101,7 +101,7 @@ pub(super) fn persistent_registration(
          runs.{others} {}",
         example.name(),
         system.text(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -119,13 +119,13 @@ pub(super) fn backlog(
     size: &str,
     oldest: &FactPath,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     format!(
         "{} has a backlog of {size}, which has been stuck since {since:#}. The oldest is {}. {}",
         system.text(),
         oldest.name(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -133,13 +133,13 @@ pub(super) fn dead_member_has_work(
     shard: &FactPath,
     member: &Excerpt,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     format!(
         "Shard {} is assigned to {}, which has had no session since at least {since:#}. {}",
         shard.name(),
         member.text(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -148,14 +148,14 @@ pub(super) fn job_blocked(
     shard: &FactPath,
     member: &Excerpt,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     format!(
         "{} has had to assign the shards of this job again since at least {since:#}, but {} still runs shard {}. {}",
         system.text(),
         member.text(),
         shard.name(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -164,7 +164,7 @@ pub(super) fn no_provider(
     applications: Option<&Excerpt>,
     consumer_count: u32,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     let providers = applications.map(|names| format!(" It was provided by {}.", names.text()));
 
@@ -173,7 +173,7 @@ pub(super) fn no_provider(
         service.name(),
         counted(consumer_count, "consumer"),
         providers.unwrap_or_default(),
-        cure.text()
+        fix.text()
     )
 }
 
@@ -183,13 +183,13 @@ pub(super) fn part_without_leader(
     name: &Excerpt,
     count: u32,
     since: Timestamp,
-    cure: &RecipeText,
+    fix: &RecipeText,
 ) -> String {
     format!(
         "{} has had {} without a leader since at least {since:#}, such as {}. {}",
         system.text(),
         counted(count, unit.text()),
         name.text(),
-        cure.text()
+        fix.text()
     )
 }

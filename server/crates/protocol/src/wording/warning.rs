@@ -26,7 +26,7 @@ impl Wording for Warning {
                  although the declared recipe says that it holds.".into(),
             Self::HolderUnchecked { pending } => holder_unchecked(*pending).into(),
             Self::LockBlocked { blockage } => blockage.sentence(),
-            Self::CureFirst { znode } => format!(
+            Self::FixFirst { znode } => format!(
                 "This lock is blocked for a known reason, so its supposed holder may not hold it. Repair it first by deleting `{}`.",
                 znode.name()
             ),
@@ -132,7 +132,7 @@ impl Wording for Blockage {
 impl Wording for Protection {
     fn sentence(&self) -> String {
         match self {
-            Self::OtherSystem { cure, .. } => cure.text().to_owned(),
+            Self::OtherSystem { fix, .. } => fix.text().to_owned(),
             Self::ProtectedRecipe { description } => description.text().to_owned(),
             Self::ContainsProtected { path, protection } => {
                 format!(
@@ -211,7 +211,7 @@ fn old_holder(kind: LockKind, reaction: &RecipeText) -> String {
 
 fn no_undo(change: &IrreversibleChange) -> String {
     let cause = match change {
-        IrreversibleChange::Cure => return "This cannot be undone.".into(),
+        IrreversibleChange::Fix => return "This cannot be undone.".into(),
         IrreversibleChange::Release => {
             return "This cannot be undone. The old holder would have to queue again.".into();
         }

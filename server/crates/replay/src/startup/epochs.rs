@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartCure};
+use zooscope_protocol::startup::{StartCause, StartFix};
 
 use super::obstacle::{Checked, Obstacle, unreadable};
 
@@ -63,13 +63,13 @@ impl EpochFiles {
             Epoch::Number(accepted) => (accepted < current).then(|| too_old(Some(accepted))),
         };
 
-        let cure = StartCure::WriteEpoch {
+        let fix = StartFix::WriteEpoch {
             epoch: current.max(default),
         };
         [(CURRENT, current_cause), (ACCEPTED, accepted_cause)]
             .into_iter()
             .filter_map(|(name, cause)| {
-                Some(Obstacle::new(&self.folder.join(name), cause?, cure.clone()))
+                Some(Obstacle::new(&self.folder.join(name), cause?, fix.clone()))
             })
             .collect()
     }

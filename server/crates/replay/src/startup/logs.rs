@@ -1,10 +1,10 @@
-//! Follows the logs after a snapshot: [`replay`] as ZooKeeper does, and [`plan_repair`] as far as cures can keep them without a gap.
+//! Follows the logs after a snapshot: [`replay`] as ZooKeeper does, and [`plan_repair`] as far as fixes can keep them without a gap.
 
 use std::mem::discriminant;
 use std::path::Path;
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartCure, StartHeadline};
+use zooscope_protocol::startup::{StartCause, StartFix, StartHeadline};
 
 use super::epochs::{counter_of, epoch_of};
 use super::obstacle::{Checked, Obstacle, verbatim};
@@ -23,7 +23,7 @@ pub(super) struct Replay {
 
 #[derive(Default)]
 pub(super) struct Repair {
-    /// The last transaction after the cures.
+    /// The last transaction after the fixes.
     pub(super) last: Zxid,
     pub(super) obstacles: Vec<Obstacle>,
     /// The defects since the last transaction. The next one shows whether they lose anything.
@@ -91,7 +91,7 @@ pub(super) fn plan_repair(
 ) -> Checked<Repair> {
     let mut selected = select(logs, start)?;
 
-    // If a cure removes the first log, ZooKeeper reads the one before it.
+    // If a fix removes the first log, ZooKeeper reads the one before it.
     loop {
         let repair = repair_selected(folder, selected, start, reached)?;
         match selected.first() {
@@ -125,11 +125,9 @@ fn repair_selected(
                     offset: 0,
                     resume: Some(_),
                 } => {
-                    repair.obstacles.push(Obstacle::new(
-                        &log.path,
-                        cause,
-                        StartCure::RewriteHeader,
-                    ));
+                    repair
+                        .obstacles
+                        .push(Obstacle::new(&log.path, cause, StartFix::RewriteHeader));
                 }
                 Item::Defect {
                     cause,
@@ -159,8 +157,8 @@ fn repair_selected(
                     repair.settle_defects(zxid.0 - 1 <= repair.last.0);
                     repair.last = repair.last.max(zxid);
 
-                    if let Some((cause, cure)) = setting {
-                        repair.add_setting(Obstacle::new(&log.path, cause, cure));
+                    if let Some((cause, fix)) = setting {
+                        repair.add_setting(Obstacle::new(&log.path, cause, fix));
                     }
                 }
             }
@@ -173,7 +171,7 @@ fn repair_selected(
         let cause = StartCause::LogsEndEarly { last, expected };
         repair.obstacles.push(Obstacle {
             last_good: Some(last),
-            ..Obstacle::new(folder, cause, StartCure::RestoreOrAcceptLoss)
+            ..Obstacle::new(folder, cause, StartFix::RestoreOrAcceptLoss)
         });
     }
     Ok(repair)
@@ -183,7 +181,7 @@ impl Repair {
     pub(super) fn starts_empty(&self) -> bool {
         self.obstacles
             .iter()
-            .any(|obstacle| obstacle.cure == StartCure::RestoreOrStartEmpty)
+            .any(|obstacle| obstacle.fix == StartFix::RestoreOrStartEmpty)
     }
 
     pub(super) fn has_loss(&self) -> bool {
@@ -194,20 +192,18 @@ impl Repair {
                 .any(|obstacle| obstacle.last_good.is_some())
     }
 
-    /// Leaves the logs as they are, unless a cure regains transactions. ZooKeeper then reaches `last`.
+    /// Leaves the logs as they are, unless a fix regains transactions. ZooKeeper then reaches `last`.
     pub(super) fn accept_loss(&mut self, last: Zxid) {
         let only_cuts = |obstacle: &Obstacle| {
             matches!(
-                obstacle.cure,
-                StartCure::CutLog { .. }
-                    | StartCure::RollBack { .. }
-                    | StartCure::RestoreOrAcceptLoss
+                obstacle.fix,
+                StartFix::CutLog { .. } | StartFix::RollBack { .. } | StartFix::RestoreOrAcceptLoss
             )
         };
 
         if self.obstacles.iter().all(only_cuts) {
             for obstacle in &mut self.obstacles {
-                obstacle.cure = StartCure::RestoreOrAcceptLoss;
+                obstacle.fix = StartFix::RestoreOrAcceptLoss;
             }
             self.last = last;
         }
@@ -220,8 +216,8 @@ impl Repair {
             .filter(|obstacle| obstacle.file == log.path);
         obstacles.any(|obstacle| {
             matches!(
-                obstacle.cure,
-                StartCure::CutLog { length: 0, .. } | StartCure::RollBack { length: 0, .. }
+                obstacle.fix,
+                StartFix::CutLog { length: 0, .. } | StartFix::RollBack { length: 0, .. }
             )
         })
     }
@@ -231,13 +227,13 @@ impl Repair {
         // A log without records must go, because its name could hide the log before it from a later start.
         let length = if from > FIRST_RECORD_OFFSET { from } else { 0 };
         let is_lossless = false;
-        let cure = match bytes {
-            Some(bytes) => StartCure::RemoveBytes {
+        let fix = match bytes {
+            Some(bytes) => StartFix::RemoveBytes {
                 from,
                 until: from + bytes,
                 is_lossless,
             },
-            None => StartCure::CutLog {
+            None => StartFix::CutLog {
                 length,
                 is_lossless,
             },
@@ -245,22 +241,22 @@ impl Repair {
 
         let obstacle = Obstacle {
             last_good: Some(self.last),
-            ..Obstacle::new(&log.path, cause, cure)
+            ..Obstacle::new(&log.path, cause, fix)
         };
         self.pending.push(PendingDefect { obstacle, length });
     }
 
     fn settle_defects(&mut self, are_lossless: bool) {
         for PendingDefect { mut obstacle, .. } in self.pending.drain(..) {
-            match (&obstacle.cause, &mut obstacle.cure) {
+            match (&obstacle.cause, &mut obstacle.fix) {
                 // A crash leaves this, and ZooKeeper skips it.
-                (StartCause::IncompleteRecord { .. }, StartCure::CutLog { .. }) if are_lossless => {
+                (StartCause::IncompleteRecord { .. }, StartFix::CutLog { .. }) if are_lossless => {
                     continue;
                 }
                 (
                     _,
-                    StartCure::CutLog { is_lossless, .. }
-                    | StartCure::RemoveBytes { is_lossless, .. },
+                    StartFix::CutLog { is_lossless, .. }
+                    | StartFix::RemoveBytes { is_lossless, .. },
                 ) if are_lossless => {
                     *is_lossless = true;
                     obstacle.last_good = None;
@@ -274,12 +270,12 @@ impl Repair {
     /// Cuts the logs at the first pending defect, which is the cause of the gap.
     fn roll_back(&mut self, intact: u64) {
         if let Some(PendingDefect { obstacle, length }) = self.pending.drain(..).next() {
-            let cure = StartCure::RollBack {
+            let fix = StartFix::RollBack {
                 length,
                 last_good: self.last,
                 intact,
             };
-            self.obstacles.push(Obstacle { cure, ..obstacle });
+            self.obstacles.push(Obstacle { fix, ..obstacle });
         }
     }
 
@@ -291,7 +287,7 @@ impl Repair {
         };
 
         let mut obstacles = self.obstacles.iter_mut();
-        match obstacles.find(|old| discriminant(&old.cure) == discriminant(&new.cure)) {
+        match obstacles.find(|old| discriminant(&old.fix) == discriminant(&new.fix)) {
             Some(old) if size(&new) > size(old) => *old = new,
             Some(_) => {}
             None => self.obstacles.push(new),

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zooscope_protocol::fact::{FactPath, Verbatim};
-use zooscope_protocol::startup::{StartCause, StartCure, StartHeadline, StartObstacle};
+use zooscope_protocol::startup::{StartCause, StartFix, StartHeadline, StartObstacle};
 use zooscope_protocol::{ZnodePath, Zxid};
 
 const MAX_BUFFER_STEP_BYTES: u64 = 1024 * 1024;
@@ -14,42 +14,42 @@ pub(super) type Checked<T> = Result<T, StartHeadline>;
 pub(super) struct Obstacle {
     pub(super) file: PathBuf,
     pub(super) cause: StartCause,
-    pub(super) cure: StartCure,
+    pub(super) fix: StartFix,
     pub(super) last_good: Option<Zxid>,
 }
 
 impl Obstacle {
-    pub(super) fn new(file: &Path, cause: StartCause, cure: StartCure) -> Self {
+    pub(super) fn new(file: &Path, cause: StartCause, fix: StartFix) -> Self {
         Self {
             file: file.to_owned(),
             cause,
-            cure,
+            fix,
             last_good: None,
         }
     }
 
     pub(super) fn report(self, is_member: bool) -> StartObstacle {
         let is_configuration = matches!(
-            self.cure,
-            StartCure::MoveLogs
-                | StartCure::MoveSnapshots
-                | StartCure::DisableDigest
-                | StartCure::DisableCloseList
-                | StartCure::RaiseMaxBuffer { .. }
+            self.fix,
+            StartFix::MoveLogs
+                | StartFix::MoveSnapshots
+                | StartFix::DisableDigest
+                | StartFix::DisableCloseList
+                | StartFix::RaiseMaxBuffer { .. }
         );
 
         StartObstacle {
             file: self.file.display().to_string(),
             cause: self.cause.into(),
-            member_cure: (is_member && !is_configuration).then(|| StartCure::LoadFromLeader.into()),
-            cure: self.cure.into(),
+            member_fix: (is_member && !is_configuration).then(|| StartFix::LoadFromLeader.into()),
+            fix: self.fix.into(),
             last_good: self.last_good,
         }
     }
 }
 
-pub(super) fn raise_max_buffer(bytes: u64) -> StartCure {
-    StartCure::RaiseMaxBuffer {
+pub(super) fn raise_max_buffer(bytes: u64) -> StartFix {
+    StartFix::RaiseMaxBuffer {
         bytes: bytes.next_multiple_of(MAX_BUFFER_STEP_BYTES),
     }
 }

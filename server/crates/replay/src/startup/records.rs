@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartCure, StartHeadline};
+use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartFix, StartHeadline};
 
 use super::obstacle::{Checked, fact_path, raise_max_buffer, unreadable, verbatim};
 use crate::damage::DamageKind;
@@ -20,7 +20,7 @@ pub(super) enum Item<'a> {
     Transaction {
         transaction: Transaction<'a>,
         /// ZooKeeper reads it only with this setting.
-        setting: Option<(StartCause, StartCure)>,
+        setting: Option<(StartCause, StartFix)>,
     },
     Defect {
         cause: StartCause,
@@ -147,7 +147,7 @@ impl<'a> Records<'a> {
 fn required_setting(
     transaction: &Transaction<'_>,
     record: Record,
-) -> Option<(StartCause, StartCure)> {
+) -> Option<(StartCause, StartFix)> {
     let Transaction { zxid, session, .. } = *transaction;
     let bytes = record.payload_bytes as u64;
     if bytes > MAX_LOADED_BYTES {
@@ -167,7 +167,7 @@ fn required_setting(
         && record.payload_bytes == CLOSE_WITHOUT_LIST_BYTES;
     (lacks_list && transaction.digest.is_some_and(fails_as_list)).then_some((
         StartCause::CloseWithoutList { zxid },
-        StartCure::DisableCloseList,
+        StartFix::DisableCloseList,
     ))
 }
 

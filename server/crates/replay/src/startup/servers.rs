@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartCure, StartHeadline};
+use zooscope_protocol::startup::{StartCause, StartFix, StartHeadline};
 
 use super::obstacle::{Checked, Obstacle, unreadable, verbatim};
 use crate::data_file::{DataFile, LogFile, SnapshotFile};
@@ -109,7 +109,7 @@ impl Server {
                 misplaced.push(Obstacle::new(
                     &self.snapshot_folder,
                     cause,
-                    StartCure::MoveLogs,
+                    StartFix::MoveLogs,
                 ));
             }
             if has(&log_paths, SNAPSHOT_PREFIX) {
@@ -119,7 +119,7 @@ impl Server {
                 misplaced.push(Obstacle::new(
                     &self.log_folder,
                     cause,
-                    StartCure::MoveSnapshots,
+                    StartFix::MoveSnapshots,
                 ));
             }
             paths.extend(log_paths);

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt as _;
 use simd_adler32::Adler32;
 use zooscope_protocol::Zxid;
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartCure};
+use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartFix};
 
 use super::missing_acls::MissingAcls;
 use super::obstacle::{fact_path, raise_max_buffer};
@@ -35,7 +35,7 @@ pub(super) struct Contents {
     pub(super) highest: Zxid,
     pub(super) missing_acls: MissingAcls,
     /// ZooKeeper loads the file only with these settings.
-    pub(super) settings: Vec<(StartCause, StartCure)>,
+    pub(super) settings: Vec<(StartCause, StartFix)>,
 }
 
 pub(super) enum Failure {
@@ -133,7 +133,7 @@ fn walk(file: &SnapshotFile, mut parents: Parents) -> Result<Contents, Failure> 
     if input.last_blocks()? == LastBlocks::ZxidWithoutDigest {
         contents
             .settings
-            .push((StartCause::SnapshotWithoutDigest, StartCure::DisableDigest));
+            .push((StartCause::SnapshotWithoutDigest, StartFix::DisableDigest));
     }
     Ok(contents)
 }

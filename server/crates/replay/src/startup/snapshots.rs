@@ -1,7 +1,7 @@
 //! Chooses the snapshot to start from, as `FileSnap.deserialize` does: the newest that loads.
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartCure};
+use zooscope_protocol::startup::{StartCause, StartFix};
 
 use super::epochs::counter_of;
 use super::missing_acls::MissingAcls;
@@ -19,7 +19,7 @@ pub(super) struct Snapshots {
     pub(super) missing_acls: MissingAcls,
     /// ZooKeeper keeps the sessions and ephemeral owners that it has read from a damaged snapshot.
     pub(super) reads_damage: bool,
-    /// The zxid of the snapshot that it loads after the cures.
+    /// The zxid of the snapshot that it loads after the fixes.
     pub(super) intact: Option<Zxid>,
     /// Transactions that the server had applied, according to that snapshot and the names of newer ones.
     pub(super) reached: Vec<Zxid>,
@@ -39,7 +39,7 @@ impl Snapshots {
             snapshots.reads_damage |=
                 matches!(result, Err(Failure::Damaged | Failure::MissingParent(_)));
 
-            let remove = |cause| vec![(cause, StartCure::RemoveSnapshot)];
+            let remove = |cause| vec![(cause, StartFix::RemoveSnapshot)];
             let (highest, defects) = match result {
                 Ok(contents) => {
                     snapshots.missing_acls = contents.missing_acls;
@@ -54,7 +54,7 @@ impl Snapshots {
             let is_loadable = defects.is_empty();
 
             if snapshots.intact.is_none() {
-                let obstacle = |(cause, cure)| Obstacle::new(&file.path, cause, cure);
+                let obstacle = |(cause, fix)| Obstacle::new(&file.path, cause, fix);
                 snapshots
                     .obstacles
                     .extend(defects.into_iter().map(obstacle));

@@ -39,7 +39,7 @@ pub(super) const SYSTEM: System = System {
     // Clients find an instance by its name there.
     beside: &["instances"],
     secrets: &["users/*", "delegation_token_keys/*"],
-    cure: "It belongs to Accumulo, which keeps the state of its tables and servers here. Use `accumulo admin` or the Accumulo \
+    fix: "It belongs to Accumulo, which keeps the state of its tables and servers here. Use `accumulo admin` or the Accumulo \
            shell.",
     recipes: &[
         ("", &ACCUMULO_SERVER),
@@ -50,7 +50,7 @@ pub(super) const SYSTEM: System = System {
         role: "manager",
         members: &["tservers/*/zlock#*"],
         leader: &["managers/lock/*", "masters/lock/*"],
-        cure: "Tablets are not assigned or recovered. Start a manager, or read its log.",
+        fix: "Tablets are not assigned or recovered. Start a manager, or read its log.",
         ..Leadership::DEFAULT
     }],
     ..System::DEFAULT

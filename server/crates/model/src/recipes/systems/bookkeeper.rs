@@ -28,7 +28,7 @@ pub(super) const SYSTEM: System = System {
     ],
     // The metadata of a ledger has its password.
     secrets: &["0*/*/**", "L0*"],
-    cure: "It belongs to BookKeeper: a ledger without its metadata is lost. Use `bookkeeper shell`.",
+    fix: "It belongs to BookKeeper: a ledger without its metadata is lost. Use `bookkeeper shell`.",
     recipes: &[
         ("underreplication/auditorelection", &BOOKKEEPER_AUDITOR),
         ("underreplication/locks", &BOOKKEEPER_LEDGER_LOCKS),
@@ -76,7 +76,7 @@ fn underreplicated_ledgers(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
     /// This runs once a second.
     const MAX_LISTED: usize = 2_000;
 
-    let cure = "These ledgers lack a copy. Start the lost bookie or another one, and see `bookkeeper shell listunderreplicated`.";
+    let fix = "These ledgers lack a copy. Start the lost bookie or another one, and see `bookkeeper shell listunderreplicated`.";
 
     let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
         return;
@@ -94,7 +94,7 @@ fn underreplicated_ledgers(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         unit: "ledger",
         is_ordered: false,
     };
-    let backlog = root.backlog(directory, listed, kind, cure);
+    let backlog = root.backlog(directory, listed, kind, fix);
     found.extend(backlog.map(|backlog| Symptom { count, ..backlog }));
 }
 

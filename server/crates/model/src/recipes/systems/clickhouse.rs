@@ -59,7 +59,7 @@ pub(super) const SYSTEM: System = System {
         })],
     ],
     extent: Extent::Tree,
-    cure: "It belongs to ClickHouse: a change here can make a table read-only or let its replicas diverge. Use SYSTEM RESTART \
+    fix: "It belongs to ClickHouse: a change here can make a table read-only or let its replicas diverge. Use SYSTEM RESTART \
            REPLICA, SYSTEM RESTORE REPLICA or SYSTEM DROP REPLICA.",
     recipes: &[
         ("replicas/*/queue", &CLICKHOUSE_REPLICATION_QUEUE),
@@ -132,8 +132,8 @@ fn is_query(_: &str, znode: &Znode) -> bool {
 fn inactive_replicas(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
     for (path, replica) in root.find("replicas/*") {
         if replica.child("host").is_some() && replica.child("is_active").is_none() {
-            let cure = "Start its server, or run SYSTEM RESTART REPLICA there. If it is gone for good, run SYSTEM DROP REPLICA on another one.";
-            found.push(root.symptom(path.clone(), path, SymptomKind::InactiveMember, cure));
+            let fix = "Start its server, or run SYSTEM RESTART REPLICA there. If it is gone for good, run SYSTEM DROP REPLICA on another one.";
+            found.push(root.symptom(path.clone(), path, SymptomKind::InactiveMember, fix));
         }
     }
 }
@@ -179,7 +179,7 @@ fn blocking_hosts(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
             continue;
         };
 
-        let cure = if backlog.is_running {
+        let fix = if backlog.is_running {
             "Find the query in `system.processes` or `system.mutations` on that host, and wait for it or kill it. Do not delete the znode."
         } else {
             "Start that host, or check that it finds its own name in `remote_servers`. Do not delete the znode."
@@ -190,7 +190,7 @@ fn blocking_hosts(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
             is_running: backlog.is_running,
             waiting: saturating_u32(backlog.waiting),
         };
-        found.push(root.symptom(root.path.clone(), query, kind, cure));
+        found.push(root.symptom(root.path.clone(), query, kind, fix));
     }
 }
 

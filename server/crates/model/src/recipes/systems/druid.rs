@@ -21,7 +21,7 @@ pub(super) const SYSTEM: System = System {
         "overlord",
         "segments",
     ],
-    cure: "It belongs to Druid, which finds its servers and segments here. Use Druid's API, or restart the process that wrote it.",
+    fix: "It belongs to Druid, which finds its servers and segments here. Use Druid's API, or restart the process that wrote it.",
     recipes: &[
         ("coordinator/_COORDINATOR", &DRUID_LEADER),
         ("overlord/_OVERLORD", &DRUID_LEADER),
@@ -31,14 +31,14 @@ pub(super) const SYSTEM: System = System {
             role: "coordinator",
             members: &["announcements/*", "internal-discovery/COORDINATOR/*"],
             leader: &["coordinator/_COORDINATOR/*"],
-            cure: "No segments are loaded or balanced. Start or restart a coordinator.",
+            fix: "No segments are loaded or balanced. Start or restart a coordinator.",
             ..Leadership::DEFAULT
         },
         Leadership {
             role: "overlord",
             members: &["internal-discovery/OVERLORD/*", "indexer/announcements/*"],
             leader: &["overlord/_OVERLORD/*"],
-            cure: "No tasks are assigned. Start or restart an overlord.",
+            fix: "No tasks are assigned. Start or restart an overlord.",
             ..Leadership::DEFAULT
         },
     ],

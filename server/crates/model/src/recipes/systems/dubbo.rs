@@ -29,7 +29,7 @@ pub(super) const SYSTEM: System = System {
     // Another program may have a directory `mapping`, too.
     shares_root: true,
     extent: Extent::Tree,
-    cure: "It belongs to Dubbo's registry, from which consumers learn whom to call. Disable or remove the provider in Dubbo Admin.",
+    fix: "It belongs to Dubbo's registry, from which consumers learn whom to call. Disable or remove the provider in Dubbo Admin.",
     recipes: &[
         ("providers", &DUBBO_REGISTRY),
         ("consumers", &DUBBO_REGISTRY),
@@ -77,8 +77,8 @@ fn missing_provider(service: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
 
     let count = saturating_u32(consumers.len());
     let (first, _) = consumers.swap_remove(0);
-    let cure = "Their calls fail, unless they use another registry, too. Start a provider.";
-    let symptom = service.symptom(service.path.clone(), first, SymptomKind::NoProvider, cure);
+    let fix = "Their calls fail, unless they use another registry, too. Start a provider.";
+    let symptom = service.symptom(service.path.clone(), first, SymptomKind::NoProvider, fix);
 
     let mapping = mapping_of(service.path).and_then(|path| service.tree.get(&path));
     let name = mapping.and_then(|mapping| displayable(str::from_utf8(mapping.data()).ok()?));

@@ -22,7 +22,7 @@ pub(super) const SYSTEM: System = System {
     ],
     children: &["config", "instances", "leader", "servers", "sharding"],
     extent: Extent::Siblings,
-    cure: "It belongs to a job of ElasticJob: a change here can run a shard twice or not at all. Use ElasticJob's console or its \
+    fix: "It belongs to a job of ElasticJob: a change here can run a shard twice or not at all. Use ElasticJob's console or its \
            operation API.",
     recipes: &[
         ("leader/election/instance", &LEADER),
@@ -32,7 +32,7 @@ pub(super) const SYSTEM: System = System {
         role: "leader",
         members: &["instances/*"],
         leader: &["leader/election/instance"],
-        cure: "The job does not run, because its shards are not assigned. Restart one instance, which starts an election.",
+        fix: "The job does not run, because its shards are not assigned. Restart one instance, which starts an election.",
         is_suspended: is_disabled,
         ..Leadership::DEFAULT
     }],
@@ -80,18 +80,18 @@ fn stopped_shards(job: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         let is_alive = instances.child(instance).is_some();
         let member = displayable(instance)?;
 
-        let (kind, cure) = if needs_assignment && shard.child("running").is_some() && is_alive {
+        let (kind, fix) = if needs_assignment && shard.child("running").is_some() && is_alive {
             let period_seconds = longest_pause(job.znode.child("config")?)?;
-            let cure = "No instance starts a run until then. Stop that process if it hangs.";
-            (SymptomKind::JobBlocked { member, period_seconds }, cure)
+            let fix = "No instance starts a run until then. Stop that process if it hangs.";
+            (SymptomKind::JobBlocked { member, period_seconds }, fix)
         } else if !needs_assignment && !is_alive && shard.child("disabled").is_none() {
-            let cure = "The shard does not run. Start or restart an instance, which makes the leader assign the shards again.";
-            (SymptomKind::DeadMemberHasWork { member }, cure)
+            let fix = "The shard does not run. Start or restart an instance, which makes the leader assign the shards again.";
+            (SymptomKind::DeadMemberHasWork { member }, fix)
         } else {
             return None;
         };
 
-        Some(job.symptom(job.path.clone(), path, kind, cure))
+        Some(job.symptom(job.path.clone(), path, kind, fix))
     });
     found.extend(symptom);
 }

@@ -28,7 +28,7 @@ pub(super) const SYSTEM: System = System {
         "leaderlatch",
         "running_job_registry",
     ],
-    cure: "It belongs to Flink, which recovers its jobs and checkpoints from here. Cancel the job or stop the cluster with Flink's \
+    fix: "It belongs to Flink, which recovers its jobs and checkpoints from here. Cancel the job or stop the cluster with Flink's \
            own tools.",
     recipes: &[
         ("leader/latch", &FLINK_LEADER),
@@ -40,7 +40,7 @@ pub(super) const SYSTEM: System = System {
         role: "JobManager",
         members: &["leader/latch/*", "leader/*/latch/*"],
         leader: &["leader/*/connection_info"],
-        cure: "The first candidate has not published its address, so TaskManagers cannot find it. Read its log, and restart it.",
+        fix: "The first candidate has not published its address, so TaskManagers cannot find it. Read its log, and restart it.",
         ..Leadership::DEFAULT
     }],
     publications: &[
@@ -60,7 +60,7 @@ const PUBLISHED_ADDRESS: Publication = Publication {
     role: "JobManager",
     election: "leader/latch",
     published: "leader/*/connection_info",
-    cure: "Two JobManagers may lead at the same time. Restart all JobManagers and TaskManagers: a restart of the old leader alone \
+    fix: "Two JobManagers may lead at the same time. Restart all JobManagers and TaskManagers: a restart of the old leader alone \
            can leave a job without a leader.",
 };
 

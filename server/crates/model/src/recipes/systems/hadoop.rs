@@ -12,7 +12,7 @@ pub(super) const SYSTEM: System = System {
         &[Mark::at("ActiveBreadCrumb")],
     ],
     children: &["ActiveBreadCrumb", "ActiveStandbyElectorLock"],
-    cure: "It belongs to Hadoop's failover, which needs it to fence the last active node. Use `hdfs haadmin`, `yarn rmadmin` or \
+    fix: "It belongs to Hadoop's failover, which needs it to fence the last active node. Use `hdfs haadmin`, `yarn rmadmin` or \
            `hdfs zkfc -formatZK`.",
     recipes: &[("ActiveStandbyElectorLock", &ACTIVE_STANDBY_ELECTOR)],
     ..System::DEFAULT

@@ -35,7 +35,7 @@ pub(super) const SYSTEM: System = System {
         "table-lock",
     ],
     secrets: &["tokenauth/keys/*"],
-    cure: "It belongs to HBase: a change here can lose regions or edits that are not replicated yet. Use the HBase shell or HBCK2.",
+    fix: "It belongs to HBase: a change here can lose regions or edits that are not replicated yet. Use the HBase shell or HBCK2.",
     recipes: &[
         ("table-lock/*", &HBASE_TABLE_LOCK),
         ("master", &HBASE_MASTER),
@@ -46,7 +46,7 @@ pub(super) const SYSTEM: System = System {
         role: "active master",
         members: &["backup-masters/*", "rs/*"],
         leader: &["master"],
-        cure: "Regions of a failed server are not reassigned. Start a master, or read the log of a backup master.",
+        fix: "Regions of a failed server are not reassigned. Start a master, or read the log of a backup master.",
         ..Leadership::DEFAULT
     }],
     registries: &["rs"],
@@ -95,7 +95,7 @@ const HBASE_BACKUP_MASTERS: Recipe = Recipe {
 
 /// A region server lists the logs that it has not shipped to a peer. The log that it writes is always among them.
 fn replication_backlogs(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
-    let cure = "That replication peer has not received these logs. Check with `list_peers` and `status 'replication'` that it is enabled \
+    let fix = "That replication peer has not received these logs. Check with `list_peers` and `status 'replication'` that it is enabled \
                 and reachable.";
 
     let mut waiting = Vec::new();
@@ -133,7 +133,7 @@ fn replication_backlogs(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
                 unit: "log",
                 is_ordered: true,
             },
-            cure,
+            fix,
         )
     });
     found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));

@@ -24,7 +24,7 @@ pub(super) const SYSTEM: System = System {
         "PROPERTYSTORE",
         "STATEMODELDEFS",
     ],
-    cure: "It belongs to a Helix cluster, whose controller moves partitions when it changes. Use Helix's admin API, or that of the \
+    fix: "It belongs to a Helix cluster, whose controller moves partitions when it changes. Use Helix's admin API, or that of the \
            system that embeds it.",
     recipes: &[
         ("CONTROLLER/LEADER", &HELIX_CONTROLLER),
@@ -36,7 +36,7 @@ pub(super) const SYSTEM: System = System {
         role: "controller",
         members: &["LIVEINSTANCES/*"],
         leader: &["CONTROLLER/LEADER"],
-        cure: "Partitions of a failed instance are not moved. Start or restart a controller.",
+        fix: "Partitions of a failed instance are not moved. Start or restart a controller.",
         ..Leadership::DEFAULT
     }],
     registries: &["LIVEINSTANCES"],
@@ -75,7 +75,7 @@ const HELIX_LOCK: Recipe = Recipe {
 
 /// A participant deletes a message when it has finished the transition.
 fn pending_messages(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
-    let cure = "This participant has not finished these messages. Read its log: a state transition may hang, or just take long.";
+    let fix = "This participant has not finished these messages. Read its log: a state transition may hang, or just take long.";
 
     for (path, directory) in root.find("INSTANCES/*/MESSAGES") {
         let messages = pattern::find(&path, directory, "*");
@@ -88,7 +88,7 @@ fn pending_messages(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
                 unit: "message",
                 is_ordered: true,
             },
-            cure,
+            fix,
         );
         found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));
     }

@@ -19,7 +19,7 @@ pub(super) const SYSTEM: System = System {
     children: &["LOCK-*"],
     shares_root: true,
     extent: Extent::Tree,
-    cure: "It is a lock of Hive. Use UNLOCK TABLE, or end the query.",
+    fix: "It is a lock of Hive. Use UNLOCK TABLE, or end the query.",
     recipes: &[("", &HIVE_LOCK)],
     ..System::DEFAULT
 };

@@ -33,7 +33,7 @@ pub(super) const SYSTEM: System = System {
         "config/brokers/*",
         "delegation_token/tokens/*",
     ],
-    cure: "It belongs to Kafka, whose controller caches it: a change here can make partitions unavailable. Use `kafka-topics`, \
+    fix: "It belongs to Kafka, whose controller caches it: a change here can make partitions unavailable. Use `kafka-topics`, \
            `kafka-configs` or Kafka's other tools.",
     recipes: &[
         ("controller", &KAFKA_CONTROLLER),
@@ -44,7 +44,7 @@ pub(super) const SYSTEM: System = System {
         members: &["brokers/ids/*"],
         leader: &["controller"],
         queues: &["admin/delete_topics"],
-        cure: "Partitions of a failed broker get no new leader. Read `controller.log` of the brokers, and restart one.",
+        fix: "Partitions of a failed broker get no new leader. Read `controller.log` of the brokers, and restart one.",
         ..Leadership::DEFAULT
     }],
     registries: &["brokers/ids"],
@@ -76,7 +76,7 @@ const KAFKA_BROKERS: Recipe = Recipe {
 
 /// The controller deletes a topic only when all brokers with its replicas are alive (3.9.1).
 fn pending_deletions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
-    let cure = "These topics wait for their deletion, which needs all brokers with their replicas. Start those brokers.";
+    let fix = "These topics wait for their deletion, which needs all brokers with their replicas. Start those brokers.";
 
     for (path, directory) in root.find("admin/delete_topics") {
         let topics = pattern::find(&path, directory, "*");
@@ -87,7 +87,7 @@ fn pending_deletions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
                 unit: "topic",
                 is_ordered: false,
             },
-            cure,
+            fix,
         ));
     }
 }
@@ -137,14 +137,14 @@ fn offline_partitions(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         return;
     };
 
-    let cure = "They can be neither read nor written. Start the brokers that `kafka-topics --describe --unavailable-partitions` names.";
+    let fix = "They can be neither read nor written. Start the brokers that `kafka-topics --describe --unavailable-partitions` names.";
     let kind = SymptomKind::PartWithoutLeader { unit: "partition" };
     found.push(Symptom {
         count: saturating_u32(offline.count() + 1),
         name: Some(format!("{topic}-{number}")),
         // A deletion waits for the same dead brokers.
         stalled: root.paths(&["admin/delete_topics"]),
-        ..root.symptom(path, first, kind, cure)
+        ..root.symptom(path, first, kind, fix)
     });
 }
 

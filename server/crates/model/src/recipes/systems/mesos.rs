@@ -16,13 +16,13 @@ pub(super) const SYSTEM: System = System {
         &[Mark::with("info_*", is_master)],
     ],
     children: &["info_*", "json.info_*", "log_replicas"],
-    cure: "It belongs to the masters of Mesos, which exit if their group changes under them. Stop the master instead.",
+    fix: "It belongs to the masters of Mesos, which exit if their group changes under them. Stop the master instead.",
     recipes: &[("", &MESOS_MASTER)],
     leaderships: &[Leadership {
         role: "leading master",
         members: &["log_replicas/*"],
         leader: &["json.info_*", "info_*"],
-        cure: "No tasks are started. Read the logs of the masters, and restart them.",
+        fix: "No tasks are started. Read the logs of the masters, and restart them.",
         ..Leadership::DEFAULT
     }],
     ..System::DEFAULT

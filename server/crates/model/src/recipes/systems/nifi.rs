@@ -12,14 +12,14 @@ pub(super) const SYSTEM: System = System {
         &[Mark::at("leaders/Primary Node")],
     ],
     children: &["components", "leaders"],
-    cure: "It belongs to NiFi, which keeps its roles and the state of its processors here. Disconnect the node or clear the \
+    fix: "It belongs to NiFi, which keeps its roles and the state of its processors here. Disconnect the node or clear the \
            processor's state in NiFi.",
     recipes: &[("leaders/*", &NIFI_LEADER)],
     leaderships: &[Leadership {
         role: "cluster coordinator",
         members: &["leaders/Primary Node/*"],
         leader: &["leaders/Cluster Coordinator/*"],
-        cure: "Nodes cannot join, and the flow cannot be changed. Restart a node.",
+        fix: "Nodes cannot join, and the flow cannot be changed. Restart a node.",
         ..Leadership::DEFAULT
     }],
     ..System::DEFAULT

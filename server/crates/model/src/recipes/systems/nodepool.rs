@@ -31,7 +31,7 @@ pub(super) const SYSTEM: System = System {
         "requests",
         "requests-lock",
     ],
-    cure: "It belongs to Nodepool, whose launchers create and delete machines according to it. Use `nodepool delete` or `nodepool \
+    fix: "It belongs to Nodepool, whose launchers create and delete machines according to it. Use `nodepool delete` or `nodepool \
            image-delete`, or dequeue the change in Zuul.",
     recipes: &[
         ("nodes/*/lock", &NODE_LOCK),

@@ -13,7 +13,7 @@ pub(super) const SYSTEM: System = System {
         &[Mark::at("job_id_sequence"), Mark::at("locks")],
     ],
     children: &["job_id_sequence", "locks", "services"],
-    cure: "It belongs to Oozie, whose servers divide the jobs among themselves here. Use `oozie admin` or `oozie job`.",
+    fix: "It belongs to Oozie, whose servers divide the jobs among themselves here. Use `oozie admin` or `oozie job`.",
     recipes: &[
         ("locks/*", &OOZIE_READ_WRITE_LOCK),
         ("locks/*", &OOZIE_LOCK),

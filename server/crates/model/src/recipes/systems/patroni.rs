@@ -21,13 +21,13 @@ pub(super) const SYSTEM: System = System {
         "status",
         "sync",
     ],
-    cure: "It belongs to Patroni, which decides from it which PostgreSQL server may write. Use `patronictl`.",
+    fix: "It belongs to Patroni, which decides from it which PostgreSQL server may write. Use `patronictl`.",
     recipes: &[("leader", &PATRONI_LEADER), ("members", &PATRONI_MEMBERS)],
     leaderships: &[Leadership {
         role: "primary",
         members: &["members/*"],
         leader: &["leader"],
-        cure: "No server accepts writes. Replicas do not promote themselves if they lag too much or have `nofailover`: check \
+        fix: "No server accepts writes. Replicas do not promote themselves if they lag too much or have `nofailover`: check \
            `patronictl list`, then run `patronictl failover`.",
         is_suspended: is_paused,
         ..Leadership::DEFAULT

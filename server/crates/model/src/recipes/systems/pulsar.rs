@@ -24,7 +24,7 @@ pub(super) const SYSTEM: System = System {
     ],
     // The credentials for replication to another cluster.
     secrets: &["admin/clusters/*"],
-    cure: "It belongs to Pulsar: a topic without its metadata is lost. Use `pulsar-admin`.",
+    fix: "It belongs to Pulsar: a topic without its metadata is lost. Use `pulsar-admin`.",
     recipes: &[
         ("loadbalance/leader", &PULSAR_LEADER),
         ("loadbalance/extension/leader", &PULSAR_LEADER),
@@ -36,7 +36,7 @@ pub(super) const SYSTEM: System = System {
         role: "leading broker",
         members: &["loadbalance/brokers/*"],
         leader: &["loadbalance/leader", "loadbalance/extension/leader"],
-        cure: "The load is not balanced. Restart a broker, which starts an election.",
+        fix: "The load is not balanced. Restart a broker, which starts an election.",
         ..Leadership::DEFAULT
     }],
     registries: &["loadbalance/brokers"],

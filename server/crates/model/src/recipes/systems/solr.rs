@@ -35,7 +35,7 @@ pub(super) const SYSTEM: System = System {
         "security.json",
     ],
     secrets: &["security.json"],
-    cure: "It belongs to Solr, whose nodes cache it and act on each change. Use the Collections API, the Configsets API or \
+    fix: "It belongs to Solr, whose nodes cache it and act on each change. Use the Collections API, the Configsets API or \
            `bin/solr zk`.",
     recipes: &[
         ("overseer_elect/election", &SOLR_ELECTION),
@@ -53,7 +53,7 @@ pub(super) const SYSTEM: System = System {
             members: &["*"],
             leader: &["overseer_elect/leader"],
             queues: &["overseer"],
-            cure: "Changes of collections are not processed. Restart the node of the first candidate.",
+            fix: "Changes of collections are not processed. Restart the node of the first candidate.",
             groups: "overseer_elect/election",
             ..Leadership::DEFAULT
         },
@@ -61,7 +61,7 @@ pub(super) const SYSTEM: System = System {
             role: "shard leader",
             members: &["*"],
             leader: &["collections/$1/leaders/$2/leader"],
-            cure: "The shard accepts no updates. Read the log of the first candidate's node. If no replica can take over, use FORCELEADER \
+            fix: "The shard accepts no updates. Read the log of the first candidate's node. If no replica can take over, use FORCELEADER \
            of the Collections API, which may lose updates.",
             groups: "collections/*/leader_elect/*/election",
             // The default of `leaderVoteWait`.
@@ -75,13 +75,13 @@ pub(super) const SYSTEM: System = System {
             role: "overseer",
             election: "overseer_elect/election",
             published: "overseer_elect/leader",
-            cure: "The old overseer keeps working, and the first candidate cannot take over. Restart the node of the old overseer.",
+            fix: "The old overseer keeps working, and the first candidate cannot take over. Restart the node of the old overseer.",
         },
         Publication {
             role: "shard leader",
             election: "collections/*/leader_elect/*/election",
             published: "collections/$1/leaders/$2/leader",
-            cure: "The shard may refuse updates. Restart the node of the old leader; a restart of the first candidate does not help.",
+            fix: "The shard may refuse updates. Restart the node of the old leader; a restart of the first candidate does not help.",
         },
     ],
     registries: &["live_nodes"],
@@ -181,12 +181,12 @@ fn shards_without_candidates(root: &SystemRoot<'_>, found: &mut Vec<Symptom>) {
         return;
     };
 
-    let cure = "No node with a replica of them is alive, so they take no updates or queries. Start those nodes; CLUSTERSTATUS names them.";
+    let fix = "No node with a replica of them is alive, so they take no updates or queries. Start those nodes; CLUSTERSTATUS names them.";
     let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
     found.push(Symptom {
         count,
         name: Some(name),
-        ..root.symptom(collections, first, kind, cure)
+        ..root.symptom(collections, first, kind, fix)
     });
 }
 

@@ -10,7 +10,7 @@ pub(super) const SYSTEM: System = System {
     evidence: Evidence::Run,
     signatures: &[&[Mark::at("master_status"), Mark::at("leader_election")]],
     children: &["leader_election", "master_status"],
-    cure: "It belongs to the masters of Spark, which recover their workers and applications from it. Stop the application, the \
+    fix: "It belongs to the masters of Spark, which recover their workers and applications from it. Stop the application, the \
            worker or the master instead.",
     recipes: &[("leader_election", &SPARK_LEADER)],
     ..System::DEFAULT

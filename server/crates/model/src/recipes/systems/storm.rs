@@ -29,7 +29,7 @@ pub(super) const SYSTEM: System = System {
         "workerbeats",
     ],
     secrets: &["credentials/*", "secretkeys/**"],
-    cure: "It belongs to Storm, which keeps its topologies and their assignments here. Use `storm kill` or `storm rebalance`.",
+    fix: "It belongs to Storm, which keeps its topologies and their assignments here. Use `storm kill` or `storm rebalance`.",
     recipes: &[
         ("leader-lock", &STORM_LEADER),
         ("nimbuses", &NIMBUSES),
@@ -39,7 +39,7 @@ pub(super) const SYSTEM: System = System {
         role: "leading Nimbus",
         members: &["nimbuses/*", "supervisors/*"],
         leader: &["leader-lock/*"],
-        cure: "Failed workers are not reassigned. Start a Nimbus, or read its log: one that lacks the code of a topology refuses to \
+        fix: "Failed workers are not reassigned. Start a Nimbus, or read its log: one that lacks the code of a topology refuses to \
            lead.",
         ..Leadership::DEFAULT
     }],

@@ -23,7 +23,7 @@ pub(crate) struct Symptom {
     /// the work. For another leader, its address.
     pub(crate) name: Option<String>,
     /// What to do, as sentences.
-    pub(crate) cure: &'static str,
+    pub(crate) fix: &'static str,
     /// The pieces of a backlog, the oldest first. A long one may lack some.
     pub(crate) work: Arc<[ZnodePath]>,
     /// The subtrees whose queues stand still because of it.
@@ -145,7 +145,7 @@ impl<'a> SystemRoot<'a> {
         about: ZnodePath,
         evidence: ZnodePath,
         kind: SymptomKind,
-        cure: &'static str,
+        fix: &'static str,
     ) -> Symptom {
         Symptom {
             system: self.system.name,
@@ -154,7 +154,7 @@ impl<'a> SystemRoot<'a> {
             kind,
             count: 1,
             name: None,
-            cure,
+            fix,
             work: Arc::default(),
             stalled: Vec::new(),
         }
@@ -166,7 +166,7 @@ impl<'a> SystemRoot<'a> {
         directory: ZnodePath,
         mut work: Vec<(ZnodePath, &Znode)>,
         kind: SymptomKind,
-        cure: &'static str,
+        fix: &'static str,
     ) -> Option<Symptom> {
         work.sort_by_key(|(_, znode)| znode.stat().czxid);
         let work: Arc<[ZnodePath]> = work.into_iter().map(|(path, _)| path).collect();
@@ -175,7 +175,7 @@ impl<'a> SystemRoot<'a> {
         Some(Symptom {
             count: saturating_u32(work.len()),
             work,
-            ..self.symptom(directory, oldest, kind, cure)
+            ..self.symptom(directory, oldest, kind, fix)
         })
     }
 
@@ -189,7 +189,7 @@ impl<'a> SystemRoot<'a> {
             role,
             groups,
             grace_seconds,
-            cure,
+            fix,
             ..
         } = leadership;
 
@@ -210,7 +210,7 @@ impl<'a> SystemRoot<'a> {
                 };
                 found.push(Symptom {
                     stalled: self.paths(leadership.queues),
-                    ..self.symptom(group.clone(), member, kind, cure)
+                    ..self.symptom(group.clone(), member, kind, fix)
                 });
             }
         }
@@ -222,7 +222,7 @@ impl<'a> SystemRoot<'a> {
         leader_session: impl Fn(&ZnodePath) -> Option<SessionId>,
         found: &mut Vec<Symptom>,
     ) {
-        let &Publication { role, cure, .. } = publication;
+        let &Publication { role, fix, .. } = publication;
 
         for (election, znode) in self.find(publication.election) {
             let first_session = leader_session(&election);
@@ -244,7 +244,7 @@ impl<'a> SystemRoot<'a> {
                 let name = address_in(published.data()).map(str::to_owned);
                 found.push(Symptom {
                     name,
-                    ..self.symptom(election, path, kind, cure)
+                    ..self.symptom(election, path, kind, fix)
                 });
             }
         }
@@ -292,12 +292,8 @@ impl<'a> SystemRoot<'a> {
             };
 
             let count = saturating_u32(persistent.count() + 1);
-            let symptom = self.symptom(
-                path,
-                first,
-                SymptomKind::PersistentMembers,
-                self.system.cure,
-            );
+            let symptom =
+                self.symptom(path, first, SymptomKind::PersistentMembers, self.system.fix);
             found.push(Symptom { count, ..symptom });
         }
     }

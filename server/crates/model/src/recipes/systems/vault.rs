@@ -20,7 +20,7 @@ pub(super) const SYSTEM: System = System {
         "core/hsm/*",
         "core/wrapping/*",
     ],
-    cure: "It belongs to Vault, whose secrets are lost without its keyring. Use the `vault` command.",
+    fix: "It belongs to Vault, whose secrets are lost without its keyring. Use the `vault` command.",
     recipes: &[("core/_lock", &VAULT_ELECTION)],
     ..System::DEFAULT
 };

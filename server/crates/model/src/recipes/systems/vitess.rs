@@ -22,7 +22,7 @@ pub(super) const SYSTEM: System = System {
     ],
     shares_root: true,
     extent: Extent::Tree,
-    cure: "It belongs to Vitess' topology, by which queries are routed. Use `vtctldclient`.",
+    fix: "It belongs to Vitess' topology, by which queries are routed. Use `vtctldclient`.",
     recipes: &[("locks", &VITESS_LOCK), ("elections/*", &VITESS_ELECTION)],
     ..System::DEFAULT
 };

@@ -24,7 +24,7 @@ pub(super) const SYSTEM: System = System {
         "ZKRMStateRoot/RMAppRoot/*/**",
         "ZKRMStateRoot/RMDTSecretManagerRoot/*/*/**",
     ],
-    cure: "It belongs to YARN's resource manager, which recovers its applications from it. Use `yarn resourcemanager \
+    fix: "It belongs to YARN's resource manager, which recovers its applications from it. Use `yarn resourcemanager \
            -remove-application-from-state-store`.",
     recipes: &[
         ("ZKRMStateRoot/RM_ZK_FENCING_LOCK", &YARN_FENCING_LOCK),

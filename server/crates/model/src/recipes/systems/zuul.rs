@@ -60,7 +60,7 @@ pub(super) const SYSTEM: System = System {
     ],
     // `zuul/lib/keystorage.py`: the private keys of projects in `keystorage`, of tenants in `keystorage2`, and for OpenID in `keystorage-oidc`.
     secrets: &["../keystorage*/**"],
-    cure: "It belongs to Zuul, whose processes cache it and do not notice that a lock is deleted. Use `zuul-client dequeue`, or \
+    fix: "It belongs to Zuul, whose processes cache it and do not notice that a lock is deleted. Use `zuul-client dequeue`, or \
            restart the process that holds the lock.",
     recipes: &[
         ("executor/unzoned/requests", &JOB_REQUESTS),

@@ -48,9 +48,9 @@ fact!(
             znode: FactPath,
         },
         AllStillHolders,
-        /// The problem that the cure resolves still exists.
+        /// The problem that the fix resolves still exists.
         StillBlocked {
-            finding: CurableFinding,
+            finding: FixableFinding,
         },
         AtomicRelease,
         /// The znode cannot be confused with a later one. `declared` is true if only a declared recipe says so.
@@ -87,7 +87,7 @@ fact!(
 fact!(
     /// A finding that is resolved by deleting one znode.
     #[derive(Copy)]
-    pub enum CurableFinding {
+    pub enum FixableFinding {
         WedgedSemaphore,
         WatchesSuccessor,
         BlockedSemaphore,

@@ -8,7 +8,7 @@ use crate::{Refusal, RefusalCode, SessionId};
 
 reasons!(
     #[code(LockRefusalKind)]
-    /// Why a lock cannot be released, revoked or cured.
+    /// Why a lock cannot be released, revoked or fixed.
     pub enum LockRefusal {
         NotContender { path: FactPath } => NoLock,
         IsRecipeDirectory => NotAllowed,
@@ -36,7 +36,7 @@ reasons!(
         /// Curator writes no data for a revocable lock.
         HolderNotRevocable => NotAllowed,
         HolderNotListening => NotAllowed,
-        NoCure => NotAllowed,
+        NoFix => NotAllowed,
         /// Stopping the client would not release the lock.
         HolderIsPersistent => NotAllowed,
         HolderSessionUnknown => NotAllowed,

@@ -62,7 +62,7 @@ impl Wording for LockRefusal {
             Self::HolderNotRevocable => "this client does not support release requests. Stop it, or release the lock by force".into(),
             Self::HolderNotListening => "this client does not listen for release requests: its session does not watch its own znode. Stop it, or \
                  release the lock by force".into(),
-            Self::NoCure => "deleting this znode resolves no known problem. A cure exists only for a wedged or blocked semaphore, a holder \
+            Self::NoFix => "deleting this znode resolves no known problem. A fix exists only for a wedged or blocked semaphore, a holder \
                  without a session, and a reader of kazoo before 2.9 that waits for a later writer".into(),
             Self::HolderSessionGone => "the holder's session no longer exists, so stopping a client does not free the lock".into(),
             Self::HolderIsPersistent => "the znode is persistent, so it remains when its client ends. Its data may show who created it".into(),

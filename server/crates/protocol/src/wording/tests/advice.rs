@@ -40,7 +40,7 @@ fn remedies() {
                 reaction: from_recipe(),
             }],
         },
-        Advice::Cure {
+        Advice::Fix {
             blockage: Blockage::WedgedSemaphore {
                 lease: path("slots/leases/lease-0000000004"),
             },

@@ -83,7 +83,7 @@ fn holders() -> Vec<FindingFact> {
         published: Client::new(&znode("overseer_elect/leader"), None, Some(OTHER_SESSION)),
         first_candidate,
         since: SINCE,
-        cure: RecipeText::new("Restart its node."),
+        fix: RecipeText::new("Restart its node."),
     };
     let released = |kind, address, is_confirmed| FindingFact::ReleasedHolderAlive {
         lock: path("locks/pay"),
@@ -151,11 +151,11 @@ fn waiters() -> Vec<FindingFact> {
         waiter: path(WAITER),
         predecessor,
     };
-    let watches_successor = |has_cure| FindingFact::WatchesSuccessor {
+    let watches_successor = |has_fix| FindingFact::WatchesSuccessor {
         waiter: client(),
         znode: path(HOLDER),
         watched: path(WAITER),
-        has_cure,
+        has_fix,
     };
 
     vec![
@@ -203,7 +203,7 @@ fn waiters() -> Vec<FindingFact> {
 
 fn systems() -> Vec<FindingFact> {
     let system = || Verbatim::new("Kafka");
-    let cure = || RecipeText::new("Restart it.");
+    let fix = || RecipeText::new("Restart it.");
     let blocked = |is_running, waiting| FindingFact::BlockedQueue {
         system: system(),
         item: path(ITEM),
@@ -211,13 +211,13 @@ fn systems() -> Vec<FindingFact> {
         since: SINCE,
         is_running,
         waiting,
-        cure: cure(),
+        fix: fix(),
     };
     let persistent = |count| FindingFact::PersistentRegistration {
         system: system(),
         example: path("brokers/ids/7"),
         count,
-        cure: cure(),
+        fix: fix(),
     };
 
     vec![
@@ -232,21 +232,21 @@ fn systems() -> Vec<FindingFact> {
             worker: None,
             count: 2,
             since: SINCE,
-            cure: cure(),
+            fix: fix(),
         },
         FindingFact::DeadMemberHasWork {
             system: system(),
             shard: path("sharding/1"),
             member: Excerpt::new(&znode(ITEM), CLIENT_NAME),
             since: SINCE,
-            cure: cure(),
+            fix: fix(),
         },
         FindingFact::JobBlocked {
             system: system(),
             shard: path("sharding/1"),
             member: Excerpt::new(&znode(ITEM), CLIENT_NAME),
             since: SINCE,
-            cure: cure(),
+            fix: fix(),
         },
         FindingFact::NoProvider {
             applications: Some(super::excerpt()),
@@ -254,7 +254,7 @@ fn systems() -> Vec<FindingFact> {
             service: path("com.example.Stock"),
             consumer_count: 1,
             since: SINCE,
-            cure: cure(),
+            fix: fix(),
         },
         FindingFact::PartWithoutLeader {
             system: system(),
@@ -263,20 +263,20 @@ fn systems() -> Vec<FindingFact> {
             name: Excerpt::new(&znode(ITEM), CLIENT_NAME),
             count: 3,
             since: SINCE,
-            cure: cure(),
+            fix: fix(),
         },
         FindingFact::NoLeader {
             system: system(),
             role: Verbatim::new("controller"),
             member: Client::new(&znode("brokers/ids/7"), None, None),
             since: SINCE,
-            cure: cure(),
+            fix: fix(),
         },
         FindingFact::InactiveMember {
             system: system(),
             member: path("brokers/ids/7"),
             since: SINCE,
-            cure: cure(),
+            fix: fix(),
         },
     ]
 }
@@ -285,7 +285,7 @@ fn queues() -> Vec<FindingFact> {
     let protection = || {
         Some(Protection::OtherSystem {
             system: Verbatim::new("Solr"),
-            cure: RecipeText::new("It belongs to another system."),
+            fix: RecipeText::new("It belongs to another system."),
         })
     };
     let no_consumer = |protection| FindingFact::NoConsumer {

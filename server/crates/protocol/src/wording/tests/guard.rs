@@ -1,6 +1,6 @@
 use super::{assert_sentences, path, session};
 use crate::Zxid;
-use crate::action::{ComparedVersion, CurableFinding, Guard, Prompt, TouchedZnode};
+use crate::action::{ComparedVersion, FixableFinding, Guard, Prompt, TouchedZnode};
 
 #[test]
 fn guards() {
@@ -39,16 +39,16 @@ fn guards() {
         },
         Guard::AllStillHolders,
         Guard::StillBlocked {
-            finding: CurableFinding::WedgedSemaphore,
+            finding: FixableFinding::WedgedSemaphore,
         },
         Guard::StillBlocked {
-            finding: CurableFinding::WatchesSuccessor,
+            finding: FixableFinding::WatchesSuccessor,
         },
         Guard::StillBlocked {
-            finding: CurableFinding::BlockedSemaphore,
+            finding: FixableFinding::BlockedSemaphore,
         },
         Guard::StillBlocked {
-            finding: CurableFinding::HolderWithoutSession,
+            finding: FixableFinding::HolderWithoutSession,
         },
         Guard::AtomicRelease,
         Guard::UniqueName { declared: false },

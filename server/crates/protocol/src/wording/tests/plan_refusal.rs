@@ -51,7 +51,7 @@ fn lock_refusals() {
         },
         LockRefusal::HolderNotRevocable,
         LockRefusal::HolderNotListening,
-        LockRefusal::NoCure,
+        LockRefusal::NoFix,
         LockRefusal::HolderIsPersistent,
         LockRefusal::HolderSessionUnknown,
         LockRefusal::HolderSessionGone,

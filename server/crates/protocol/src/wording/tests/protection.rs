@@ -7,7 +7,7 @@ use crate::protection::{DirectoryKind, Protection};
 fn protections() {
     let kafka = Protection::OtherSystem {
         system: Verbatim::new("Kafka"),
-        cure: RecipeText::new("It belongs to Kafka. Use `kafka-topics`."),
+        fix: RecipeText::new("It belongs to Kafka. Use `kafka-topics`."),
     };
 
     let examples = vec![

@@ -3,7 +3,7 @@ use crate::Zxid;
 use crate::fact::Verbatim;
 use crate::redact::Redact as _;
 use crate::startup::{
-    StartCause, StartCheck, StartCure, StartHeadline, StartObstacle, StartVerdict,
+    StartCause, StartCheck, StartFix, StartHeadline, StartObstacle, StartVerdict,
 };
 
 const LAST: Zxid = Zxid(0x2_0000_002a);
@@ -93,36 +93,36 @@ fn causes() {
 }
 
 #[test]
-fn cures() {
+fn fixes() {
     let examples = vec![
-        StartCure::LoadFromLeader,
-        StartCure::MoveLogs,
-        StartCure::MoveSnapshots,
-        StartCure::TrustEmptySnapshot,
-        StartCure::DisableDigest,
-        StartCure::DisableCloseList,
-        StartCure::RaiseMaxBuffer { bytes: 3_145_728 },
-        StartCure::RemoveSnapshot,
-        StartCure::RewriteHeader,
-        StartCure::RemoveBytes {
+        StartFix::LoadFromLeader,
+        StartFix::MoveLogs,
+        StartFix::MoveSnapshots,
+        StartFix::TrustEmptySnapshot,
+        StartFix::DisableDigest,
+        StartFix::DisableCloseList,
+        StartFix::RaiseMaxBuffer { bytes: 3_145_728 },
+        StartFix::RemoveSnapshot,
+        StartFix::RewriteHeader,
+        StartFix::RemoveBytes {
             from: 77,
             until: 200,
             is_lossless: true,
         },
-        StartCure::CutLog {
+        StartFix::CutLog {
             length: 0,
             is_lossless: false,
         },
-        StartCure::RollBack {
+        StartFix::RollBack {
             length: 77,
             last_good: LAST,
             intact: 21,
         },
-        StartCure::WriteEpoch { epoch: 2 },
-        StartCure::RestoreOrAcceptLoss,
-        StartCure::RestoreOrStartEmpty,
+        StartFix::WriteEpoch { epoch: 2 },
+        StartFix::RestoreOrAcceptLoss,
+        StartFix::RestoreOrStartEmpty,
     ];
-    assert_sentences("start_cures", examples);
+    assert_sentences("start_fixes", examples);
 }
 
 #[test]
@@ -134,8 +134,8 @@ fn redaction_removes_only_the_hidden_path() {
         obstacles: vec![StartObstacle {
             file: "version-2/log.1".into(),
             cause: large_record().into(),
-            member_cure: None,
-            cure: StartCure::RaiseMaxBuffer { bytes: 3_145_728 }.into(),
+            member_fix: None,
+            fix: StartFix::RaiseMaxBuffer { bytes: 3_145_728 }.into(),
             last_good: None,
         }],
     };

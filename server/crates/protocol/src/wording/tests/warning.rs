@@ -33,7 +33,7 @@ fn warnings() {
 
 fn lock_warnings() -> Vec<Warning> {
     let no_undo = |change| Warning::NoUndo { change };
-    let cure = |blockage| Warning::LockBlocked { blockage };
+    let fix = |blockage| Warning::LockBlocked { blockage };
     let listener = |missing| Warning::ListenerUnknown { missing };
     let no_waiters = |more| Warning::NoWaiters {
         lock: path("locks/pay"),
@@ -53,7 +53,7 @@ fn lock_warnings() -> Vec<Warning> {
             kind: LockKind::Election,
             reaction: from_recipe(),
         },
-        no_undo(IrreversibleChange::Cure),
+        no_undo(IrreversibleChange::Fix),
         no_undo(IrreversibleChange::Release),
         no_undo(IrreversibleChange::GiveBack),
         no_undo(IrreversibleChange::DeleteInsideLock),
@@ -83,20 +83,20 @@ fn lock_warnings() -> Vec<Warning> {
         Warning::HolderWaits,
         Warning::HolderUnchecked { pending: false },
         Warning::HolderUnchecked { pending: true },
-        cure(Blockage::WedgedSemaphore {
+        fix(Blockage::WedgedSemaphore {
             lease: path("slots/leases/lease-0000000004"),
         }),
-        cure(Blockage::WatchesSuccessor {
+        fix(Blockage::WatchesSuccessor {
             reader: path("locks/pay/read-0000000001"),
             writer: path("locks/pay/write-0000000002"),
         }),
-        cure(Blockage::BlockedSemaphore {
+        fix(Blockage::BlockedSemaphore {
             waiter: path("slots/locks/lock-0000000004"),
         }),
-        cure(Blockage::HolderWithoutSession {
+        fix(Blockage::HolderWithoutSession {
             holder: path("locks/pay/lock-0000000007"),
         }),
-        Warning::CureFirst {
+        Warning::FixFirst {
             znode: path("slots/leases/lease-0000000004"),
         },
         Warning::LocksSkipped { count: 1 },

@@ -1,8 +1,8 @@
-//! Cures for stuck locks.
+//! Fixes for stuck locks.
 
 use std::time::Duration;
 
-use harness::lock_fixture::wait_for_cure;
+use harness::lock_fixture::wait_for_fix;
 use harness::lock_fixture::{clause_codes, release_action};
 use harness::waits::wait_for_finding;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential, options};
@@ -14,9 +14,9 @@ use zooscope_protocol::{Action, FindingCode, RefusalCode, Severity};
 use crate::kazoo_recipes;
 
 #[tokio::test]
-async fn cure_wakes_reader_waiting_for_later_writer() {
+async fn fix_wakes_reader_waiting_for_later_writer() {
     let fixture = kazoo_recipes::fixture().await;
-    let path = "/cured/readers";
+    let path = "/fixed/readers";
     let peer = &fixture.peer;
 
     // kazoo before 2.9 leaves a reader like this: it is first in the queue, and watches the writer behind it.
@@ -58,10 +58,10 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
         "waiters cannot be released"
     );
 
-    let cure = wait_for_cure(fixture, path, Duration::from_secs(20)).await;
+    let fix = wait_for_fix(fixture, path, Duration::from_secs(20)).await;
     assert!(
-        cure.offered && cure.why.to_string().contains("kazoo before 2.9"),
-        "{cure:?}"
+        fix.offered && fix.why.to_string().contains("kazoo before 2.9"),
+        "{fix:?}"
     );
 
     let findings = fixture.console().lock(path).await.unwrap().lock.findings;
@@ -74,7 +74,7 @@ async fn cure_wakes_reader_waiting_for_later_writer() {
 
     let (plan, _) = fixture
         .console()
-        .execute_action(&Action::Cure(cure.target.unwrap()))
+        .execute_action(&Action::Fix(fix.target.unwrap()))
         .await;
     assert_eq!(
         clause_codes(&plan),
@@ -137,6 +137,6 @@ async fn stuck_locks_without_a_queue_are_found() {
     assert_eq!(blocked.members[0].as_str(), forgotten);
 
     let target = console.wait_for_target(&forgotten).await;
-    console.execute_action(&Action::Cure(target)).await;
+    console.execute_action(&Action::Fix(target)).await;
     kazoo.wait_for_state("worker", ObjectState::Holding).await;
 }

@@ -1,8 +1,8 @@
-//! The cure for a wedged semaphore of Curator.
+//! The fix for a wedged semaphore of Curator.
 
 use std::time::Duration;
 
-use harness::lock_fixture::wait_for_cure;
+use harness::lock_fixture::wait_for_fix;
 use harness::lock_fixture::{LockFixture, clause_codes};
 use harness::zookeeper::{self, options};
 use harness::{Fixture, ObjectState, TIMEOUT, eventually};
@@ -19,9 +19,9 @@ async fn start_with_short_threshold() -> LockFixture {
 }
 
 #[tokio::test]
-async fn cure_frees_wedged_semaphore() {
+async fn fix_frees_wedged_semaphore() {
     let fixture = &start_with_short_threshold().await;
-    let path = "/cured/semaphore";
+    let path = "/fixed/semaphore";
     let peer = &fixture.peer;
     let names = fixture
         .create_contenders(path, &["InterProcessSemaphoreV2"; 3], json!({"leases": 1}))
@@ -49,7 +49,7 @@ async fn cure_frees_wedged_semaphore() {
     peer.release(&names[0]).await.unwrap();
     zookeeper::wait_for_children(&observer, &format!("{path}/leases"), 2).await;
 
-    let cure = wait_for_cure(fixture, path, Duration::from_secs(15)).await;
+    let fix = wait_for_fix(fixture, path, Duration::from_secs(15)).await;
     for name in &names[1..] {
         let state = peer.report().await.get(name).unwrap().state;
         assert_eq!(state, ObjectState::Waiting, "the semaphore is wedged");
@@ -57,7 +57,7 @@ async fn cure_frees_wedged_semaphore() {
 
     let (plan, _) = fixture
         .console()
-        .execute_action(&Action::Cure(cure.target.unwrap()))
+        .execute_action(&Action::Fix(fix.target.unwrap()))
         .await;
     assert_eq!(
         clause_codes(&plan),

@@ -1,4 +1,4 @@
-//! Cures: deleting a znode that blocks a lock for a known reason, although its owner does not hold the lock. There are four:
+//! Fixes: deleting a znode that blocks a lock for a known reason, although its owner does not hold the lock. There are four:
 //!
 //! - A wedged Curator semaphore has several pending leases that wait for each other. After one of them is deleted, the client of the other
 //!   one acquires, and the client of the deleted one tries again at the tail (observed).
@@ -9,7 +9,7 @@
 
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{
-    Blockage, CurableFinding, Effect, Guard, IrreversibleChange, Warning,
+    Blockage, Effect, FixableFinding, Guard, IrreversibleChange, Warning,
 };
 use zooscope_protocol::fact::{Client, FactPath};
 use zooscope_protocol::{Refusal, Target, ZnodePath};
@@ -20,81 +20,81 @@ use super::handover::lock_effects;
 use super::holder::LockMember;
 use crate::state::ClusterState;
 
-struct LockCure {
+struct LockFix {
     /// The znode to delete.
     path: ZnodePath,
     blockage: Blockage,
     effects: Vec<Effect>,
 }
 
-/// The znodes that block the lock at a path, and why the deletion of each cures it.
-pub(crate) fn cures(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, Blockage)> {
-    let with_target = |cure: LockCure| {
+/// The znodes that block the lock at a path, and why the deletion of each fixes it.
+pub(crate) fn fixes(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, Blockage)> {
+    let with_target = |fix: LockFix| {
         Some((
-            target(cure.path.clone(), state.tree.get(&cure.path)?),
-            cure.blockage,
+            target(fix.path.clone(), state.tree.get(&fix.path)?),
+            fix.blockage,
         ))
     };
 
-    find_cures(state, lock)
+    find_fixes(state, lock)
         .into_iter()
         .filter_map(with_target)
         .collect()
 }
 
-pub(super) fn cure(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
+pub(super) fn fix(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;
 
-    let (lock_path, lock) = state.lock_of(&target.path).ok_or(LockRefusal::NoCure)?;
+    let (lock_path, lock) = state.lock_of(&target.path).ok_or(LockRefusal::NoFix)?;
     check_actions_on(state, &lock_path)?;
     check_unprotected(&lock.recipe)?;
 
-    let cure = find_cures(state, &lock_path)
+    let fix = find_fixes(state, &lock_path)
         .into_iter()
-        .find(|cure| cure.path == target.path);
-    let cure = cure.ok_or(LockRefusal::NoCure)?;
-    let contender = LockMember::at(state, &target.path).ok_or(LockRefusal::NoCure)?;
+        .find(|fix| fix.path == target.path);
+    let fix = fix.ok_or(LockRefusal::NoFix)?;
+    let contender = LockMember::at(state, &target.path).ok_or(LockRefusal::NoFix)?;
     contender.check_certain()?;
 
     let mut draft = contender.draft();
     draft.steps = contender.delete_steps(state)?;
 
-    let finding = match cure.blockage {
-        Blockage::WedgedSemaphore { .. } => CurableFinding::WedgedSemaphore,
-        Blockage::WatchesSuccessor { .. } => CurableFinding::WatchesSuccessor,
-        Blockage::BlockedSemaphore { .. } => CurableFinding::BlockedSemaphore,
+    let finding = match fix.blockage {
+        Blockage::WedgedSemaphore { .. } => FixableFinding::WedgedSemaphore,
+        Blockage::WatchesSuccessor { .. } => FixableFinding::WatchesSuccessor,
+        Blockage::BlockedSemaphore { .. } => FixableFinding::BlockedSemaphore,
         Blockage::HolderWithoutSession { .. } => {
             contender.check_deletable(state)?;
-            CurableFinding::HolderWithoutSession
+            FixableFinding::HolderWithoutSession
         }
     };
     draft.guards.push(Guard::StillBlocked { finding });
 
     draft.warnings = vec![
         Warning::LockBlocked {
-            blockage: cure.blockage,
+            blockage: fix.blockage,
         },
         Warning::NoUndo {
-            change: IrreversibleChange::Cure,
+            change: IrreversibleChange::Fix,
         },
     ];
-    draft.effects = cure.effects;
+    draft.effects = fix.effects;
     Ok(draft)
 }
 
-/// Warns that a cure is available, because the apparent holders may not hold the lock.
-pub(super) fn cure_first(state: &ClusterState, lock: &ZnodePath) -> Option<Warning> {
-    let cure = find_cures(state, lock).into_iter().next()?;
-    Some(Warning::CureFirst {
-        znode: cure.path.into(),
+/// Warns that a fix is available, because the apparent holders may not hold the lock.
+pub(super) fn fix_first(state: &ClusterState, lock: &ZnodePath) -> Option<Warning> {
+    let fix = find_fixes(state, lock).into_iter().next()?;
+    Some(Warning::FixFirst {
+        znode: fix.path.into(),
     })
 }
 
-fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
+fn find_fixes(state: &ClusterState, path: &ZnodePath) -> Vec<LockFix> {
     let wedged = state
         .wedged_semaphores()
         .filter(|(semaphore, _)| *semaphore == path);
-    let leases = wedged.map(|(_, stalled)| LockCure {
+    let leases = wedged.map(|(_, stalled)| LockFix {
         path: stalled.znode.clone(),
         blockage: Blockage::WedgedSemaphore {
             lease: FactPath::from(&stalled.znode),
@@ -109,7 +109,7 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
         .watched_locks()
         .filter(|lock| lock.directory.path == path);
     let stuck = watched.flat_map(|lock| state.stuck_readers(&lock));
-    let writers = stuck.map(|(reader, writer)| LockCure {
+    let writers = stuck.map(|(reader, writer)| LockFix {
         blockage: Blockage::WatchesSuccessor {
             reader: FactPath::from(&reader.path),
             writer: FactPath::from(&writer.path),
@@ -134,12 +134,12 @@ fn find_cures(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
         .collect()
 }
 
-fn forgotten_waiter(state: &ClusterState, path: &ZnodePath) -> Option<LockCure> {
+fn forgotten_waiter(state: &ClusterState, path: &ZnodePath) -> Option<LockFix> {
     let (_, stalled) = state
         .blocked_semaphores()
         .find(|(semaphore, _)| *semaphore == path)?;
 
-    Some(LockCure {
+    Some(LockFix {
         path: stalled.znode.clone(),
         blockage: Blockage::BlockedSemaphore {
             waiter: FactPath::from(&stalled.znode),
@@ -148,13 +148,13 @@ fn forgotten_waiter(state: &ClusterState, path: &ZnodePath) -> Option<LockCure> 
     })
 }
 
-fn holders_without_session(state: &ClusterState, path: &ZnodePath) -> Vec<LockCure> {
+fn holders_without_session(state: &ClusterState, path: &ZnodePath) -> Vec<LockFix> {
     let holders = state
         .holders_without_session()
         .filter(|(lock, _)| lock == path);
-    let cures = holders.filter_map(|(_, holder)| {
+    let fixes = holders.filter_map(|(_, holder)| {
         let contender = LockMember::at(state, &holder.path)?;
-        Some(LockCure {
+        Some(LockFix {
             blockage: Blockage::HolderWithoutSession {
                 holder: FactPath::from(&holder.path),
             },
@@ -163,5 +163,5 @@ fn holders_without_session(state: &ClusterState, path: &ZnodePath) -> Vec<LockCu
         })
     });
 
-    cures.collect()
+    fixes.collect()
 }
