@@ -191,7 +191,7 @@ impl MirroredCluster {
         self.unredacted.monitor().record_action(path);
     }
 
-    /// Notes who has deleted a znode, in case it is that of a problem's culprit. `user` is `None` without authentication.
+    /// Notes who has deleted a znode, in case it is that of a problem's blocker. `user` is `None` without authentication.
     pub fn add_release_to_incidents(&self, znode: &ExpectedZnode, user: Option<&str>) {
         self.unredacted
             .monitor()

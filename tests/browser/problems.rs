@@ -16,7 +16,7 @@ const PAGE: &str = "[data-testid=problem-page]";
 const ANSWER: &str = "[data-testid=problem-answer]";
 const TO_DO: &str = "[data-testid=problem-to-do]";
 const STEPS: &str = "[data-testid=problem-steps]";
-const CULPRIT: &str = "[data-testid=problem-culprit]";
+const BLOCKER: &str = "[data-testid=problem-blocker]";
 const EXPLANATION: &str = "[data-testid=problem-explanation]";
 const BANNER: &str = "[data-testid=problem-banner]";
 const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [1, 2, 3]\nreturns = 3\n";
@@ -67,7 +67,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser
         .wait_for_texts(ANSWER, &["ann", "bob", "wait for each other's locks."])
         .await;
-    browser.wait_for_texts(CULPRIT, &["ann", "bob"]).await;
+    browser.wait_for_texts(BLOCKER, &["ann", "bob"]).await;
     browser.wait_for_text(PAGE, "Consequences").await;
     browser.wait_for_text(STEPS, "Detected").await;
 
@@ -207,7 +207,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     confirm_plan(&browser, "the holder hangs", "mylockpath").await;
     kazoo.wait_for_state("waiter", ObjectState::Holding).await;
 
-    let culprit = [
+    let blocker = [
         "my-identifier on 127.0.0.1 held /mylockpath for ",
         "and blocked 1 client. The local user released it.",
     ];
@@ -218,9 +218,9 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .click_selector(&format!("{row} [data-testid=problem-link]"))
         .await;
-    browser.wait_for_texts(ANSWER, &culprit).await;
+    browser.wait_for_texts(ANSWER, &blocker).await;
     browser
-        .wait_for_texts(CULPRIT, &["my-identifier", "127.0.0.1"])
+        .wait_for_texts(BLOCKER, &["my-identifier", "127.0.0.1"])
         .await;
     browser
         .wait_for_texts(STEPS, &["Force-released by local user", "the holder hangs"])
@@ -228,7 +228,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .wait_for_text("[data-testid=problem-timeline]", "Force-released")
         .await;
-    assert_is_copied(&browser, "report", &culprit).await;
+    assert_is_copied(&browser, "report", &blocker).await;
 
     // kazoo does not tell the old holder, so it stays a problem of its own.
     browser.wait_for_text(PAGE, "Stop its process.").await;

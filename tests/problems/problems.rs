@@ -1,4 +1,4 @@
-//! Problems in the stream, their culprits, and their reports.
+//! Problems in the stream, their blockers, and their reports.
 
 use harness::lock_fixture::release_action;
 use harness::stream::StreamClient;
@@ -123,7 +123,7 @@ pub(crate) async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> 
 }
 
 #[tokio::test]
-async fn fixed_problem_keeps_its_culprit() {
+async fn fixed_problem_keeps_its_blocker() {
     const LOCK: &str = "/locks/pay";
     const KEY: &str = "lock:/locks/pay";
     const VICTIMS: [&str; 3] = ["ok-1", "ok-2", "ok-3"];
@@ -145,7 +145,7 @@ async fn fixed_problem_keeps_its_culprit() {
 
     // The last victim is the problem for a moment.
     kazoo.wait_for_state("ok-1", ObjectState::Holding).await;
-    let aftermath = wait_for_problem(&ann, KEY, |row| !row.culprits.is_empty()).await;
+    let aftermath = wait_for_problem(&ann, KEY, |row| !row.blockers.is_empty()).await;
     assert!(
         aftermath.sentence.contains("ann released it."),
         "{aftermath:?}"
@@ -162,15 +162,15 @@ async fn fixed_problem_keeps_its_culprit() {
     }
 
     let row = wait_for_problem(&ann, KEY, |row| row.state == ProblemState::Resolved).await;
-    let culprit = &row.culprits[0];
-    let held = format_duration(culprit.held_ms());
-    assert!(culprit.held_ms() >= 13_000, "{culprit:?}");
+    let blocker = &row.blockers[0];
+    let held = format_duration(blocker.held_ms());
+    assert!(blocker.held_ms() >= 13_000, "{blocker:?}");
     let sentence =
         format!("hung on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it.");
     assert!(row.sentence.ends_with(&sentence), "{row:?}");
     assert_eq!(row.finding.members, [holder.path]);
     assert_eq!(row.summary, sentence);
-    assert_eq!(row.culprit.as_deref(), Some("hung"));
+    assert_eq!(row.blocker.as_deref(), Some("hung"));
 
     let report = wait_for_report(&ann, KEY, &sentence).await;
     assert_roles(&report, "hung", &VICTIMS);

@@ -1,4 +1,4 @@
-//! The page of one problem, which is also its post-mortem: the culprit, what is left to do, and what happened.
+//! The page of one problem, which is also its post-mortem: the blocker, what is left to do, and what happened.
 
 mod banner;
 mod mute;
@@ -127,7 +127,7 @@ fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
             problem.until,
             problem.muted_until,
             problem.acted_at,
-            problem.culprits.len(),
+            problem.blockers.len(),
         );
         Some((
             router.cluster(),
@@ -154,7 +154,7 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
         {figures(problem, detail)}
         <div class="problem-columns">
             <div class="problem-panels">{steps_panel(problem, detail)} {consequences(problem)} {occurrences(problem, detail)}</div>
-            <div class="problem-panels">{culprit_panel(problem)} {waiters_panel(problem)}</div>
+            <div class="problem-panels">{blocker_panel(problem)} {waiters_panel(problem)}</div>
         </div>
         {explanation(problem, detail)}
     }
@@ -445,20 +445,20 @@ fn occurrence(incident: &Incident) -> AnyView {
     .into_any()
 }
 
-/// What the panel of the culprit shows.
+/// What the panel of the blocker shows.
 #[derive(Clone, PartialEq)]
 struct Suspects {
     name: Option<String>,
     /// Whether `clients` are to blame, and not merely involved.
-    are_culprits: bool,
+    are_blockers: bool,
     clients: Vec<ProblemClient>,
     item: Option<ProblemItem>,
 }
 
 impl Suspects {
     fn of(problem: &ProblemRow) -> Self {
-        let ended = problem.culprits.iter().map(|culprit| &culprit.client);
-        let is_named = |client: &&ProblemClient| problem.culprit.as_ref() == Some(&client.label());
+        let ended = problem.blockers.iter().map(|blocker| &blocker.client);
+        let is_named = |client: &&ProblemClient| problem.blocker.as_ref() == Some(&client.label());
         let named = ended.chain(&problem.clients).find(is_named);
 
         let clients = match named {
@@ -474,17 +474,17 @@ impl Suspects {
 
         Self {
             name: problem
-                .culprit
+                .blocker
                 .clone()
                 .filter(|_| named.is_none() && !is_deadlock),
-            are_culprits: problem.culprit.is_some(),
+            are_blockers: problem.blocker.is_some(),
             clients,
             item: problem.item.clone(),
         }
     }
 }
 
-fn culprit_panel(problem: ProblemMemo) -> AnyView {
+fn blocker_panel(problem: ProblemMemo) -> AnyView {
     problem_part(problem, Suspects::of, |suspects| {
         let name = suspects
             .name
@@ -503,13 +503,13 @@ fn culprit_panel(problem: ProblemMemo) -> AnyView {
             return ().into_any();
         }
 
-        let title = if suspects.are_culprits {
-            "Culprit"
+        let title = if suspects.are_blockers {
+            "Blocker"
         } else {
             "Clients"
         };
         let list = view! { <dl class="problem-lines">{facts}</dl> };
-        panel(title, "problem-culprit", ().into_any(), list.into_any())
+        panel(title, "problem-blocker", ().into_any(), list.into_any())
     })
 }
 

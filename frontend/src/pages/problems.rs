@@ -11,7 +11,7 @@ use crate::components::{
 };
 use crate::pages::files::start::start_verdicts;
 use crate::pages::problem::parts::{
-    ProblemMemo, blocked_count, main_action, problem_age, problem_culprit, problem_name,
+    ProblemMemo, blocked_count, main_action, problem_age, problem_blocker, problem_name,
     problem_subject, state_pill,
 };
 use crate::pages::problem::problem_page;
@@ -229,7 +229,7 @@ fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
                     <div class="problem-row head" role="row">
                         <span role="columnheader">"State"</span>
                         <span role="columnheader">"Problem"</span>
-                        <span role="columnheader">"Culprit"</span>
+                        <span role="columnheader">"Blocker"</span>
                         <span role="columnheader" class="p-blocked">"Blocked"</span>
                         <span role="columnheader" class="p-age">{age}</span>
                         <span role="columnheader" class="p-trend">"Trend"</span>
@@ -279,7 +279,7 @@ fn problem_row(key: String, problem: ProblemMemo) -> AnyView {
                 <a href=move || route().href() data-testid="problem-link">{problem_name(problem)}</a>
                 {problem_subject(problem)}
             </span>
-            <span role="cell" class="p-culprit">{problem_culprit(problem)}</span>
+            <span role="cell" class="p-blocker">{problem_blocker(problem)}</span>
             <span role="cell" class="p-blocked num">{blocked_count(problem)}</span>
             <span role="cell" class="p-age num">{problem_age(problem)}</span>
             <span role="cell" class="p-trend">{problem_trend(problem)}</span>

@@ -10,7 +10,7 @@ use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::finding::Explanation;
 use zooscope_protocol::history::{Incident, LockTimeline, RecordedContender};
-use zooscope_protocol::problem::{Culprit, ProblemClient, ProblemRow, ProblemState};
+use zooscope_protocol::problem::{Blocker, ProblemClient, ProblemRow, ProblemState};
 use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{Event, Finding, Timestamp, ZnodePath};
 
@@ -39,7 +39,7 @@ struct Report {
     link: String,
     problem: ProblemRow,
     /// Of the newest occurrence, the longest hold first.
-    culprits: Vec<Culprit>,
+    blockers: Vec<Blocker>,
     /// The newest first.
     incidents: Vec<Incident>,
     /// The start and the end of the newest occurrence. It ends now if it is open.
@@ -84,13 +84,13 @@ pub(super) async fn respond(
 
     // An open problem has only its current clients, and is no incident in its first seconds.
     let current = records.first().filter(|_| problem.since.is_some());
-    let culprits = current
-        .map(|record| record.culprits.clone())
+    let blockers = current
+        .map(|record| record.blockers.clone())
         .unwrap_or_default();
     let clients = current.into_iter().flat_map(|record| &record.clients);
-    for client in culprits
+    for client in blockers
         .iter()
-        .map(|culprit| &culprit.client)
+        .map(|blocker| &blocker.client)
         .chain(clients)
     {
         if !problem.clients.iter().any(|known| known.is_same(client)) {
@@ -99,7 +99,7 @@ pub(super) async fn respond(
     }
 
     let report = Report {
-        culprits,
+        blockers,
         cluster: context.name().to_owned(),
         link: problem_link(&context.app.public_url, context.name(), Some(&problem.key)),
         incidents: with_actions(context, records).await,
@@ -204,9 +204,9 @@ impl Report {
     }
 
     fn holders(&self) -> Vec<String> {
-        let culprits = self.culprits.iter();
-        culprits
-            .map(|culprit| escape(&culprit.sentence()))
+        let blockers = self.blockers.iter();
+        blockers
+            .map(|blocker| escape(&blocker.sentence()))
             .collect()
     }
 
@@ -235,10 +235,10 @@ impl Report {
         Some(format!("## Item\n\nIts last znode was {znode}. {data}\n"))
     }
 
-    /// The culprits first.
+    /// The blockers first.
     fn clients(&self) -> Vec<String> {
         let mut clients: Vec<&ProblemClient> = self.problem.clients.iter().collect();
-        clients.sort_by_key(|client| !self.is_culprit(client));
+        clients.sort_by_key(|client| !self.is_blocker(client));
 
         let describe = |client: &ProblemClient| {
             let name = escape(client.name.as_deref().unwrap_or("Unnamed client"));
@@ -254,10 +254,10 @@ impl Report {
         clients.into_iter().map(describe).collect()
     }
 
-    fn is_culprit(&self, client: &ProblemClient) -> bool {
-        self.culprits
+    fn is_blocker(&self, client: &ProblemClient) -> bool {
+        self.blockers
             .iter()
-            .any(|culprit| culprit.client.is_same(client))
+            .any(|blocker| blocker.client.is_same(client))
     }
 
     /// `None` for a client that neither held a lock nor waited for one, such as a consumer.
@@ -266,7 +266,7 @@ impl Report {
         if is_deadlock && !client.is_waiter {
             return Some("holder and waiter");
         }
-        if self.is_culprit(client) {
+        if self.is_blocker(client) {
             return Some("holder");
         }
 

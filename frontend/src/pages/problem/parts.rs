@@ -57,7 +57,7 @@ pub(crate) fn problem_name(problem: ProblemMemo) -> Signal<String> {
     })
 }
 
-/// The lock, queue or directory. A server is the culprit instead.
+/// The lock, queue or directory. A server is the blocker instead.
 pub(crate) fn problem_subject(problem: ProblemMemo) -> AnyView {
     let subject = |problem: &ProblemRow| {
         let locks = problem.finding.deadlocked_locks();
@@ -75,8 +75,8 @@ pub(crate) fn problem_subject(problem: ProblemMemo) -> AnyView {
     })
 }
 
-pub(crate) fn problem_culprit(problem: ProblemMemo) -> AnyView {
-    let name = |problem: &ProblemRow| identity_name(problem.culprit.as_deref());
+pub(crate) fn problem_blocker(problem: ProblemMemo) -> AnyView {
+    let name = |problem: &ProblemRow| identity_name(problem.blocker.as_deref());
 
     problem_part(problem, name, |name| match name {
         Some(name) => name_text(&name).into_any(),
@@ -84,15 +84,15 @@ pub(crate) fn problem_culprit(problem: ProblemMemo) -> AnyView {
     })
 }
 
-/// The one sentence, with the culprit emphasised if it is the subject.
+/// The one sentence, with the blocker emphasised if it is the subject.
 pub(crate) fn problem_summary(problem: ProblemMemo) -> AnyView {
-    let texts = |problem: &ProblemRow| (problem.summary.clone(), problem.culprit.clone());
+    let texts = |problem: &ProblemRow| (problem.summary.clone(), problem.blocker.clone());
 
-    problem_part(problem, texts, |(summary, culprit)| {
-        let culprit = culprit.unwrap_or_default();
-        match summary.strip_prefix(&culprit) {
-            Some(rest) if !culprit.is_empty() => {
-                view! { <strong>{culprit}</strong> {prose(rest)} }.into_any()
+    problem_part(problem, texts, |(summary, blocker)| {
+        let blocker = blocker.unwrap_or_default();
+        match summary.strip_prefix(&blocker) {
+            Some(rest) if !blocker.is_empty() => {
+                view! { <strong>{blocker}</strong> {prose(rest)} }.into_any()
             }
             _ => prose(&summary).into_any(),
         }

@@ -33,7 +33,7 @@ pub struct Cause {
     /// Its locks that may be elections. Marking one as an election ends the problem.
     pub possible_elections: Vec<ZnodePath>,
     /// The holders that keep its waiters blocked, one for each lock.
-    pub culprits: Vec<Culprit>,
+    pub blockers: Vec<Blocker>,
     /// Its poison item.
     pub item: Option<ProblemItem>,
 }
@@ -41,7 +41,7 @@ pub struct Cause {
 /// A holder that kept other clients waiting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Culprit {
+pub struct Blocker {
     pub client: ProblemClient,
     /// The transaction that created its znode.
     pub czxid: Zxid,
@@ -161,7 +161,7 @@ pub struct ProblemRow {
     /// For people: the same in at most 25 words, without advice.
     pub summary: String,
     /// For people: the name of the client, item or server that causes it. `None` if the evidence names none.
-    pub culprit: Option<String>,
+    pub blocker: Option<String>,
     /// The cause, with the severity of the whole problem. Unless the problem is open, its own sentence is outdated.
     pub finding: Finding,
     /// The findings that follow from the cause. Empty unless it is open.
@@ -171,7 +171,7 @@ pub struct ProblemRow {
     /// Those that cause it first. At most 20 in a list, and 100 for one problem.
     pub clients: Vec<ProblemClient>,
     /// The holders that blocked clients in the newest occurrence and no longer do, the longest hold first.
-    pub culprits: Vec<Culprit>,
+    pub blockers: Vec<Blocker>,
     /// Its poison item. `None` in a list.
     pub item: Option<ProblemItem>,
     /// `None` unless it is open.
@@ -244,7 +244,7 @@ pub enum StepKind {
     Detected,
     /// An entry of the audit log.
     Action,
-    /// A culprit's znode was deleted, but not with this console.
+    /// A blocker's znode was deleted, but not with this console.
     HolderLeft,
     Unwatched,
     Resolved,
@@ -334,7 +334,7 @@ impl Cause {
             symptoms: Vec::new(),
             clients: Vec::new(),
             fix: None,
-            culprits: Vec::new(),
+            blockers: Vec::new(),
             item: None,
             possible_elections: Vec::new(),
         }
@@ -400,7 +400,7 @@ impl ProblemClient {
     }
 }
 
-impl Culprit {
+impl Blocker {
     pub fn held_ms(&self) -> u64 {
         self.since.millis_until(self.until)
     }
@@ -425,11 +425,11 @@ impl ProblemItem {
 }
 
 /// Removes the holders at hidden znodes, and the names from masked ones.
-impl Redact for Vec<Culprit> {
+impl Redact for Vec<Blocker> {
     fn redact(&mut self, reader: &dyn Reader) {
-        self.retain(|culprit| reader.can_see(&culprit.client.znode));
+        self.retain(|blocker| reader.can_see(&blocker.client.znode));
 
-        for Culprit { client, .. } in self {
+        for Blocker { client, .. } in self {
             if !reader.can_see_data(&client.znode) {
                 client.name = None;
             }
@@ -460,7 +460,7 @@ impl Redact for Vec<Cause> {
             cause.finding.statement.redact(reader);
             cause.symptoms.redact(reader);
             cause.clients.redact(reader);
-            cause.culprits.redact(reader);
+            cause.blockers.redact(reader);
             cause.item = cause.item.take().and_then(|item| item.redacted(reader));
             cause
                 .fix

@@ -162,10 +162,10 @@ async fn read_current(
 pub(super) async fn refused_changes(
     session: &SessionHandle,
     batch: &[&Change],
-    culprit: Option<ZnodePath>,
+    blocker: Option<ZnodePath>,
     refusal: &Refusal,
 ) -> Skipped {
-    let Some(culprit) = culprit else {
+    let Some(blocker) = blocker else {
         return all_of(batch, refusal);
     };
 
@@ -193,21 +193,21 @@ pub(super) async fn refused_changes(
             skipped.push((index, refusal));
         }
     };
-    // Without an answer, the culprit alone is skipped.
+    // Without an answer, the blocker alone is skipped.
     read_in_chunks(session, &paths, check).await.ok();
 
-    let is_culprit = |change: &&Change| match &change.kind {
+    let is_blocker = |change: &&Change| match &change.kind {
         ChangeKind::RaiseCounter { .. } => {
-            change.path.child(COUNTER_CHILD).as_ref() == Ok(&culprit)
+            change.path.child(COUNTER_CHILD).as_ref() == Ok(&blocker)
         }
         ChangeKind::Create {
             claim: Some(claim), ..
-        } if *claim == culprit => true,
-        _ => change.path == culprit || change.moved_to().is_some_and(|copy| copy.path == culprit),
+        } if *claim == blocker => true,
+        _ => change.path == blocker || change.moved_to().is_some_and(|copy| copy.path == blocker),
     };
-    match batch.iter().position(is_culprit) {
+    match batch.iter().position(is_blocker) {
         _ if !skipped.is_empty() => skipped,
-        Some(index) if batch[index].moved_to().is_some() && batch[index].path != culprit => {
+        Some(index) if batch[index].moved_to().is_some() && batch[index].path != blocker => {
             let path = (&batch[index].path).into();
             vec![(index, TreeRefusal::CopyChanged { path }.into())]
         }

@@ -4,17 +4,17 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::finding::{Harm, HarmLevel};
-use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemClient, ProblemItem, ProblemKey};
+use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemClient, ProblemItem, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{Finding, SessionId, Severity, Timestamp};
 
-const MAX_CULPRITS: usize = 16;
+const MAX_BLOCKERS: usize = 16;
 
 /// An incident as it is saved. Users see it only after redaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
-    /// The newest finding of its cause at its peak severity. After its end, the finding about its worst culprit.
+    /// The newest finding of its cause at its peak severity. After its end, the finding about its worst blocker.
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
@@ -42,8 +42,8 @@ pub struct IncidentRecord {
     /// When a user last acted on its znodes.
     pub acted_at: Option<Timestamp>,
     /// The longest hold first.
-    pub culprits: Vec<Culprit>,
-    /// While it is open, the finding from the time of its worst culprit.
+    pub blockers: Vec<Blocker>,
+    /// While it is open, the finding from the time of its worst blocker.
     pub worst_phase: Option<Finding>,
     pub item: Option<ProblemItem>,
 }
@@ -68,7 +68,7 @@ impl IncidentRecord {
             is_flapping: false,
             is_resolution_withheld: false,
             acted_at: None,
-            culprits: Vec::new(),
+            blockers: Vec::new(),
             worst_phase: None,
             item: None,
         };
@@ -102,7 +102,7 @@ impl IncidentRecord {
         record.symptoms.redact(reader);
         record.announced_findings.redact(reader);
         record.clients.redact(reader);
-        record.culprits.redact(reader);
+        record.blockers.redact(reader);
         record.worst_phase = record
             .worst_phase
             .and_then(|finding| finding.redacted(reader));
@@ -115,9 +115,9 @@ impl IncidentRecord {
                 .retain(|session| Some(*session) != hidden.session);
             record.harm.blocked = 0;
             record
-                .culprits
+                .blockers
                 .iter_mut()
-                .for_each(|culprit| culprit.blocked = 0);
+                .for_each(|blocker| blocker.blocked = 0);
         }
 
         if let Some(finding) = self.finding.clone().redacted(reader) {
@@ -126,7 +126,7 @@ impl IncidentRecord {
             let mut symptoms = record.symptoms.iter();
             let index = symptoms.position(|symptom| symptom.severity >= Severity::Warn)?;
             record.finding = record.symptoms.remove(index);
-            record.culprits.clear();
+            record.blockers.clear();
             record.worst_phase = None;
             record.harm = Harm {
                 level: HarmLevel::of(&record.finding),
@@ -154,11 +154,11 @@ impl IncidentRecord {
         for client in &cause.clients {
             // Those that get the lock after the fix are not to blame.
             let is_successor =
-                !client.is_waiter && cause.culprits.is_empty() && !self.culprits.is_empty();
+                !client.is_waiter && cause.blockers.is_empty() && !self.blockers.is_empty();
             has_news |= !is_successor && self.add_client(client);
         }
-        for culprit in &cause.culprits {
-            has_news |= self.add_culprit(culprit);
+        for blocker in &cause.blockers {
+            has_news |= self.add_blocker(blocker);
         }
         self.follow_worst_phase(cause);
 
@@ -170,41 +170,41 @@ impl IncidentRecord {
     }
 
     /// Returns whether the hold is new or blocks more clients.
-    fn add_culprit(&mut self, culprit: &Culprit) -> bool {
+    fn add_blocker(&mut self, blocker: &Blocker) -> bool {
         let mut clients = self.clients.iter_mut();
-        if let Some(client) = clients.find(|client| client.is_same(&culprit.client)) {
+        if let Some(client) = clients.find(|client| client.is_same(&blocker.client)) {
             client.is_waiter = false;
         }
 
         let mut has_news = true;
         if let Some(known) = self
-            .culprits
+            .blockers
             .iter_mut()
-            .find(|known| known.is_same(culprit))
+            .find(|known| known.is_same(blocker))
         {
-            has_news = culprit.blocked > known.blocked;
-            known.blocked = known.blocked.max(culprit.blocked);
-            known.until = known.until.max(culprit.until);
-            if culprit.client.address.is_some() {
-                known.client.address.clone_from(&culprit.client.address);
+            has_news = blocker.blocked > known.blocked;
+            known.blocked = known.blocked.max(blocker.blocked);
+            known.until = known.until.max(blocker.until);
+            if blocker.client.address.is_some() {
+                known.client.address.clone_from(&blocker.client.address);
             }
         } else {
             // A new hold is short, but may become the longest.
-            self.culprits.truncate(MAX_CULPRITS - 1);
-            self.culprits.push(culprit.clone());
+            self.blockers.truncate(MAX_BLOCKERS - 1);
+            self.blockers.push(blocker.clone());
         }
 
-        self.culprits
-            .sort_by_key(|culprit| Reverse(culprit.held_ms()));
+        self.blockers
+            .sort_by_key(|blocker| Reverse(blocker.held_ms()));
         has_news
     }
 
     fn follow_worst_phase(&mut self, cause: &Cause) {
-        let Some(worst) = self.culprits.first() else {
+        let Some(worst) = self.blockers.first() else {
             return;
         };
 
-        let is_present = cause.culprits.iter().any(|culprit| culprit.is_same(worst));
+        let is_present = cause.blockers.iter().any(|blocker| blocker.is_same(worst));
         let is_as_bad = self.worst_phase.as_ref().is_none_or(|old| {
             old.severity <= cause.finding.severity || is_same_kind(old, &cause.finding)
         });
@@ -216,8 +216,8 @@ impl IncidentRecord {
     /// Ends it. The waits after the fix are only consequences, so the finding of its worst phase returns.
     pub(super) fn close(&mut self, until: Timestamp) {
         self.until = Some(until);
-        for culprit in &mut self.culprits {
-            culprit.end.get_or_insert(HoldEnd::NotSeen);
+        for blocker in &mut self.blockers {
+            blocker.end.get_or_insert(HoldEnd::NotSeen);
         }
         self.restore_worst_phase();
     }

@@ -8,7 +8,7 @@ use rusqlite::{Connection, Transaction, params};
 use zooscope_host::clock::ClockReading;
 use zooscope_model::Thresholds;
 use zooscope_protocol::finding::{Evidence, FindingRole};
-use zooscope_protocol::problem::{Cause, Culprit, HoldEnd, ProblemKey};
+use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 
@@ -39,7 +39,7 @@ pub(super) struct Incidents {
     restored: HashMap<u64, RestoredIncident>,
     /// When the causes that may become incidents were first seen.
     candidates: HashMap<ProblemKey, ClockReading>,
-    /// The candidates with a culprit. They stay a little longer, because the mirror shows a release before its outcome is known.
+    /// The candidates with a blocker. They stay a little longer, because the mirror shows a release before its outcome is known.
     young: HashMap<ProblemKey, YoungCause>,
     /// The incidents that the last update closed.
     closed: Vec<u64>,
@@ -63,11 +63,11 @@ struct RestoredIncident {
 impl RestoredIncident {
     /// Whether the fault may go on, although the console has not found it yet.
     fn may_continue(&self, record: &IncidentRecord, now: Instant) -> bool {
-        let mut culprits = record.culprits.iter();
-        let is_fixed = if record.culprits.is_empty() {
+        let mut blockers = record.blockers.iter();
+        let is_fixed = if record.blockers.is_empty() {
             record.acted_at > Some(self.restarted)
         } else {
-            culprits.all(|culprit| culprit.end.is_some())
+            blockers.all(|blocker| blocker.end.is_some())
         };
 
         !is_fixed && self.deadline.is_none_or(|deadline| now < deadline)
@@ -185,7 +185,7 @@ impl Incidents {
                 if age >= min_duration(&cause.finding) && self.open.len() < MAX_OPEN {
                     present.insert(self.open(cause, first_seen.time, now.time));
                 } else {
-                    if !cause.culprits.is_empty() {
+                    if !cause.blockers.is_empty() {
                         let young = YoungCause {
                             cause: cause.clone(),
                             since: first_seen.time,
@@ -490,9 +490,9 @@ impl Incidents {
     }
 
     /// Extends the holds that last, and ends the others. Call it with live data.
-    pub(super) fn follow_holds(&mut self, is_held: impl Fn(&Culprit) -> bool, now: Timestamp) {
+    pub(super) fn follow_holds(&mut self, is_held: impl Fn(&Blocker) -> bool, now: Timestamp) {
         let has_holder = |record: &&mut Arc<IncidentRecord>| {
-            record.culprits.iter().any(|culprit| culprit.end.is_none())
+            record.blockers.iter().any(|blocker| blocker.end.is_none())
         };
 
         for id in self.open.keys() {
@@ -500,15 +500,15 @@ impl Incidents {
                 continue;
             };
 
-            let culprits = Arc::make_mut(record).culprits.iter_mut();
-            for culprit in culprits.filter(|culprit| culprit.end.is_none()) {
-                if is_held(culprit) {
-                    culprit.until = now;
+            let blockers = Arc::make_mut(record).blockers.iter_mut();
+            for blocker in blockers.filter(|blocker| blocker.end.is_none()) {
+                if is_held(blocker) {
+                    blocker.until = now;
                     continue;
                 }
 
-                let was_seen = culprit.until.millis_until(now) <= MAX_SAMPLE_GAP_MS;
-                culprit.end = Some(if was_seen {
+                let was_seen = blocker.until.millis_until(now) <= MAX_SAMPLE_GAP_MS;
+                blocker.end = Some(if was_seen {
                     HoldEnd::Left
                 } else {
                     HoldEnd::NotSeen
@@ -518,7 +518,7 @@ impl Incidents {
         }
     }
 
-    /// Notes who has deleted the znode of a culprit. Its problem becomes an incident however young it is, so that it has a report.
+    /// Notes who has deleted the znode of a blocker. Its problem becomes an incident however young it is, so that it has a report.
     pub(super) fn record_release(
         &mut self,
         znode: &ZnodePath,
@@ -527,14 +527,14 @@ impl Incidents {
         now: Timestamp,
     ) {
         let is_released =
-            |culprit: &Culprit| culprit.czxid == czxid && culprit.client.znode == *znode;
+            |blocker: &Blocker| blocker.czxid == czxid && blocker.client.znode == *znode;
 
         let young = self
             .young
-            .extract_if(|_, young| young.cause.culprits.iter().any(is_released));
+            .extract_if(|_, young| young.cause.blockers.iter().any(is_released));
         for (key, young) in young.collect::<Vec<_>>() {
             let is_known = |record: &Arc<IncidentRecord>| {
-                record.key() == key || record.culprits.iter().any(is_released)
+                record.key() == key || record.blockers.iter().any(is_released)
             };
             if self.open.len() < MAX_OPEN && !self.open_records().any(is_known) {
                 self.open(&young.cause, young.since, now);
@@ -545,15 +545,15 @@ impl Incidents {
             let Some(record) = self.records.get_mut(id) else {
                 continue;
             };
-            let Some(index) = record.culprits.iter().position(is_released) else {
+            let Some(index) = record.blockers.iter().position(is_released) else {
                 continue;
             };
 
-            let culprit = &mut Arc::make_mut(record).culprits[index];
-            if culprit.end.is_none() {
-                culprit.until = now;
+            let blocker = &mut Arc::make_mut(record).blockers[index];
+            if blocker.end.is_none() {
+                blocker.until = now;
             }
-            culprit.end = Some(HoldEnd::Released {
+            blocker.end = Some(HoldEnd::Released {
                 user: user.map(str::to_owned),
             });
             self.unsaved.insert(*id);
@@ -852,7 +852,7 @@ mod tests {
             address: Some("10.0.0.7:5123".to_owned()),
             is_waiter: false,
         };
-        let culprit = Culprit {
+        let blocker = Blocker {
             client,
             czxid: Zxid(session),
             lock: path,
@@ -864,7 +864,7 @@ mod tests {
         };
 
         Cause {
-            culprits: vec![culprit],
+            blockers: vec![blocker],
             ..Cause::alone(finding)
         }
     }
@@ -880,7 +880,7 @@ mod tests {
         for _ in 0..seconds {
             let now = run.now().time;
             run.incidents
-                .follow_holds(|culprit| culprit.czxid == Zxid(session), now);
+                .follow_holds(|blocker| blocker.czxid == Zxid(session), now);
             let cause = hold(run, session, since, blocked);
             alerts.extend(run.run_causes(1, vec![cause]));
         }
@@ -893,16 +893,16 @@ mod tests {
             .record_release(&znode, Zxid(1), Some("ann"), run.now().time);
     }
 
-    fn culprit_sentences(run: &Simulation) -> Vec<String> {
+    fn blocker_sentences(run: &Simulation) -> Vec<String> {
         run.newest()
-            .culprits
+            .blockers
             .iter()
-            .map(Culprit::sentence)
+            .map(Blocker::sentence)
             .collect()
     }
 
     #[test]
-    fn incident_keeps_its_worst_culprit() {
+    fn incident_keeps_its_worst_blocker() {
         let mut run = Simulation::new();
         run_hold(&mut run, 60, 1, 0, 19);
         run_hold(&mut run, 40, 1, 0, 8);
@@ -921,7 +921,7 @@ mod tests {
         );
         assert_eq!(finding.members[0].name(), "holder-1");
         assert_eq!(
-            culprit_sentences(&run),
+            blocker_sentences(&run),
             [
                 "worker-1 on 10.0.0.7 held /l for 1m 40s and blocked 19 clients. ann released it.",
                 "worker-2 on 10.0.0.7 held /l for 30 s and blocked 7 clients.",
@@ -937,7 +937,7 @@ mod tests {
         run.incidents.follow_holds(|_| false, run.now().time);
 
         let sentence = "worker-1 on 10.0.0.7 held /l for at least 20 s and blocked 1 client.";
-        assert_eq!(culprit_sentences(&run), [sentence]);
+        assert_eq!(blocker_sentences(&run), [sentence]);
     }
 
     #[test]
@@ -950,7 +950,7 @@ mod tests {
         release_first_holder(&mut run);
         assert_eq!(run.run(20, &[]), [""; 0]);
         assert!(run.newest().until.is_some());
-        assert!(culprit_sentences(&run)[0].ends_with("ann released it."));
+        assert!(blocker_sentences(&run)[0].ends_with("ann released it."));
     }
 
     #[test]
@@ -1189,7 +1189,7 @@ mod tests {
             FindingScope::Lock(path.clone()),
             Vec::new(),
         ));
-        cause.culprits.push(Culprit {
+        cause.blockers.push(Blocker {
             client: ProblemClient {
                 znode,
                 session: None,

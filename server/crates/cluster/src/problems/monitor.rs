@@ -13,7 +13,7 @@ use zooscope_host::error_chain;
 use zooscope_model::{ReleasedHolder, Revision, UsualHolds, ensemble_causes, views};
 use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
 use zooscope_protocol::history::ContentionMap;
-use zooscope_protocol::problem::{Cause, Culprit};
+use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
     ClusterStatus, Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath, Zxid,
@@ -257,8 +257,8 @@ impl Monitor {
 
         let mut incidents = self.incidents.lock();
         if let Some(revision) = revision {
-            let is_held = |culprit: &Culprit| {
-                Mirror::contains(revision, &culprit.client.znode, culprit.czxid)
+            let is_held = |blocker: &Blocker| {
+                Mirror::contains(revision, &blocker.client.znode, blocker.czxid)
             };
             incidents.follow_holds(is_held, now.time);
         }
@@ -312,12 +312,12 @@ impl Monitor {
         }
     }
 
-    /// Requests the session details once for each new culprit, because its address is gone with its session.
+    /// Requests the session details once for each new blocker, because its address is gone with its session.
     fn request_addresses(&self, causes: &[Cause]) {
-        let culprits = causes.iter().flat_map(|cause| &cause.culprits);
-        let unknown = culprits.filter(|culprit| culprit.client.address.is_none());
+        let blockers = causes.iter().flat_map(|cause| &cause.blockers);
+        let unknown = blockers.filter(|blocker| blocker.client.address.is_none());
         let sessions: HashSet<SessionId> = unknown
-            .filter_map(|culprit| culprit.client.session)
+            .filter_map(|blocker| blocker.client.session)
             .collect();
 
         let mut requested = self.requested_addresses.lock();
@@ -348,7 +348,7 @@ impl Monitor {
         self.incidents.lock().record_action(path, now);
     }
 
-    /// Notes that a user has deleted a znode, in case it is that of a culprit. `user` is `None` without authentication.
+    /// Notes that a user has deleted a znode, in case it is that of a blocker. `user` is `None` without authentication.
     pub fn record_release(&self, znode: &ZnodePath, czxid: Zxid, user: Option<&str>) {
         let now = self.mirror.clock().now();
         self.incidents
@@ -457,9 +457,9 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
         nearest.is_some_and(|znode| !znode.readable())
     };
 
-    let has_lost_culprit = record.culprits.iter().any(|culprit| {
-        let znode = &culprit.client.znode;
-        if Mirror::contains(revision, znode, culprit.czxid) {
+    let has_lost_blocker = record.blockers.iter().any(|blocker| {
+        let znode = &blocker.client.znode;
+        if Mirror::contains(revision, znode, blocker.czxid) {
             let was_in_lock = matches!(
                 record.finding.about,
                 FindingScope::Lock(_) | FindingScope::Sessions(_)
@@ -481,7 +481,7 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
         FindingScope::Lock(path) | FindingScope::Directory(path) => is_hidden(path.clone()),
         FindingScope::Sessions(_) | FindingScope::Ensemble | FindingScope::Server(_) => false,
     };
-    has_lost_culprit || has_lost_scope
+    has_lost_blocker || has_lost_scope
 }
 
 /// Returns nothing after an error, so that the console starts anyway.

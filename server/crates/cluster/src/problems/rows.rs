@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{
-    Cause, Culprit, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
+    Blocker, Cause, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Finding, Timestamp};
@@ -171,14 +171,14 @@ fn records_at(mut records: Vec<Arc<IncidentRecord>>, at: Timestamp) -> Vec<Arc<I
     let was_open = |record: &&mut Arc<IncidentRecord>| record.until.is_none_or(|until| until > at);
     for record in records.iter_mut().filter(was_open).map(Arc::make_mut) {
         record.until = None;
-        record.culprits.retain(|culprit| culprit.since <= at);
-        for culprit in record
-            .culprits
+        record.blockers.retain(|blocker| blocker.since <= at);
+        for blocker in record
+            .blockers
             .iter_mut()
-            .filter(|culprit| culprit.until > at)
+            .filter(|blocker| blocker.until > at)
         {
-            culprit.until = at;
-            culprit.end = None;
+            blocker.until = at;
+            blocker.end = None;
         }
     }
     records
@@ -244,19 +244,19 @@ fn row(
     let current = newest.filter(|record| !is_open || record.until.is_none());
     let count = records.len() + usize::from(current.is_none());
 
-    let culprits = current.into_iter().flat_map(|record| &record.culprits);
-    let culprits: Vec<Culprit> = culprits
-        .filter(|culprit| culprit.end.is_some())
+    let blockers = current.into_iter().flat_map(|record| &record.blockers);
+    let blockers: Vec<Blocker> = blockers
+        .filter(|blocker| blocker.end.is_some())
         .cloned()
         .collect();
-    let sentence = sentence(&cause.finding, state, &culprits);
-    let summary = summary(&cause.finding, state, &culprits);
-    let culprit = culprit_name(&cause, state, &culprits);
+    let sentence = sentence(&cause.finding, state, &blockers);
+    let summary = summary(&cause.finding, state, &blockers);
+    let blocker = blocker_name(&cause, state, &blockers);
 
     let since = current.map(|record| record.since);
-    let holds = culprits.iter().chain(&cause.culprits);
+    let holds = blockers.iter().chain(&cause.blockers);
     let holds = holds.filter(|_| cause.finding.has_holders());
-    let starts = holds.map(|culprit| culprit.since).chain(since);
+    let starts = holds.map(|blocker| blocker.since).chain(since);
     let began = starts.chain(cause.finding.began()).min();
 
     ProblemRow {
@@ -265,12 +265,12 @@ fn row(
         title: cause.finding.title(),
         sentence,
         summary,
-        culprit,
+        blocker,
         finding: cause.finding,
         symptoms: cause.symptoms,
         harm: cause.harm,
         clients: cause.clients,
-        culprits,
+        blockers,
         item: cause.item,
         fix: cause.fix,
         possible_elections: cause.possible_elections,
@@ -285,67 +285,67 @@ fn row(
     }
 }
 
-/// The current facts, or what happened. `culprits` are those whose hold has ended, the worst first.
-fn sentence(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> String {
+/// The current facts, or what happened. `blockers` are those whose hold has ended, the worst first.
+fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> String {
     let role = finding.profile().role;
-    let culprit = main_culprit(role, culprits).map(Culprit::sentence);
+    let blocker = main_blocker(role, blockers).map(Blocker::sentence);
     let is_wait = matches!(role, FindingRole::Hold | FindingRole::Wait);
 
-    match (state, culprit) {
+    match (state, blocker) {
         (ProblemState::Open, None) => finding.statement.to_string(),
         // The waiters of a hold that has just ended are not to blame.
-        (ProblemState::Open, Some(culprit)) if role == FindingRole::Wait => {
-            format!("{culprit} Now: {}", finding.statement)
+        (ProblemState::Open, Some(blocker)) if role == FindingRole::Wait => {
+            format!("{blocker} Now: {}", finding.statement)
         }
-        (ProblemState::Open, Some(culprit)) => format!("{} Earlier: {culprit}", finding.statement),
+        (ProblemState::Open, Some(blocker)) => format!("{} Earlier: {blocker}", finding.statement),
         (_, None) => finding.past_sentence(),
-        (_, Some(culprit)) if is_wait => culprit,
-        (_, Some(culprit)) => format!("{} {culprit}", finding.past_sentence()),
+        (_, Some(blocker)) if is_wait => blocker,
+        (_, Some(blocker)) => format!("{} {blocker}", finding.past_sentence()),
     }
 }
 
-/// The waits that go on after a hold are its aftermath, so they keep its culprit.
-fn summary(finding: &Finding, state: ProblemState, culprits: &[Culprit]) -> String {
+/// The waits that go on after a hold are its aftermath, so they keep its blocker.
+fn summary(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> String {
     let role = finding.profile().role;
-    let culprit = main_culprit(role, culprits).map(Culprit::sentence);
+    let blocker = main_blocker(role, blockers).map(Blocker::sentence);
 
-    match (state, role, culprit) {
-        (_, FindingRole::Wait, Some(culprit)) if is_aftermath(finding, state) => culprit,
+    match (state, role, blocker) {
+        (_, FindingRole::Wait, Some(blocker)) if is_aftermath(finding, state) => blocker,
         (ProblemState::Open, ..) => finding.summary(),
-        (_, FindingRole::Hold, Some(culprit)) => culprit,
-        (_, FindingRole::Deadlock, Some(culprit)) => {
-            format!("{} {culprit}", finding.past_summary())
+        (_, FindingRole::Hold, Some(blocker)) => blocker,
+        (_, FindingRole::Deadlock, Some(blocker)) => {
+            format!("{} {blocker}", finding.past_summary())
         }
         _ => finding.past_summary(),
     }
 }
 
 fn is_aftermath(finding: &Finding, state: ProblemState) -> bool {
-    state != ProblemState::Open || finding.culprit().is_none()
+    state != ProblemState::Open || finding.blocker().is_none()
 }
 
-fn culprit_name(cause: &Cause, state: ProblemState, ended: &[Culprit]) -> Option<String> {
+fn blocker_name(cause: &Cause, state: ProblemState, ended: &[Blocker]) -> Option<String> {
     let finding = &cause.finding;
     let is_wait = matches!(
         finding.profile().role,
         FindingRole::Hold | FindingRole::Wait
     );
-    let name = |culprit: &Culprit| culprit.client.label();
+    let name = |blocker: &Blocker| blocker.client.label();
 
     let earlier = ended
         .first()
         .filter(|_| is_wait && is_aftermath(finding, state));
-    let named = earlier.map(name).or_else(|| finding.culprit());
-    named.or_else(|| cause.culprits.first().filter(|_| is_wait).map(name))
+    let named = earlier.map(name).or_else(|| finding.blocker());
+    named.or_else(|| cause.blockers.first().filter(|_| is_wait).map(name))
 }
 
 /// The released holder of a deadlock, or else the longest hold.
-fn main_culprit(role: FindingRole, culprits: &[Culprit]) -> Option<&Culprit> {
-    let is_released = |culprit: &&Culprit| matches!(culprit.end, Some(HoldEnd::Released { .. }));
-    let released = culprits.iter().find(is_released);
+fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
+    let is_released = |blocker: &&Blocker| matches!(blocker.end, Some(HoldEnd::Released { .. }));
+    let released = blockers.iter().find(is_released);
     released
         .filter(|_| role == FindingRole::Deadlock)
-        .or(culprits.first())
+        .or(blockers.first())
 }
 
 #[cfg(test)]
@@ -415,7 +415,7 @@ mod tests {
         );
         assert!(rows[1].sentence.starts_with("new has been waiting"));
         assert_eq!(rows[1].began, Some(Timestamp(0)));
-        assert_eq!(rows[1].culprit, None, "a waiter is no culprit");
+        assert_eq!(rows[1].blocker, None, "a waiter is no blocker");
         assert_eq!(rows[3].sentence, "old waited a long time for this lock.");
     }
 

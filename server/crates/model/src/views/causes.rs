@@ -3,7 +3,7 @@
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
 use zooscope_protocol::finding::{FindingRole, FixKind};
 use zooscope_protocol::problem::{
-    Cause, CausesQuery, Culprit, Fix, HoldStart, ProblemClient, ProblemItem, ProblemKey,
+    Blocker, Cause, CausesQuery, Fix, HoldStart, ProblemClient, ProblemItem, ProblemKey,
 };
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{
@@ -33,7 +33,7 @@ impl Query for CausesQuery {
     }
 }
 
-/// All causes without their fixes, the worst first. The first 1,000 have their clients, culprits and items.
+/// All causes without their fixes, the worst first. The first 1,000 have their clients, blockers and items.
 pub fn causes(revision: &Revision) -> Vec<Cause> {
     const MAX_WITH_CLIENTS: usize = 1_000;
 
@@ -49,7 +49,7 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
             harm: group.harm,
             clients: Vec::new(),
             fix: None,
-            culprits: Vec::new(),
+            blockers: Vec::new(),
             item: None,
             possible_elections: possible_elections(revision, &findings[group.cause]),
         }
@@ -58,7 +58,7 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
     let mut causes: Vec<Cause> = revision.causes().groups.iter().map(describe).collect();
     for cause in causes.iter_mut().take(MAX_WITH_CLIENTS) {
         cause.clients = clients(revision, cause);
-        cause.culprits = culprits(revision, cause);
+        cause.blockers = blockers(revision, cause);
         cause.item = poison_item(revision, cause);
     }
     causes
@@ -109,11 +109,11 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     clients
 }
 
-/// The holders in a deadlock, or the holder of a lock that does not move. A lock that changes hands has no culprit.
-fn culprits(revision: &Revision, cause: &Cause) -> Vec<Culprit> {
+/// The holders in a deadlock, or the holder of a lock that does not move. A lock that changes hands has no blocker.
+fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
     let is_deadlock = !cause.finding.deadlocked_locks().is_empty();
 
-    let culprit = |path: &ZnodePath| {
+    let blocker = |path: &ZnodePath| {
         let state = revision.full();
         let holders = revision
             .lock(path)?
@@ -159,7 +159,7 @@ fn culprits(revision: &Revision, cause: &Cause) -> Vec<Culprit> {
             None => revision.waits().blocked_by_lock(path),
         };
 
-        Some(Culprit {
+        Some(Blocker {
             czxid: holder.czxid,
             client: contender(holder, false),
             lock: path.clone(),
@@ -179,7 +179,7 @@ fn culprits(revision: &Revision, cause: &Cause) -> Vec<Culprit> {
     locks
         .into_iter()
         .take(MAX_HOLDERS)
-        .filter_map(culprit)
+        .filter_map(blocker)
         .collect()
 }
 

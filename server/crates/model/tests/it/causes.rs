@@ -198,22 +198,22 @@ fn lost_server_explains_the_risk_to_the_quorum() {
 }
 
 #[test]
-fn lock_that_changes_hands_has_no_culprit() {
+fn lock_that_changes_hands_has_no_blocker() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &twenty_from(1));
     zk.advance(700);
     let stuck = zk.revision();
 
-    let culprits = causes(&stuck).remove(0).culprits;
-    let culprits: Vec<_> = culprits
+    let blockers = causes(&stuck).remove(0).blockers;
+    let blockers: Vec<_> = blockers
         .iter()
-        .map(|culprit| (culprit.client.session.unwrap().0, culprit.blocked))
+        .map(|blocker| (blocker.client.session.unwrap().0, blocker.blocked))
         .collect();
-    assert_eq!(culprits, [(1, 19)]);
+    assert_eq!(blockers, [(1, 19)]);
 
     // The others still wait too long, but not because of the new holder.
     zk.delete(&zk.nth_child("/l", 0));
     let moving = causes(&zk.after(&stuck)).remove(0);
     assert_eq!(moving.finding.code(), FindingCode::WaitingLong);
-    assert_eq!(moving.culprits, []);
+    assert_eq!(moving.blockers, []);
 }

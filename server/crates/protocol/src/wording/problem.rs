@@ -5,7 +5,7 @@ use super::finding::growth_rate;
 use crate::duration::format_duration;
 use crate::fact::Client;
 use crate::finding::{DeadlockWait, FindingFact};
-use crate::problem::{Culprit, HoldEnd, HoldStart, ProblemClient};
+use crate::problem::{Blocker, HoldEnd, HoldStart, ProblemClient};
 use crate::{Finding, FindingScope, ZnodePath};
 
 impl Finding {
@@ -42,8 +42,8 @@ impl Finding {
     }
 }
 
-impl Culprit {
-    /// Who held the lock, where, for how long, how many clients it blocked, and who released it. Redact the culprit first.
+impl Blocker {
+    /// Who held the lock, where, for how long, how many clients it blocked, and who released it. Redact the blocker first.
     pub fn sentence(&self) -> String {
         let has_ended = matches!(self.end, Some(HoldEnd::Left | HoldEnd::Released { .. }));
         let bound = match self.start {

@@ -1,4 +1,4 @@
-//! A problem in few words: its summary, its culprit and its steps. Redact findings, culprits and actions first.
+//! A problem in few words: its summary, its blocker and its steps. Redact findings, blockers and actions first.
 
 use super::Wording as _;
 use super::counted;
@@ -8,7 +8,7 @@ use crate::event::EventNote;
 use crate::fact::{Client, Verbatim};
 use crate::finding::{DeadlockWait, FindingFact, RefusedHost, RetryEvidence};
 use crate::problem::{
-    Culprit, HoldEnd, HoldStart, ProblemRow, ProblemState, ProblemStep, StepKind,
+    Blocker, HoldEnd, HoldStart, ProblemRow, ProblemState, ProblemStep, StepKind,
 };
 use crate::{Event, Finding, Timestamp};
 
@@ -38,9 +38,9 @@ impl Finding {
         }
     }
 
-    /// The name of the client, item or server that causes it. A client that merely waits is no culprit.
+    /// The name of the client, item or server that causes it. A client that merely waits is no blocker.
     #[rustfmt::skip]
-    pub fn culprit(&self) -> Option<String> {
+    pub fn blocker(&self) -> Option<String> {
         use FindingFact as Fact;
 
         Some(match self.statement.fact()? {
@@ -132,9 +132,9 @@ impl Finding {
 }
 
 impl ProblemRow {
-    /// The course of its newest occurrence, from all culprits and actions of that occurrence.
-    pub fn steps(&self, culprits: &[Culprit], actions: &[Event]) -> Vec<ProblemStep> {
-        let mut steps: Vec<ProblemStep> = culprits.iter().flat_map(hold_steps).collect();
+    /// The course of its newest occurrence, from all blockers and actions of that occurrence.
+    pub fn steps(&self, blockers: &[Blocker], actions: &[Event]) -> Vec<ProblemStep> {
+        let mut steps: Vec<ProblemStep> = blockers.iter().flat_map(hold_steps).collect();
 
         let is_explained = |began: &Timestamp| {
             self.since == Some(*began) || steps.iter().any(|step| step.at <= *began)
@@ -168,23 +168,23 @@ fn step(at: Timestamp, kind: StepKind, label: impl Into<String>) -> ProblemStep 
     }
 }
 
-fn hold_steps(culprit: &Culprit) -> Vec<ProblemStep> {
-    let client = culprit.client.label();
-    let lock = culprit.lock.name();
-    let verb = match culprit.start {
+fn hold_steps(blocker: &Blocker) -> Vec<ProblemStep> {
+    let client = blocker.client.label();
+    let lock = blocker.lock.name();
+    let verb = match blocker.start {
         HoldStart::Acquired => "acquired",
         HoldStart::Queued => "requested",
         HoldStart::Found => "was first seen holding",
     };
 
     let mut steps = vec![step(
-        culprit.since,
+        blocker.since,
         StepKind::Began,
         format!("{client} {verb} {lock}"),
     )];
-    if culprit.end == Some(HoldEnd::Left) {
+    if blocker.end == Some(HoldEnd::Left) {
         steps.push(step(
-            culprit.until,
+            blocker.until,
             StepKind::HolderLeft,
             format!("{client} left {lock}"),
         ));
