@@ -8,9 +8,9 @@
 
 mod acl;
 mod approvals;
-mod ceremony;
 mod change;
 mod commit_marker;
+mod confirmation;
 mod digest_key;
 mod executor;
 mod items;

@@ -399,7 +399,7 @@ async fn servers_are_queried_only_on_demand() {
         let text = console.metrics().await;
         let line = text
             .lines()
-            .find_map(|line| line.strip_prefix("zooscope_roster_requests_total "));
+            .find_map(|line| line.strip_prefix("zooscope_session_list_requests_total "));
         line.and_then(|count| count.parse::<u64>().ok())
             .unwrap_or_else(|| panic!("{text}"))
     };

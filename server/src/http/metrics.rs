@@ -114,12 +114,12 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
             app.audit.write_failures(),
         ),
         (
-            "roster_requests",
+            "session_list_requests",
             "Queries for session details",
             &counter_at(metrics.session_queries.total()),
         ),
         (
-            "roster_failures",
+            "session_list_failures",
             "Failed queries for session details",
             &counter_at(metrics.session_queries.failed()),
         ),
