@@ -8,7 +8,7 @@ PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
 .PHONY: demo check check-dependencies check-advisories check-workflow site dist soak bench sbom
-.PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-programs test-programs-short test-campaigns test-packages test-dist test-all
+.PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -38,19 +38,19 @@ test-browser test-ecosystem: test-%:
 	cargo build --locked --bin zooscope
 	$(TEST) --test $*
 
-# The programs mostly wait for thresholds to pass. The short form replays their recordings instead of running them.
-test-programs test-programs-short: THREADS := 4
-test-programs-short:
-	.ci/install programs-short
+# The applications mostly wait for thresholds to pass. The short form replays their recordings instead of running them.
+test-applications test-applications-short: THREADS := 4
+test-applications-short:
+	.ci/install applications-short
 	cargo build --locked --bin zooscope
-	$(TEST) --test programs -- --skip runs::
+	$(TEST) --test applications -- --skip runs::
 
-test-actions test-problems test-servers test-programs test-campaigns test-packages: test-%:
+test-actions test-problems test-servers test-applications test-campaigns test-packages: test-%:
 	.ci/install $*
 	cargo build --locked --bin zooscope
 	$(TEST) --test $*
 
-test-all: test test-actions test-problems test-servers test-ecosystem test-programs test-campaigns test-browser test-packages
+test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
 
 # Formatting and lints, for the site also with the WebAssembly target. `--all-targets` omits the other tiers of tests.
 check:

@@ -27,7 +27,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, test-actions, test-problems, test-servers, test-programs-short, test-campaigns, test-browser]
+        target: [check, test, test-actions, test-problems, test-servers, test-applications-short, test-campaigns, test-browser]
         include:
           - { target: check-dependencies, conda: true }
           - { target: check-advisories, conda: true }

@@ -276,7 +276,7 @@ fn page_view(page: &Page) -> AnyView {
         Page::Overview => pages::overview::Overview().into_any(),
         Page::Locks | Page::Lock(_) => pages::locks::Locks().into_any(),
         Page::Queues | Page::Queue(_) => pages::queues::Queues().into_any(),
-        Page::Programs | Page::Program(_) => pages::programs::Programs().into_any(),
+        Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),
         Page::Waits => pages::waits::Waits().into_any(),
         Page::Sessions | Page::Session(_) => pages::sessions::Sessions().into_any(),
         Page::Problems | Page::Problem(_) => pages::problems::Problems().into_any(),

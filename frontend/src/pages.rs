@@ -1,5 +1,7 @@
 //! The pages.
 
+mod application;
+pub(crate) mod applications;
 pub(crate) mod approvals;
 pub(crate) mod audit;
 mod audit_entry;
@@ -21,8 +23,6 @@ mod node;
 pub(crate) mod overview;
 pub(crate) mod problem;
 pub(crate) mod problems;
-mod program;
-pub(crate) mod programs;
 mod queue;
 pub(crate) mod queues;
 mod recipe_form;

@@ -38,9 +38,9 @@ pub enum Page {
     Problems,
     /// The key of its cause.
     Problem(String),
-    Programs,
+    Applications,
     /// Its key.
-    Program(String),
+    Application(String),
     Recipes,
     Clusters,
     Tree(Option<String>),
@@ -70,7 +70,7 @@ pub static PAGES: [ListPage; 16] = [
     ListPage { page: Page::Waits, name: "Waits", key: "w" },
     ListPage { page: Page::Sessions, name: "Sessions", key: "s" },
     ListPage { page: Page::Recipes, name: "Recipes", key: "r" },
-    ListPage { page: Page::Programs, name: "Programs", key: "m" },
+    ListPage { page: Page::Applications, name: "Applications", key: "m" },
     ListPage { page: Page::Tree(None), name: "Tree", key: "t" },
     ListPage { page: Page::Ensemble, name: "Ensemble", key: "z" },
     ListPage { page: Page::Compare, name: "Compare", key: "c" },
@@ -100,8 +100,8 @@ impl Page {
             Self::Session(_) => "session",
             Self::Problems => "problems",
             Self::Problem(_) => "problem",
-            Self::Programs => "programs",
-            Self::Program(_) => "program",
+            Self::Applications => "applications",
+            Self::Application(_) => "application",
             Self::Recipes => "recipes",
             Self::Clusters => "clusters",
             Self::Tree(_) => "tree",
@@ -119,7 +119,7 @@ impl Page {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Tree(Some(path)) => Some(("path", path)),
             Self::Session(id) | Self::Audit(Some(id)) => Some(("id", id)),
-            Self::Problem(key) | Self::Program(key) => Some(("key", key)),
+            Self::Problem(key) | Self::Application(key) => Some(("key", key)),
             _ => None,
         }
     }
@@ -131,7 +131,7 @@ impl Page {
             Self::Queue(_) => Self::Queues,
             Self::Session(_) => Self::Sessions,
             Self::Problem(_) => Self::Problems,
-            Self::Program(_) => Self::Programs,
+            Self::Application(_) => Self::Applications,
             Self::Tree(_) => Self::Tree(None),
             Self::Audit(_) => Self::Audit(None),
             other => other,
@@ -161,8 +161,8 @@ impl Page {
             | Self::Ensemble
             | Self::Problems
             | Self::Problem(_) => true,
-            Self::Programs
-            | Self::Program(_)
+            Self::Applications
+            | Self::Application(_)
             | Self::Recipes
             | Self::Clusters
             | Self::Tree(_)
@@ -233,7 +233,7 @@ impl Route {
             "queue" => Page::Queue(take("path")?),
             "session" => Page::Session(take("id")?),
             "problem" => Page::Problem(take("key")?),
-            "program" => Page::Program(take("key")?),
+            "application" => Page::Application(take("key")?),
             "tree" => Page::Tree(take("path")),
             "audit" => Page::Audit(take("id")),
             _ => {
@@ -289,7 +289,9 @@ impl Route {
     /// Like [`Self::moment`], for a source that also knows the tree of the past.
     pub fn moment_with_past_tree(&self) -> Option<Timestamp> {
         match self.page {
-            Page::Tree(_) | Page::Search | Page::Programs | Page::Program(_) => self.rewound_to(),
+            Page::Tree(_) | Page::Search | Page::Applications | Page::Application(_) => {
+                self.rewound_to()
+            }
             _ => self.moment(),
         }
     }
@@ -332,7 +334,7 @@ impl Route {
     }
 }
 
-/// The server's `base_path`. It is set when the program starts.
+/// The server's `base_path`. It is set when the application starts.
 pub(crate) static BASE_PATH: OnceLock<String> = OnceLock::new();
 
 /// Prefixes a path of the console with the base path.
@@ -419,8 +421,8 @@ mod tests {
             Page::Queues,
             Page::Queue("/jobs/a+b=c?d#e%20".to_owned()),
             Page::Waits,
-            Page::Programs,
-            Page::Program("Kafka/prod/events".to_owned()),
+            Page::Applications,
+            Page::Application("Kafka/prod/events".to_owned()),
             Page::Sessions,
             Page::Session("0x10000a1b2c30001".to_owned()),
             Page::Problems,

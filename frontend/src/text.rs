@@ -3,10 +3,10 @@
 //! Labels are nouns, buttons are verbs, numbers have a unit.
 
 mod actions;
+mod applications;
 mod history;
 mod lock;
 mod problems;
-mod programs;
 mod queue;
 mod transfer;
 mod users;
@@ -19,10 +19,10 @@ use zooscope_protocol::{Confidence, LockKind, LockMode, MemberState, QueueKind};
 use crate::format::{format_duration, format_number};
 
 pub use self::actions::*;
+pub use self::applications::*;
 pub use self::history::*;
 pub use self::lock::*;
 pub use self::problems::*;
-pub use self::programs::*;
 pub use self::queue::*;
 pub use self::transfer::*;
 pub use self::users::*;

@@ -10,6 +10,7 @@ use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
 
 pub mod access_key;
+mod application_secrets;
 mod audit_damage;
 pub mod authenticator;
 pub mod authorizer;
@@ -22,7 +23,6 @@ pub mod policy;
 mod proxy;
 pub mod sessions;
 pub mod settings;
-mod system_secrets;
 pub(crate) mod throttle;
 pub mod visibility;
 

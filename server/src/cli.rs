@@ -112,8 +112,8 @@ pub(crate) enum ViewCommand {
     Locks(ViewFlags),
     /// List the queues.
     Queues(ViewFlags),
-    /// List the programs that use ZooKeeper, and the other subtrees at the top.
-    Programs(ViewFlags),
+    /// List the applications that use ZooKeeper, and the other subtrees at the top.
+    Applications(ViewFlags),
     /// Show who holds a lock and who waits for it. With a running console, --at also works without files.
     Who(LockFlags),
     /// List the znodes below a path.
@@ -298,9 +298,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         } => return actions::undo(audit_id, job, completeness, &flags).await,
     };
     let (flags, lookback) = match &view {
-        ViewCommand::Locks(flags) | ViewCommand::Queues(flags) | ViewCommand::Programs(flags) => {
-            (flags, Lookback::Recent)
-        }
+        ViewCommand::Locks(flags)
+        | ViewCommand::Queues(flags)
+        | ViewCommand::Applications(flags) => (flags, Lookback::Recent),
         // A queue stalls over minutes, and thresholds depend on the usual behaviour.
         ViewCommand::Problems { flags, .. } => (flags, Lookback::All),
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),

@@ -110,7 +110,7 @@ struct File {
     auth: auth::AuthTable,
     data_dir: Option<PathBuf>,
     read_only: bool,
-    show_system_secrets: bool,
+    show_application_secrets: bool,
     edit_clusters: Option<bool>,
     cluster: Vec<cluster::ClusterTable>,
     recipe: Vec<Declaration>,
@@ -261,7 +261,7 @@ impl Config {
             .transpose()?;
 
         let policy = Policy {
-            shows_system_secrets: file.show_system_secrets,
+            shows_application_secrets: file.show_application_secrets,
             ..policy::parse_policy(file.policy, file.mask, auth.mode)?
         };
         policy::check_clusters(&policy, &clusters)?;

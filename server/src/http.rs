@@ -180,8 +180,8 @@ fn lock_and_queue_routes() -> Routes {
         .read::<request::QueueRequest>("Get a queue")
         .read::<request::QueueItemsRequest>("List the items of a queue")
         .read::<request::DeadlocksRequest>("List deadlocks")
-        .read::<request::ProgramsRequest>("List programs")
-        .read::<request::ProgramRequest>("Get a program")
+        .read::<request::ApplicationsRequest>("List applications")
+        .read::<request::ApplicationRequest>("Get an application")
 }
 
 fn session_routes() -> Routes {

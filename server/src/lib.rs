@@ -379,7 +379,11 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
     tasks.spawn(app.audit.clone().maintain(stop.clone()));
     tasks.spawn(retention.save_periodically(stop.clone()));
     tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
-    tasks.spawn(app.authorizer.clone().follow_system_secrets(stop.clone()));
+    tasks.spawn(
+        app.authorizer
+            .clone()
+            .follow_application_secrets(stop.clone()),
+    );
     tasks.spawn(app.clone().drop_unused());
     tasks.spawn(clusters.clone().supervise());
 

@@ -210,7 +210,7 @@ async fn plan_and_comparison_keep_secrets_of_their_reader() {
 }
 
 #[tokio::test]
-async fn imported_system_is_protected_once_it_is_used() {
+async fn imported_application_is_protected_once_it_is_used() {
     let fixture = Fixture::start().await;
     let (console, client) = (&fixture.console, fixture.client().await);
     let kafka = [
@@ -268,11 +268,11 @@ async fn imported_system_is_protected_once_it_is_used() {
     assert_protected(&undo).await;
 
     put_all(&client, "/more", &["/orders2=1"]).await;
-    for system in ["/k", "/backup"] {
+    for application in ["/k", "/backup"] {
         assert_protected(&transfer(
             "copy",
             "/more",
-            &format!("{system}/brokers/topics"),
+            &format!("{application}/brokers/topics"),
             json!({}),
         ))
         .await;

@@ -221,7 +221,7 @@ async fn subtree_with_a_hidden_or_forbidden_znode_is_left_out() {
 }
 
 #[tokio::test]
-async fn broad_rule_does_not_lift_the_protection_of_a_system() {
+async fn broad_rule_does_not_lift_the_protection_of_an_application() {
     let rules = "[[policy]]\npath = '/s/**'\nallow = { operator = ['delete'] }\n\
                  [[policy]]\npath = '/s/*/old-kafka/**'\nallow = { operator = ['delete'] }\n";
     let fixture = Fixture::start_with_rules(rules).await;

@@ -317,7 +317,7 @@ async fn rules_of_source_and_target_apply_to_move_and_undo() {
 }
 
 #[tokio::test]
-async fn copy_of_a_systems_secrets_has_a_warning() {
+async fn copy_of_an_applications_secrets_has_a_warning() {
     let fixture = harness::Fixture::start().await;
     let client = fixture.client().await;
     for path in [

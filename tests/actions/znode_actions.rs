@@ -414,7 +414,7 @@ async fn policy_decides_who_changes_znodes() {
         "a znode below it is hidden"
     );
 
-    // Znodes of other systems need a rule that names the action.
+    // Znodes of other applications need a rule that names the action.
     let broker = Action::Delete(bob.wait_for_target("/kafka/brokers/ids/1").await);
     assert_eq!(code(&bob, &broker).await, Some(RefusalCode::NotAllowed));
     bob.execute_action(&Action::Delete(bob.wait_for_target("/brokers/ids/1").await))

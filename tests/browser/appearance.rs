@@ -45,7 +45,7 @@ async fn every_screen_fits_and_is_accessible() {
         ("waits", "empty-waits"),
         ("sessions", "empty-sessions"),
         ("problems", "empty-problems"),
-        ("programs", "empty-programs"),
+        ("applications", "empty-applications"),
         ("recipes", "recipes"),
         ("approvals", "empty-approvals"),
     ] {

@@ -4,6 +4,7 @@ use harness::SharedFixture;
 
 mod acls;
 mod appearance;
+mod applications;
 mod approvals;
 mod audit;
 mod behind_nginx;
@@ -30,7 +31,6 @@ mod locks;
 mod outages;
 mod overview;
 mod problems;
-mod programs;
 mod queues;
 mod recipes;
 mod release;

@@ -80,7 +80,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
 
     change_recipe(&browser, &console, &orders).await;
 
-    // Warns about paths of other systems.
+    // Warns about paths of other applications.
     replace_text(&browser, "recipe-name", "brokers").await;
     replace_text(&browser, "recipe-path", "/kafka/*/ids").await;
     replace_text(&browser, "recipe-members", r"\d+").await;

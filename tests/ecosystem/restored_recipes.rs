@@ -135,7 +135,7 @@ impl<'a> Application<'a> {
         peer.queue_up(self.observer, &lock, &["first", "second"])
             .await;
 
-        // Programs use these numbers as fencing tokens.
+        // Applications use these numbers as fencing tokens.
         let names = wait_for_children(self.observer, &lock, 2).await;
         let number = |name: &String| name[name.len() - 10..].parse::<usize>().unwrap();
         let numbers: BTreeSet<usize> = names.iter().map(number).collect();

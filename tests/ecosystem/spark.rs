@@ -57,7 +57,7 @@ async fn leading_master_cannot_be_released() {
     })
     .await;
     assert_eq!(lock.holders[0].path, leader.path);
-    assert_eq!(lock.system.as_deref(), Some("Spark"));
+    assert_eq!(lock.application.as_deref(), Some("Spark"));
 
     let refusal = refusal_code(console, &release_action(&leader)).await;
     assert_eq!(refusal, RefusalCode::NotAllowed);

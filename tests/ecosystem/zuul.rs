@@ -7,7 +7,7 @@ use harness::{Console, Fixture, Peer, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::{Item, LockKind, RefusalCode};
 
-/// Both programs have fixed paths, so only a chroot moves them.
+/// Both applications have fixed paths, so only a chroot moves them.
 const CHROOT: &str = "/ci";
 
 const BUILDS: &str = "/zuul/executor/unzoned/requests";

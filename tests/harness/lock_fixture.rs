@@ -476,7 +476,7 @@ impl LockFixture {
     pub async fn force_release_down_the_queue(&self, path: &str, kind: &str) {
         let names = self.queue_contenders(path, &[kind; 3], json!({})).await;
         let plan = self.force_release(path, 0).await;
-        let expected = "old_holder_not_notified no_undo unknown_program next_holder still_waiting late_release session_stays_open";
+        let expected = "old_holder_not_notified no_undo unknown_application next_holder still_waiting late_release session_stays_open";
         assert_eq!(clause_codes(&plan).join(" "), expected);
 
         self.release_lost_lock(path, &names[0]).await;

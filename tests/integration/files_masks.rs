@@ -22,7 +22,7 @@ async fn secrets_are_masked_in_files_even_after_their_deletion() {
         "/ci/keystorage/gerrit/app/app/ssh",
         "/own/secret",
     ];
-    // The same names, but no system.
+    // The same names, but no application.
     let plain = [
         "/shop/config/users/ann",
         "/shop/access/uuid/1",

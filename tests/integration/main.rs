@@ -1,6 +1,8 @@
 //! `make test`: the console with one ZooKeeper server and kazoo. These tests are quick and need nothing else.
 
 mod api_contract;
+mod application_roots;
+mod applications;
 mod auth;
 mod bad_input;
 mod build_settings;
@@ -32,7 +34,6 @@ mod mirror;
 mod oidc;
 mod open_files;
 mod private_znodes;
-mod programs;
 mod recognition;
 mod reconnect;
 mod release_kazoo;
@@ -40,7 +41,6 @@ mod routes;
 mod search;
 mod secret_leaks;
 mod startup;
-mod systems;
 mod unusual_znodes;
 mod upgrades;
 mod values;

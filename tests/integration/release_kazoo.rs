@@ -103,7 +103,7 @@ async fn released_lease_passes_to_next_request() {
             [
                 "old_holder_not_notified",
                 "persistent_holder",
-                "unknown_program",
+                "unknown_application",
                 "no_waiters",
                 "no_waiters"
             ]

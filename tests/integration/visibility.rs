@@ -135,8 +135,8 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/queues/at?path=/masked/queue",
         "/clusters/test/queues/items?path=/masked/queue",
         "/clusters/test/deadlocks",
-        "/clusters/test/programs",
-        "/clusters/test/programs/at?key=/masked",
+        "/clusters/test/applications",
+        "/clusters/test/applications/at?key=/masked",
         "/clusters/test/sessions",
         "/clusters/test/sources",
         "/clusters/test/ensemble",
@@ -211,7 +211,7 @@ async fn assert_hidden_paths_look_missing(vic: &ApiClient) {
         "/clusters/test/node/values?path=/hidden/lock",
         "/clusters/test/children?path=/hidden",
         "/clusters/test/locks/at?path=/hidden/lock",
-        "/clusters/test/programs/at?key=/hidden",
+        "/clusters/test/applications/at?key=/hidden",
         "/clusters/test/queues/at?path=/hidden/queue",
         "/clusters/test/queues/items?path=/hidden/queue",
     ] {
@@ -302,11 +302,11 @@ fn views_of_secrets() -> [View; 19] {
             limit: 100,
         },
         View::Waits,
-        View::Programs {
+        View::Applications {
             query: String::new(),
             limit: 100,
         },
-        View::Program {
+        View::Application {
             key: "/masked".to_owned(),
         },
         View::Problems(ProblemFilter::first(100)),

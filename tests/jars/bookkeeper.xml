@@ -1,4 +1,4 @@
-<!-- BookKeeper for programs/runs/bookkeeper.py. -->
+<!-- BookKeeper for applications/runs/bookkeeper.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>zooscope.tests</groupId>

@@ -1,4 +1,4 @@
-<!-- HBase for programs/runs/hbase.py. -->
+<!-- HBase for applications/runs/hbase.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>zooscope.tests</groupId>

@@ -1,4 +1,4 @@
-<!-- Helix and its lock for programs/runs/helix.py. -->
+<!-- Helix and its lock for applications/runs/helix.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>zooscope.tests</groupId>

@@ -1,4 +1,4 @@
-<!-- Kafka for programs/runs/kafka.py. 3.9 is the last release that can use ZooKeeper. -->
+<!-- Kafka for applications/runs/kafka.py. 3.9 is the last release that can use ZooKeeper. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>zooscope.tests</groupId>

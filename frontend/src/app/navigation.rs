@@ -134,7 +134,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
                     {item(Page::Events, Icon::EVENTS, no_badge)}
                     {item(Page::Audit(None), Icon::AUDIT, no_badge)}
                     {group("ZooKeeper")}
-                    {item(Page::Programs, Icon::PROGRAMS, no_badge)}
+                    {item(Page::Applications, Icon::APPLICATIONS, no_badge)}
                     {item(Page::Tree(None), Icon::TREE, no_badge)}
                     {item(Page::Ensemble, Icon::SERVERS, no_badge)}
                     {item(Page::Compare, Icon::COMPARE, no_badge)}

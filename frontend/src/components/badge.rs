@@ -83,12 +83,12 @@ pub(crate) fn recipe_facts(
     view! { <span title=recipe.to_string() data-testid="recipe">{recipe_title(recipe, kind)}</span> {doubt} }
 }
 
-/// Names the system that owns a znode, a lock or a queue.
-pub(crate) fn system_chip(system: Option<&str>) -> Option<AnyView> {
-    let name = system?.to_owned();
+/// Names the application that owns a znode, a lock or a queue.
+pub(crate) fn application_chip(application: Option<&str>) -> Option<AnyView> {
+    let name = application?.to_owned();
     let title = format!("Belongs to {name}. Changes need a policy rule.");
     Some(
-        view! { <span class="chip accent" title=title data-testid="system">{name}</span> }
+        view! { <span class="chip accent" title=title data-testid="application">{name}</span> }
             .into_any(),
     )
 }

@@ -22,7 +22,7 @@ impl Icon {
         "M6 3a2.5 2.5 0 1 0 0 5a2.5 2.5 0 1 0 0-5M1.75 13.25c.4-2.3 2-3.5 4.25-3.5s3.85 1.2 4.25 3.5M10.5 3.3a2.3 2.3 0 0 1 0 4.4M12 10c1.3.5 2 1.6 2.25 3.25",
     );
     pub(crate) const RECIPES: Self = Self("M3 2.5h7.5l2.5 2.5v8.5H3zM5.5 7h5M5.5 9.5h5M5.5 12h3");
-    pub(crate) const PROGRAMS: Self = Self(
+    pub(crate) const APPLICATIONS: Self = Self(
         "M2.5 2.5h4.25v4.25H2.5zM9.25 2.5h4.25v4.25H9.25zM2.5 9.25h4.25v4.25H2.5zM9.25 9.25h4.25v4.25H9.25z",
     );
     pub(crate) const FOLDER: Self = Self("M2 3.75h4.25l1.5 1.75H14v7H2z");

@@ -237,7 +237,7 @@ mod tests {
 
     /// From runs of Storm 2.8.2, BookKeeper 4.18.2, HBase 2.6.4 and Flink 2.3.0.
     #[test]
-    fn values_of_real_programs_are_readable() {
+    fn values_of_real_applications_are_readable() {
         let storm = b"\x1f\x8b\x08\0\0\0\0\0\0\xff\xe3f`d``\xe0442\xd73\0BC\x0e\x06&\x06\x86x\x13\x0e\x06\xe6l\x03\x81\"&\x06\x16\x06n\x06V\xa0\n\
                       V#=\x0b=#\x0e\x066\x06\x10\0\0 \x13_\x8c6\0\0\0";
         let bookkeeper = b"BookieMetadataFormatVersion\t3\nI\x08\x03\x10\x03\x18\x05 \0(\x0325\n\x0f127.0.0.1:24332\n\x0f127.0.0.1:24333\n\

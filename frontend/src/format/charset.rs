@@ -76,7 +76,7 @@ impl Charset {
         }
     }
 
-    /// Whether browsers read this code for a character that other programs write differently. Java 17 takes the byte 0x80 for invalid,
+    /// Whether browsers read this code for a character that other applications write differently. Java 17 takes the byte 0x80 for invalid,
     /// where browsers read the euro sign.
     fn is_only_read(self, code: &[u8]) -> bool {
         matches!(

@@ -12,10 +12,10 @@ use zooscope_protocol::{
 
 use crate::components::{
     CopyButton, DetailState, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state,
-    command_line_copies, detection_note, dynamic, elapsed_with_level, error_state, figure_level,
-    keyed_rows, latest, level_class, level_mark, level_of, loading_state, lock_level, locked_chip,
-    option_control, path_links, protection_note, recipe_facts, release_lock, release_member,
-    show_more, system_chip, team_note, text_of, when,
+    application_chip, command_line_copies, detection_note, dynamic, elapsed_with_level,
+    error_state, figure_level, keyed_rows, latest, level_class, level_mark, level_of,
+    loading_state, lock_level, locked_chip, option_control, path_links, protection_note,
+    recipe_facts, release_lock, release_member, show_more, team_note, text_of, when,
 };
 use crate::format::{Level, member_name};
 use crate::pages::list::detail_head;
@@ -69,7 +69,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     };
 
     let title = view! { <h1 class="path-title">{path_links(&path)}</h1> };
-    let facts = dynamic(move || system_chip(lock.read().as_ref()?.system.as_deref()));
+    let facts = dynamic(move || application_chip(lock.read().as_ref()?.application.as_deref()));
 
     view! {
         <section class="page scrolls" aria-label=path.clone() data-testid="lock-page">

@@ -59,7 +59,7 @@ const COLUMNS: &[Column<Row<Lock>>] = &[
     Column::new("c-recipe soft fill", "Recipe", |lock| {
         let names = text_of(lock, |lock| lock.recipe.to_string());
         let label = text_of(lock, |lock| {
-            lock.system
+            lock.application
                 .clone()
                 .unwrap_or_else(|| recipe_title(&lock.recipe, text::lock_kind(lock.kind)))
         });

@@ -17,9 +17,9 @@ pub(crate) use self::data::data_view;
 pub(crate) use self::export::export_dialog;
 
 use crate::components::{
-    CopyButton, DetailState, Icon, absence_state, age, command_line_copies, dynamic, error_state,
-    footnote, is_too_long, loading_state, local_time, path_links, path_suffix, section,
-    system_chip, too_long_state, when,
+    CopyButton, DetailState, Icon, absence_state, age, application_chip, command_line_copies,
+    dynamic, error_state, footnote, is_too_long, loading_state, local_time, path_links,
+    path_suffix, section, too_long_state, when,
 };
 use crate::format::{UNKNOWN, escape_invisible, format_number, format_size, recipe_summary};
 use crate::pages::events;
@@ -187,7 +187,7 @@ fn recognised_links(router: Router, node: &Node) -> impl IntoView + use<> {
         }
     });
 
-    view! { {system_chip(node.system.as_deref())} {own_recipe} {parent_recipe} {name_note(node)} }
+    view! { {application_chip(node.application.as_deref())} {own_recipe} {parent_recipe} {name_note(node)} }
 }
 
 /// Explains a name that is URL-encoded, or that has its owner's session as a decimal number.

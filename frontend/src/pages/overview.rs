@@ -9,6 +9,7 @@ use crate::components::{
     loading_state, path_text, span_control, sparkline, text_of, time_axis, when, worst_level,
 };
 use crate::format::{Level, format_number, or_unknown};
+use crate::pages::applications::application_section;
 use crate::pages::charts::depth_strip;
 use crate::pages::contention::{Heading, contention_section};
 use crate::pages::demo_hints::demo_hints;
@@ -17,7 +18,6 @@ use crate::pages::files::activity::activity_panels;
 use crate::pages::files::start::start_verdicts;
 use crate::pages::first_steps::first_steps;
 use crate::pages::problem::problem_banner;
-use crate::pages::programs::program_section;
 use crate::pages::{events, oldest_item_age};
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, Rewind, capabilities, shows_files, use_view};
@@ -33,9 +33,9 @@ pub(crate) fn Overview() -> impl IntoView {
     let has_deadlocks = view.select(|summary: &Summary| !summary.deadlocks.is_empty());
 
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
-    // The programs of the past are not recorded.
+    // The applications of the past are not recorded.
     let router = expect_context::<Router>();
-    let leads_with_programs = move || !summary.read().has_own_locks && !router.is_rewound();
+    let leads_with_applications = move || !summary.read().has_own_locks && !router.is_rewound();
 
     let body = move || {
         if !ready.get() {
@@ -44,7 +44,7 @@ pub(crate) fn Overview() -> impl IntoView {
 
         view! {
             {blind_spots()}
-            {when(leads_with_programs, program_section)}
+            {when(leads_with_applications, application_section)}
             {first_steps(summary)}
             {when(is_used, move || totals(summary))}
             {contention_section(summary)}

@@ -17,11 +17,12 @@ use zooscope_protocol::{
 use crate::browser::{has_modifier, is_narrow, use_effect};
 use crate::components::{
     ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, Lines, ListHandle, ListState, REPLAY,
-    REQUEUE, absence_state, age, countdown, date_and_time, detection_note, dynamic, elapsed,
-    empty_state, error_state, figure, finding_list, icon, item_button, latest, level_class,
-    level_mark, level_of, live_data_text, loading_state, local_and_utc, lower_bound_sign,
-    name_text, no_matches, path_links, path_suffix, problem_level, protection_note,
-    recipe_disabled_reason, recipe_facts, span_control, system_chip, text_of, when, worst_level,
+    REQUEUE, absence_state, age, application_chip, countdown, date_and_time, detection_note,
+    dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest,
+    level_class, level_mark, level_of, live_data_text, loading_state, local_and_utc,
+    lower_bound_sign, name_text, no_matches, path_links, path_suffix, problem_level,
+    protection_note, recipe_disabled_reason, recipe_facts, span_control, text_of, when,
+    worst_level,
 };
 use crate::format::{
     UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size, or_unknown,
@@ -94,7 +95,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         let queue = queue.as_ref()?;
         let kind = text::queue_kind(queue.kind);
         let facts = recipe_facts(kind, &queue.recipe, queue.confidence);
-        Some((system_chip(queue.system.as_deref()), facts))
+        Some((application_chip(queue.application.as_deref()), facts))
     };
 
     let chart_path = path.clone();

@@ -62,7 +62,7 @@ const COLUMNS: &[Column<Row<Queue>>] = &[
         let names = text_of(queue, |queue| queue.recipe.to_string());
         let label = text_of(queue, |queue| {
             queue
-                .system
+                .application
                 .clone()
                 .unwrap_or_else(|| recipe_title(&queue.recipe, text::queue_kind(queue.kind)))
         });

@@ -18,8 +18,8 @@ use zooscope_protocol::operation::Operation;
 use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::view::{
-    ChildList, Journal, LockDetail, LockList, Overview, ProgramDetail, ProgramList, QueueDetail,
-    QueueList, SessionDetail, SessionList, WaitGraph,
+    ApplicationDetail, ApplicationList, ChildList, Journal, LockDetail, LockList, Overview,
+    QueueDetail, QueueList, SessionDetail, SessionList, WaitGraph,
 };
 use zooscope_protocol::znode::Watchers;
 use zooscope_protocol::{
@@ -578,8 +578,8 @@ view_content! {
     Sessions: SessionList,
     Session: SessionDetail,
     Waits: WaitGraph,
-    Programs: ProgramList,
-    Program: Option<Box<ProgramDetail>>,
+    Applications: ApplicationList,
+    Application: Option<Box<ApplicationDetail>>,
     Problems: ProblemList,
     Problem: Option<Box<ProblemRow>>,
     Ensemble: Ensemble,

@@ -80,7 +80,7 @@ pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
         (LockKind::Election, KindEvidence::Layout) => {
             "Taken for an election, because of its znodes."
         }
-        (_, KindEvidence::Declaration | KindEvidence::System | KindEvidence::Layout) => {
+        (_, KindEvidence::Declaration | KindEvidence::Application | KindEvidence::Layout) => {
             return None;
         }
         (_, KindEvidence::Name) => "Taken for an election, because of its path.",

@@ -281,11 +281,11 @@ pub fn name_taken(name: &str, is_saved: bool) -> String {
 pub fn protected_matches(count: u32) -> String {
     let matches = many(
         u64::from(count),
-        "match belongs to another system and is protected.",
-        "matches belong to other systems and are protected.",
+        "match belongs to another application and is protected.",
+        "matches belong to other applications and are protected.",
     );
     format!(
-        "{matches} Saving this recipe enables actions there, except on the znodes of a known system."
+        "{matches} Saving this recipe enables actions there, except on the znodes of a known application."
     )
 }
 
@@ -307,11 +307,12 @@ mod tests {
     #[test]
     fn protected_paths_are_counted() {
         assert!(
-            protected_matches(1).starts_with("1 match belongs to another system and is protected.")
+            protected_matches(1)
+                .starts_with("1 match belongs to another application and is protected.")
         );
         assert!(
             protected_matches(2)
-                .starts_with("2 matches belong to other systems and are protected.")
+                .starts_with("2 matches belong to other applications and are protected.")
         );
     }
 

@@ -15,17 +15,17 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
 use zooscope_protocol::{Capabilities, Plan, Refusal, Role, Step, ZnodePath};
 
+use super::application_secrets::ApplicationSecrets;
 use super::freeze::FreezeSwitch;
 use super::permission::{Permission, written_paths};
 use super::policy::{Policy, RateLimit, Requirements, check_role};
-use super::system_secrets::SystemSecrets;
 use super::visibility::Visibility;
 use super::{AuditDamage, Principal};
 
 #[derive(Debug)]
 pub struct Authorizer {
     policy: RwLock<Arc<Policy>>,
-    system_secrets: SystemSecrets,
+    application_secrets: ApplicationSecrets,
     /// How often the policy or the rules of a cluster were replaced.
     change_count: AtomicU64,
     read_only: bool,
@@ -145,7 +145,7 @@ impl Authorizer {
     ) -> Self {
         Self {
             policy: RwLock::new(Arc::new(policy)),
-            system_secrets: SystemSecrets::default(),
+            application_secrets: ApplicationSecrets::default(),
             change_count: AtomicU64::new(0),
             read_only,
             has_audit_log: true,
@@ -173,16 +173,16 @@ impl Authorizer {
         }
     }
 
-    /// Applies the rules of a cluster, and masks the secrets of the systems that its mirror recognises.
+    /// Applies the rules of a cluster, and masks the secrets of the applications that its mirror recognises.
     pub fn add_cluster(&self, cluster: &str, rules: ClusterRules, mirror: Mirror) {
         self.cluster_rules.write().insert(cluster.to_owned(), rules);
-        self.system_secrets.follow(cluster, mirror);
+        self.application_secrets.follow(cluster, mirror);
         self.change_count.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Frees its mirror. Its masks stay, because the audit log may have its data.
     pub fn remove_cluster(&self, cluster: &str) {
-        self.system_secrets.unfollow(cluster);
+        self.application_secrets.unfollow(cluster);
         self.change_count.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -194,25 +194,25 @@ impl Authorizer {
             .unwrap_or_default()
     }
 
-    /// Keeps the masks of systems that come and go between two requests.
-    pub async fn follow_system_secrets(self: Arc<Self>, stop: CancellationToken) {
+    /// Keeps the masks of applications that come and go between two requests.
+    pub async fn follow_application_secrets(self: Arc<Self>, stop: CancellationToken) {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         while stop.run_until_cancelled(seconds.tick()).await.is_some() {
-            self.system_secrets.remember();
+            self.application_secrets.remember();
         }
     }
 
-    /// Without the masks for the secrets of known systems.
+    /// Without the masks for the secrets of known applications.
     pub fn configured_policy(&self) -> Arc<Policy> {
         self.policy.read().clone()
     }
 
-    /// The configured policy, with masks for the secrets of known systems.
+    /// The configured policy, with masks for the secrets of known applications.
     pub fn policy(&self) -> Arc<Policy> {
         let mut policy = self.configured_policy();
 
-        let masks = self.system_secrets.masks();
-        if !policy.shows_system_secrets && !masks.is_empty() {
+        let masks = self.application_secrets.masks();
+        if !policy.shows_application_secrets && !masks.is_empty() {
             Arc::make_mut(&mut policy).masks.extend(masks);
         }
         policy
@@ -381,7 +381,7 @@ impl Authorizer {
         })
     }
 
-    /// Refuses to change znodes of other systems, unless a rule of the policy allows the action by name.
+    /// Refuses to change znodes of other applications, unless a rule of the policy allows the action by name.
     pub fn check_protection<'a>(
         &self,
         principal: &Principal,
@@ -427,9 +427,9 @@ impl Authorizer {
         cluster: &str,
         path: &ZnodePath,
     ) -> bool {
-        let revision = self.system_secrets.revision(cluster);
-        let system_top = revision.and_then(|revision| revision.system_top(path));
-        policy.allows_by_name(role, permission, cluster, path, system_top.as_ref())
+        let revision = self.application_secrets.revision(cluster);
+        let application_top = revision.and_then(|revision| revision.application_top(path));
+        policy.allows_by_name(role, permission, cluster, path, application_top.as_ref())
     }
 
     /// Refuses to move an item to a dead letter directory in which more roles could see it. Rules for a queue cover its default directory,

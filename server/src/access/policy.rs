@@ -22,8 +22,8 @@ pub struct Policy {
     /// In the order of the configuration.
     pub rules: Vec<Rule>,
     pub masks: Vec<Mask>,
-    /// Whether the keys and passwords of known systems get no masks of their own.
-    pub shows_system_secrets: bool,
+    /// Whether the keys and passwords of known applications get no masks of their own.
+    pub shows_application_secrets: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,9 +137,9 @@ impl Rule {
 }
 
 impl Policy {
-    /// Masks each path at which a known system could keep secrets. For readers of files that don't see where the systems were.
+    /// Masks each path at which a known application could keep secrets. For readers of files that don't see where the applications were.
     pub fn mask_possible_secrets(&mut self, cluster: &str) {
-        if self.shows_system_secrets {
+        if self.shows_application_secrets {
             return;
         }
         self.masks
@@ -186,17 +186,17 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none. `system_top` is set if
-    /// the path belongs to a known system: a rule that also covers the parent of that was written for other znodes.
+    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none. `application_top` is set if
+    /// the path belongs to a known application: a rule that also covers the parent of that was written for other znodes.
     pub fn allows_by_name(
         &self,
         role: Role,
         permission: Permission,
         cluster: &str,
         path: &ZnodePath,
-        system_top: Option<&ZnodePath>,
+        application_top: Option<&ZnodePath>,
     ) -> bool {
-        let outside = system_top.and_then(ZnodePath::parent);
+        let outside = application_top.and_then(ZnodePath::parent);
         let rule = self.most_specific(cluster, path, |rule| rule.allow.is_some());
         let rule = rule.filter(|rule| outside.is_none_or(|outside| !rule.path.covers(&outside)));
 

@@ -1,5 +1,6 @@
 //! Answers the [requests](zooscope_protocol::request) of the API, one file for each topic. Each answer is redacted before it leaves.
 
+mod applications;
 pub mod audit;
 mod cluster;
 mod console;
@@ -8,7 +9,6 @@ mod history;
 pub mod incidents;
 mod locks;
 mod problems;
-mod programs;
 mod queues;
 mod search;
 mod sessions;

@@ -263,7 +263,7 @@ impl VisibleCluster {
         let mut node = match self.read_unredacted(path).await {
             Ok(node) => Node {
                 recipe: mirrored.as_ref().and_then(|node| node.recipe.clone()),
-                system: mirrored.as_ref().and_then(|node| node.system.clone()),
+                application: mirrored.as_ref().and_then(|node| node.application.clone()),
                 part_of: mirrored.and_then(|node| node.part_of),
                 ..node
             },

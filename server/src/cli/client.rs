@@ -256,11 +256,11 @@ impl Client {
 
         if flags.config.is_some() {
             config.policy = Config::load_policy_for_files(&source)?;
-            // A system may have been deleted in part before the first transaction that is replayed.
+            // An application may have been deleted in part before the first transaction that is replayed.
             config.policy.mask_possible_secrets(zooscope::open::CLUSTER);
             config.auth.loopback_role = Role::Viewer;
             note!(
-                "This is what the configuration lets a viewer see, without the data at paths where known systems keep secrets. Without --config, nothing is hidden or masked."
+                "This is what the configuration lets a viewer see, without the data at paths where known applications keep secrets. Without --config, nothing is hidden or masked."
             );
         }
 

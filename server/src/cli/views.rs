@@ -13,10 +13,11 @@ use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{
-    ChildrenRequest, LockRequest, LockTimelineRequest, LocksRequest, NodeDataRequest, NodeRequest,
-    ProblemsRequest, ProgramsRequest, QueuesRequest, RecordedPeriodRequest, StartChecksRequest,
+    ApplicationsRequest, ChildrenRequest, LockRequest, LockTimelineRequest, LocksRequest,
+    NodeDataRequest, NodeRequest, ProblemsRequest, QueuesRequest, RecordedPeriodRequest,
+    StartChecksRequest,
 };
-use zooscope_protocol::view::{Process, Program, ProgramList};
+use zooscope_protocol::view::{Application, ApplicationList, Process};
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{
     Child, Lock, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp, View, ZnodePath,
@@ -69,12 +70,12 @@ pub(super) async fn render(
             };
             format(client.read_all(page_after).await?, as_json, queues)?
         }
-        ViewCommand::Programs(_) => {
-            let request = ProgramsRequest {
+        ViewCommand::Applications(_) => {
+            let request = ApplicationsRequest {
                 limit: Some(View::MAX_ROWS),
-                ..ProgramsRequest::default()
+                ..ApplicationsRequest::default()
             };
-            format(client.read_json(&request).await?, as_json, programs)?
+            format(client.read_json(&request).await?, as_json, applications)?
         }
         ViewCommand::Who(lock) => {
             let at = recorded_time(client, &lock.flags.files)?;
@@ -348,19 +349,19 @@ fn queues(page: Page<QueueBody>) -> String {
     )
 }
 
-fn programs(list: ProgramList) -> String {
-    let row = |program: Program| {
-        let usage = program.usage;
-        let problems = match program.severity {
-            Some(severity) => format!("{} ({})", program.problems, cell(severity)),
+fn applications(list: ApplicationList) -> String {
+    let row = |application: Application| {
+        let usage = application.usage;
+        let problems = match application.severity {
+            Some(severity) => format!("{} ({})", application.problems, cell(severity)),
             None => cell(0),
         };
 
         [
-            cell(program.name),
-            cell(program.root),
-            cell(program.leader.as_ref().map(Process::label)),
-            cell(program.members),
+            cell(application.name),
+            cell(application.root),
+            cell(application.leader.as_ref().map(Process::label)),
+            cell(application.members),
             cell(usage.znodes),
             cell(usage.bytes),
             cell(usage.changes_per_second.map(|rate| format!("{rate:.1}"))),
@@ -369,7 +370,7 @@ fn programs(list: ProgramList) -> String {
     };
 
     let headings = [
-        "PROGRAM",
+        "APPLICATION",
         "ROOT",
         "LEADER",
         "MEMBERS",

@@ -1,4 +1,4 @@
-//! Finds saved clusters that show znodes of another cluster. Rules, masks and `production` belong to a name, and a system is recognised
+//! Finds saved clusters that show znodes of another cluster. Rules, masks and `production` belong to a name, and an application is recognised
 //! by its root, so a second name or a chroot would escape them.
 
 use std::collections::HashMap;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 use zooscope_cluster::{Mirror, NoAnswer, find_ensemble};
-use zooscope_model::system_warning;
+use zooscope_model::application_warning;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 
@@ -33,12 +33,12 @@ pub(super) struct OverlapWatch {
 }
 
 impl Candidate {
-    /// The console only tries the default address, so a saved cluster may take its place. A chroot inside a known system may not.
+    /// The console only tries the default address, so a saved cluster may take its place. A chroot inside a known application may not.
     pub(super) fn gives_way_to(&self, saved: &config::Cluster) -> bool {
         let chroot = saved.mirror_access.connect.chroot();
-        let is_inside_system =
-            !chroot.is_root() && system_warning(&self.mirror.current(), chroot).is_some();
-        self.config.origin == ClusterOrigin::Default && !is_inside_system
+        let is_inside_application =
+            !chroot.is_root() && application_warning(&self.mirror.current(), chroot).is_some();
+        self.config.origin == ClusterOrigin::Default && !is_inside_application
     }
 
     fn session(&self) -> Option<(String, SessionId)> {

@@ -70,7 +70,7 @@ fn take_policy(flags: &Flags, file: &mut File) -> Result<Policy, Error> {
 
     // Files allow no actions, so it does not matter whether the mode could meet the requirements of a rule.
     let policy = Policy {
-        shows_system_secrets: file.show_system_secrets,
+        shows_application_secrets: file.show_application_secrets,
         ..parse_policy(
             take(&mut file.policy),
             take(&mut file.mask),

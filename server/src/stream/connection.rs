@@ -554,8 +554,8 @@ fn request_session_details(app: &App, subscriptions: &Subscriptions) {
             | View::Locks { .. }
             | View::Sessions { .. }
             | View::Session { .. }
-            | View::Programs { .. }
-            | View::Program { .. }
+            | View::Applications { .. }
+            | View::Application { .. }
             | View::Waits => demand.request_sessions(),
             _ => {}
         }

@@ -425,9 +425,10 @@ const MAX_QUERY_BYTES: usize = 1_000;
 /// Checks the limits on paths, rows and queries, and that a view of the past was recorded.
 fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> Result<(), Refusal> {
     let is_recorded = match view {
-        View::Children(_) | View::Node { .. } | View::Programs { .. } | View::Program { .. } => {
-            capabilities.past_tree
-        }
+        View::Children(_)
+        | View::Node { .. }
+        | View::Applications { .. }
+        | View::Application { .. } => capabilities.past_tree,
         View::Watchers { .. } | View::Journal { .. } | View::Operations { .. } => false,
         _ => true,
     };
@@ -445,7 +446,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         | View::Queues { limit, query, .. }
         | View::Children(ChildRange { limit, query, .. })
         | View::Problems(ProblemFilter { limit, query, .. })
-        | View::Programs { limit, query }
+        | View::Applications { limit, query }
         | View::Sessions { limit, query } => (*limit, query.as_str()),
         View::Operations { id } => (1, id.as_deref().unwrap_or_default()),
         View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
@@ -454,7 +455,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         | View::Lock { .. }
         | View::Session { .. }
         | View::Waits
-        | View::Program { .. }
+        | View::Application { .. }
         | View::Problem { .. }
         | View::Ensemble
         | View::Node { .. }

@@ -1,4 +1,4 @@
-//! The table of known libraries and systems.
+//! The table of known libraries and applications.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
@@ -34,7 +34,7 @@ fn recorded_versions() -> BTreeMap<String, String> {
         (key(&field("software")), field("version"))
     };
 
-    fs::read_dir(package_file("programs/recordings"))
+    fs::read_dir(package_file("applications/recordings"))
         .unwrap()
         .map(version)
         .collect()
@@ -46,7 +46,7 @@ fn key(name: &str) -> String {
 
 fn row(software: &Software, recorded: Option<&String>) -> String {
     // A library also has the versions of its trees in the model's fixtures.
-    let recorded = recorded.filter(|_| software.is_system || software.version.is_empty());
+    let recorded = recorded.filter(|_| software.is_application || software.version.is_empty());
     let version = recorded.map_or(software.version, String::as_str);
     let was_run = recorded.is_some() || software.was_run;
 
@@ -59,8 +59,8 @@ fn row(software: &Software, recorded: Option<&String>) -> String {
 
     let cells = [
         software.name,
-        if software.is_system {
-            "system"
+        if software.is_application {
+            "application"
         } else {
             "library"
         },

@@ -145,7 +145,7 @@ fn address_fields(draft: Draft) -> AnyView {
     view! {
         <div class="wide">
             {text_field("Address", "cluster-address", draft.address, "zk1:2181,zk2:2181,zk3:2181".into())}
-            <p class="help">"The connect string that your programs use."</p>
+            <p class="help">"The connect string that your applications use."</p>
         </div>
         {name}
         {text_field("Chroot (optional)", "cluster-chroot", draft.chroot, "/".into())}

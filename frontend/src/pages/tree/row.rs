@@ -8,7 +8,7 @@ use super::menu::menu_button;
 use super::{TreeDialog, TreeState};
 use crate::browser::{set_focus, sibling};
 use crate::components::{
-    Icon, Point, dynamic, highlight_class, icon, is_too_long, latest, locked_chip, system_chip,
+    Icon, Point, application_chip, dynamic, highlight_class, icon, is_too_long, latest, locked_chip,
 };
 use crate::format::{format_size, readable_name, recipe_title, short_session, visible_name};
 use crate::lists::{ancestors, parent_path};
@@ -234,7 +234,7 @@ fn chips(child: &Child) -> AnyView {
     let recipe = child.recipe.as_ref().map(|recipe| {
         view! { <span class="chip accent" title=recipe.to_string()>{recipe_title(recipe, "recipe")}</span> }
     });
-    view! { {system_chip(child.system.as_deref())} {recipe} {owner} {refused} }.into_any()
+    view! { {application_chip(child.application.as_deref())} {recipe} {owner} {refused} }.into_any()
 }
 
 fn sizes(child: &Child) -> AnyView {

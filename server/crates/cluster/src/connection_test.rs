@@ -14,7 +14,7 @@ use zooscope_model::views::Query as _;
 use zooscope_protocol::connection_test::{ConnectCause, ConnectionCheck};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{OverviewQuery, ProgramsQuery};
+use zooscope_protocol::view::{ApplicationsQuery, OverviewQuery};
 use zooscope_protocol::{AclEntry, ClusterStatus, ZnodePath};
 
 use crate::demand::Demand;
@@ -28,7 +28,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// For the first request, and for the scan.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_SAMPLED_ACLS: usize = 200;
-const MAX_PROGRAMS: usize = 20;
+const MAX_APPLICATIONS: usize = 20;
 const READ_PERMISSION: u32 = 1;
 
 /// A server that has opened a session.
@@ -261,17 +261,22 @@ fn describe_tree(revision: &Revision) -> ConnectionCheck {
     }
 
     let overview = OverviewQuery.answer(revision, &Unrestricted);
-    let programs = ProgramsQuery {
+    let applications = ApplicationsQuery {
         text: "",
-        limit: MAX_PROGRAMS,
+        limit: MAX_APPLICATIONS,
     };
-    let programs = programs.answer(revision, &Unrestricted).items.into_iter();
-    let names: BTreeSet<String> = programs.filter_map(|program| program.name).collect();
+    let applications = applications
+        .answer(revision, &Unrestricted)
+        .items
+        .into_iter();
+    let names: BTreeSet<String> = applications
+        .filter_map(|application| application.name)
+        .collect();
 
     ConnectionCheck::TreeRead {
         znodes,
         locks: overview.locks,
         queues: overview.queues,
-        programs: names.into_iter().map(Verbatim::new).collect(),
+        applications: names.into_iter().map(Verbatim::new).collect(),
     }
 }

@@ -235,7 +235,7 @@ impl FilesReader {
             truncated: false,
             acl: znode.acl.map(<[_]>::to_vec),
             recipe: None,
-            system: None,
+            application: None,
             part_of: None,
         })
     }

@@ -1,6 +1,6 @@
 //! A client of the demo, which connects again after each failure.
 //!
-//! These clients stand for the programs that the console observes, so they use `zookeeper_client` directly.
+//! These clients stand for the applications that the console observes, so they use `zookeeper_client` directly.
 
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -13,9 +13,9 @@ use crate::members::{
     classify_child,
 };
 use crate::recipes::{
-    DetectedLock, DetectedQueue, Detection, Symptom, SystemRoots, dependent_directories, detect,
-    is_lease_directory, is_lease_name, is_single_lock_name, lock_by_recipe, may_be_single_lock,
-    symptoms, within,
+    ApplicationRoots, DetectedLock, DetectedQueue, Detection, Symptom, dependent_directories,
+    detect, is_lease_directory, is_lease_name, is_single_lock_name, lock_by_recipe,
+    may_be_single_lock, symptoms, within,
 };
 use crate::set_entry;
 use crate::tree::{Difference, Name, Tree, Znode, names_by_parent};
@@ -39,14 +39,14 @@ pub struct Catalog {
     pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
     pub(crate) ephemerals: EphemeralIndex,
     pub(crate) directories: Directories,
-    pub(crate) systems: SystemRoots,
+    pub(crate) applications: ApplicationRoots,
 }
 
 impl Catalog {
     pub fn of(tree: &Tree, declarations: Arc<Declarations>) -> Self {
         let (mut catalog, mut directories) = Self::indexed(tree, declarations);
         catalog
-            .systems
+            .applications
             .add_directories(tree, &ZnodePath::root(), &mut directories);
         catalog.detect_at(tree, &directories);
         catalog
@@ -85,16 +85,16 @@ impl Catalog {
             catalog.directories.add(&path, znode);
 
             let has_leases = is_lease_directory(path.name());
-            let mut systems = BTreeSet::new();
+            let mut applications = BTreeSet::new();
             for (name, child) in znode.children() {
-                SystemRoots::add_candidates(name, &mut systems);
+                ApplicationRoots::add_candidates(name, &mut applications);
 
                 // Most znodes are irrelevant, and building their paths would be expensive.
                 if has_leases || catalog.is_relevant(name, child) {
                     open.extend(path.child(name).ok().map(|path| (path, child)));
                 }
             }
-            catalog.systems.add(&path, znode, systems);
+            catalog.applications.add(&path, znode, applications);
 
             let declared = catalog.declarations.of(&path);
             let is_leaf = znode.child_count() == 0 && declared.is_none();
@@ -181,10 +181,11 @@ impl Catalog {
             );
         }
 
-        for root in self.systems.update(after, differences) {
+        for root in self.applications.update(after, differences) {
             changed.extend(within(&self.locks, &root).map(|(path, _)| path.clone()));
             changed.extend(within(&self.queues, &root).map(|(path, _)| path.clone()));
-            self.systems.add_directories(after, &root, &mut changed);
+            self.applications
+                .add_directories(after, &root, &mut changed);
         }
 
         self.directories.update(before, after, differences);
@@ -277,7 +278,12 @@ impl Catalog {
             lock.rule.holders(&directory, 1).pop()?.session
         };
 
-        symptoms(tree, &self.systems, &self.member_indexes, leader_session)
+        symptoms(
+            tree,
+            &self.applications,
+            &self.member_indexes,
+            leader_session,
+        )
     }
 
     /// Updates a directory's index for the given children.
@@ -330,7 +336,7 @@ impl Catalog {
         for path in directories {
             let directory = Directory::at(tree, &self.member_indexes, path);
             let detected = directory.and_then(|directory| {
-                let detection = detect(&directory, &self.systems)?;
+                let detection = detect(&directory, &self.applications)?;
                 Some((detection, directory))
             });
 

@@ -16,11 +16,11 @@ use crate::state::ClusterState;
 use crate::tree::Znode;
 use crate::wait_graph::WaitAnalysis;
 
+mod applications;
 mod leaders;
 mod libraries;
 mod locks;
 mod queues;
-mod systems;
 mod watches;
 
 pub(crate) use locks::{changes_hands, contended_locks};
@@ -42,7 +42,7 @@ const CHECKS: &[fn(&ClusterState, &mut Vec<Finding>)] = &[
     queues::queue_grows,
     queues::taken_long,
     queues::poison_loop,
-    systems::lasting_symptoms,
+    applications::lasting_symptoms,
     leaders::leader_flapping,
     watches::never_wakes,
     watches::watches_successor,

@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+mod applications;
 mod catalog;
 mod compare;
 mod directory_findings;
@@ -10,7 +11,6 @@ mod members;
 mod observations;
 mod plan;
 mod private_znodes;
-mod programs;
 mod queue_items;
 mod recipes;
 mod released_holders;
@@ -30,10 +30,10 @@ pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
 pub use findings::left_over_locks;
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
-    CheckedTree, NewChildren, TreeLimit, acl_tree, check_change, check_reserved, deletable_tree,
-    enclosing_lock, is_item_away, is_item_free, item_claim, lock_of_member, movable_tree,
-    new_children, plan, plan_following, recipe_directory, size_warning, system_warning, target,
-    unchecked_locks,
+    CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,
+    check_reserved, deletable_tree, enclosing_lock, is_item_away, is_item_free, item_claim,
+    lock_of_member, movable_tree, new_children, plan, plan_following, recipe_directory,
+    size_warning, target, unchecked_locks,
 };
 pub use private_znodes::has_unique_name;
 pub use recipes::{

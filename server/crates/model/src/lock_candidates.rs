@@ -1,4 +1,4 @@
-//! What only the servers' watches show: locks of unknown programs, and contenders that wait for another library.
+//! What only the servers' watches show: locks of unknown applications, and contenders that wait for another library.
 
 use std::collections::BTreeMap;
 
@@ -142,7 +142,7 @@ fn is_single_candidate(catalog: &Catalog, directory: &Directory<'_>, path: &Znod
         let member = index.classify(directory.path, &Name::from(path.name()), znode);
         member.is_some_and(|member| SINGLE_KINDS.contains(&member.kind))
             && may_be_watched_lock(path, znode)
-            && catalog.systems.owner(path).is_none()
+            && catalog.applications.owner(path).is_none()
     })
 }
 

@@ -53,7 +53,7 @@ pub(crate) struct Observations {
     pub(crate) returning_items: OrdMap<ZnodePath, ReturningItems>,
     /// `None` while the mirror is not live.
     pub(crate) change_counts: Option<ChangeCounts>,
-    /// The faults of systems at the last tick.
+    /// The faults of applications at the last tick.
     pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
 }
 
@@ -172,7 +172,7 @@ impl Observations {
                 change.old_tree,
                 change.tree,
                 change.differences,
-                &catalog.systems,
+                &catalog.applications,
             );
         }
     }
@@ -223,7 +223,7 @@ impl Observations {
 
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
-            // Systems requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
+            // Applications requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
             let is_ignored = queue.recipe.is_protected()
                 || queue.kind == QueueKind::DeadLetter
                 || queue.has_claims_beside_items();

@@ -38,7 +38,8 @@ pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
 pub use new_children::{NewChildren, item_claim, new_children};
 pub use protection::{
-    check_change, check_reserved, enclosing_lock, lock_of_member, recipe_directory, system_warning,
+    application_warning, check_change, check_reserved, enclosing_lock, lock_of_member,
+    recipe_directory,
 };
 pub use returning_item::{is_item_away, is_item_free};
 pub use set_acl::acl_tree;

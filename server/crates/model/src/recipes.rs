@@ -1,4 +1,4 @@
-//! Recipes: how client libraries and systems lay out the znodes of their locks and queues.
+//! Recipes: how client libraries and applications lay out the znodes of their locks and queues.
 //!
 //! The README explains how to add one.
 
@@ -17,6 +17,7 @@ use crate::members::{
 use crate::tree::{Tree, Znode};
 
 mod aiozk;
+mod applications;
 mod clients;
 mod curator;
 mod declared;
@@ -26,11 +27,14 @@ mod lock_or_election;
 mod release;
 mod shapes;
 mod software;
-mod systems;
 #[cfg(test)]
 mod tests;
 mod zookeeper;
 
+pub(crate) use applications::{
+    ApplicationRoots, Extent, KnownApplication, Symptom, SymptomKind, mapping_of, symptoms, within,
+};
+pub use applications::{may_mark_secrets, secrets_marked_by};
 pub(crate) use detected::{
     DetectedLock, DetectedQueue, DetectedRecipe, Detection, OrphanedClaim, TakenItems,
     item_lock_holder,
@@ -38,10 +42,6 @@ pub(crate) use detected::{
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use shapes::{is_lease_directory, is_lease_name, is_presence_name, may_be_watched_lock};
 pub use software::{RecipeAction, Software, known_software};
-pub(crate) use systems::{
-    Extent, Symptom, SymptomKind, System, SystemRoots, mapping_of, symptoms, within,
-};
-pub use systems::{may_mark_secrets, secrets_marked_by};
 
 /// The recipes that may be anywhere, in the order in which they are tried.
 /// Recipes that check subdirectories or siblings come before those that only check the
@@ -53,8 +53,8 @@ static RECIPES: &[&Recipe] = &[
     &curator::SEMAPHORE,
     &kazoo::LEASE,
     &kazoo::MULTI_LEASE,
-    &systems::mesos::MESOS_MASTER_BY_NAMES,
-    &systems::storm::STORM_LEADER_BY_NAME,
+    &applications::mesos::MESOS_MASTER_BY_NAMES,
+    &applications::storm::STORM_LEADER_BY_NAME,
     &kazoo::DOUBLE_BARRIER,
     &curator::DOUBLE_BARRIER,
     &aiozk::DOUBLE_BARRIER,
@@ -109,7 +109,7 @@ static RECIPES: &[&Recipe] = &[
     &curator::GROUP_MEMBER,
 ];
 
-/// Tried last, and never inside a system, whose description says which of its directories are locks and queues.
+/// Tried last, and never inside an application, whose description says which of its directories are locks and queues.
 static SHAPES: &[&Recipe] = &[
     &shapes::PERSISTENT_LOCK,
     &shapes::QUEUE,
@@ -123,17 +123,17 @@ static SHAPES: &[&Recipe] = &[
 struct Recipe {
     /// The libraries and classes that create this layout.
     names: &'static [&'static str],
-    /// The program that it shows, if that is no system.
-    program: Option<&'static str>,
+    /// The application that it shows, if that is no application.
+    used_by: Option<&'static str>,
     structure: Structure,
-    /// `Likely` if other programs may create the same layout. Actions are then disabled.
+    /// `Likely` if other applications may create the same layout. Actions are then disabled.
     confidence: Confidence,
     /// The layout, as a sentence.
     layout: &'static str,
     /// Why the console never acts on it, as a sentence.
     protection: Option<&'static str>,
     release: ReleaseRule,
-    /// Whether its program tries the held lock on a timer, to see if the holder is alive. Failed attempts are then no fault.
+    /// Whether its application tries the held lock on a timer, to see if the holder is alive. Failed attempts are then no fault.
     is_probed: bool,
     /// The possible names of the directory. Empty for any name.
     directory: &'static [&'static str],
@@ -173,7 +173,7 @@ enum QueueLayout {
 /// The defaults of double barriers.
 const DOUBLE_BARRIER: Recipe = Recipe {
     protection: Some(
-        "A participant of a double barrier holds nothing that could be released, and its program still needs its znode. End its process \
+        "A participant of a double barrier holds nothing that could be released, and its application still needs its znode. End its process \
          instead, which frees the others.",
     ),
     is_certain: |directory| {
@@ -219,7 +219,7 @@ const DEAD_LETTERS: Recipe = Recipe {
 impl Recipe {
     const DEFAULT: Self = Self {
         names: &[],
-        program: None,
+        used_by: None,
         structure: Structure::Lock(LockKind::Mutex, HolderRule::KazooSemaphore),
         confidence: Confidence::Certain,
         layout: "",
@@ -301,13 +301,13 @@ impl Structure {
     }
 }
 
-/// All recipes, those of systems first, each with its system.
-fn all_recipes() -> impl Iterator<Item = (Option<&'static System>, &'static Recipe)> {
-    let of_systems = systems::SYSTEMS.iter().flat_map(|system| {
-        let recipes = system.recipes.iter();
-        recipes.map(move |(_, recipe)| (Some(*system), *recipe))
+/// All recipes, those of applications first, each with its application.
+fn all_recipes() -> impl Iterator<Item = (Option<&'static KnownApplication>, &'static Recipe)> {
+    let of_applications = applications::APPLICATIONS.iter().flat_map(|application| {
+        let recipes = application.recipes.iter();
+        recipes.map(move |(_, recipe)| (Some(*application), *recipe))
     });
-    of_systems.chain(RECIPES.iter().chain(SHAPES).map(|recipe| (None, *recipe)))
+    of_applications.chain(RECIPES.iter().chain(SHAPES).map(|recipe| (None, *recipe)))
 }
 
 pub fn built_in_recipes() -> Vec<BuiltInRecipe> {
@@ -345,47 +345,51 @@ pub(crate) fn lock_by_recipe(
         };
     }
 
-    let named = all_recipes().filter_map(|(system, recipe)| match recipe.structure {
+    let named = all_recipes().filter_map(|(application, recipe)| match recipe.structure {
         Structure::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => {
-            Some((system, recipe, kind, rule))
+            Some((application, recipe, kind, rule))
         }
         _ => None,
     });
 
     // Variants of a recipe have the same names.
-    let (system, recipe, kind, rule) = named.min_by_key(|(_, recipe, _, rule)| {
+    let (application, recipe, kind, rule) = named.min_by_key(|(_, recipe, _, rule)| {
         (!rule.applies_to(directory), recipe.confidence != confidence)
     })?;
     let mut lock = DetectedLock::new(directory, recipe, kind, rule);
     lock.recipe.confidence = confidence;
-    lock.recipe.assign_to(system);
-    if system.is_some() {
-        lock.kind_evidence = KindEvidence::System;
+    lock.recipe.assign_to(application);
+    if application.is_some() {
+        lock.kind_evidence = KindEvidence::Application;
     }
     Some(lock)
 }
 
-pub(crate) fn detect(directory: &Directory<'_>, systems: &SystemRoots) -> Option<Detection> {
+pub(crate) fn detect(
+    directory: &Directory<'_>,
+    applications: &ApplicationRoots,
+) -> Option<Detection> {
     let declared = declared::detect(directory).map(|detected| (None, detected));
-    let (system, mut detected) = declared.or_else(|| detect_built_in(directory, systems))?;
+    let (application, mut detected) =
+        declared.or_else(|| detect_built_in(directory, applications))?;
 
-    if let (Some(_), Detection::Lock(lock)) = (system, &mut detected) {
-        lock.kind_evidence = KindEvidence::System;
+    if let (Some(_), Detection::Lock(lock)) = (application, &mut detected) {
+        lock.kind_evidence = KindEvidence::Application;
     }
 
     let recipe = match &mut detected {
         Detection::Lock(lock) => &mut lock.recipe,
         Detection::Queue(queue) => &mut queue.recipe,
     };
-    recipe.assign_to(system.or_else(|| systems.owner(directory.path)));
+    recipe.assign_to(application.or_else(|| applications.owner(directory.path)));
     Some(detected)
 }
 
-/// Also returns the system, if the recipe is one of its own.
+/// Also returns the application, if the recipe is one of its own.
 fn detect_built_in(
     directory: &Directory<'_>,
-    systems: &SystemRoots,
-) -> Option<(Option<&'static System>, Detection)> {
+    applications: &ApplicationRoots,
+) -> Option<(Option<&'static KnownApplication>, Detection)> {
     if is_part(directory) {
         return None;
     }
@@ -396,13 +400,13 @@ fn detect_built_in(
         (is_named && recipe.applies_to(directory)).then(|| recipe.apply(directory))?
     };
 
-    systems
+    applications
         .recipes_at(directory.path)
-        .find_map(|(system, recipe)| Some((Some(system), apply(recipe)?)))
+        .find_map(|(application, recipe)| Some((Some(application), apply(recipe)?)))
         .or_else(|| Some((None, RECIPES.iter().find_map(|recipe| apply(recipe))?)))
         .or_else(|| {
             let shape = SHAPES.iter().find_map(|recipe| apply(recipe))?;
-            systems
+            applications
                 .owner(directory.path)
                 .is_none()
                 .then_some((None, shape))

@@ -129,7 +129,7 @@ impl Revision {
     }
 
     /// The next revision one second later without a change of the tree. `None` if no finding depends on the time: for example, nobody waits or
-    /// tries, and there is no queue, no semaphore and no faulty system.
+    /// tries, and there is no queue, no semaphore and no faulty application.
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
         if self.info.status != ClusterStatus::Live {
             return None;

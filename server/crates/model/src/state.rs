@@ -16,7 +16,7 @@ use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
 use crate::observations::{Observations, ReturningItem, StalledWaiter, ZnodeId};
 use crate::queue_items::QueueItems;
-use crate::recipes::{DetectedLock, DetectedQueue, SystemRoots, outer_directory};
+use crate::recipes::{ApplicationRoots, DetectedLock, DetectedQueue, outer_directory};
 use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
 use crate::thresholds::Thresholds;
@@ -51,22 +51,22 @@ impl ClusterState {
         &self.observations.usual_holds
     }
 
-    /// The znodes in which the recognised systems keep keys or passwords.
-    pub fn system_secrets(&self) -> impl Iterator<Item = PathPattern> {
-        self.catalog.systems.secrets()
+    /// The znodes in which the recognised applications keep keys or passwords.
+    pub fn application_secrets(&self) -> impl Iterator<Item = PathPattern> {
+        self.catalog.applications.secrets()
     }
 
-    /// The root of the known system that owns a path. At `/`, it is the child of `/` that leads to the path.
-    pub fn system_top(&self, path: &ZnodePath) -> Option<ZnodePath> {
+    /// The root of the known application that owns a path. At `/`, it is the child of `/` that leads to the path.
+    pub fn application_top(&self, path: &ZnodePath) -> Option<ZnodePath> {
         self.catalog
-            .systems
+            .applications
             .owner_with_top(path)
             .map(|(_, top)| top)
     }
 
-    /// Those that any known system would have at any root, for the time before the tree is known.
+    /// Those that any known application would have at any root, for the time before the tree is known.
     pub fn possible_secrets() -> impl Iterator<Item = PathPattern> {
-        SystemRoots::possible_secrets()
+        ApplicationRoots::possible_secrets()
     }
 
     /// The kind of a lock by all the evidence, including its recent holds.
@@ -108,7 +108,7 @@ impl ClusterState {
         lock.kind == LockKind::Election && self.kind_of(path, lock).0 == LockKind::Election
     }
 
-    /// The directories and single znodes that may be locks of an unknown program. The servers' watches show whether they are.
+    /// The directories and single znodes that may be locks of an unknown application. The servers' watches show whether they are.
     pub fn lock_candidates(&self) -> Vec<ZnodePath> {
         lock_candidates(&self.tree, &self.catalog)
     }

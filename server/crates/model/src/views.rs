@@ -11,6 +11,7 @@ use zooscope_protocol::{Finding, Member, MemberState, ZnodePath};
 use crate::recipes::DetectedRecipe;
 use crate::revision::Revision;
 
+mod applications;
 mod backlogs;
 mod causes;
 mod findings;
@@ -19,7 +20,6 @@ mod list;
 mod locks;
 mod overview;
 mod processes;
-mod programs;
 mod queues;
 mod recipe_trial;
 mod remedies;

@@ -55,12 +55,12 @@ fact!(
         ChrootUnreadable {
             chroot: Verbatim,
         },
-        /// `programs` has the console's own names for known programs.
+        /// `applications` has the console's own names for known applications.
         TreeRead {
             znodes: u64,
             locks: u32,
             queues: u32,
-            programs: Vec<Verbatim>,
+            applications: Vec<Verbatim>,
         },
         /// The tree was not read within the time of a test.
         TreePartlyRead {

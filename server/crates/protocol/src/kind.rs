@@ -62,9 +62,9 @@ pub enum QueueKind {
 pub enum Confidence {
     /// The configuration declares it.
     Declared,
-    /// No other program is known to create this layout.
+    /// No other application is known to create this layout.
     Certain,
-    /// Other programs may create the same layout. Actions are disabled unless the configuration declares it.
+    /// Other applications may create the same layout. Actions are disabled unless the configuration declares it.
     #[default]
     Likely,
 }

@@ -22,8 +22,8 @@ pub struct Lock {
     pub kind_evidence: KindEvidence,
     /// The libraries that create such locks.
     pub recipe: RecipeNames,
-    /// The system that owns it, such as `Kafka`.
-    pub system: Option<String>,
+    /// The application that owns it, such as `Kafka`.
+    pub application: Option<String>,
     /// How certain the recognition is.
     pub confidence: Confidence,
     /// The maximum number of holders, if it is known.
@@ -51,7 +51,7 @@ pub struct Lock {
     pub usual_hold_ms: Option<u32>,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
-    /// Why actions on it are disabled. For example, it belongs to a system that a release would harm.
+    /// Why actions on it are disabled. For example, it belongs to an application that a release would harm.
     pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
 }
@@ -63,8 +63,8 @@ pub struct Lock {
 pub enum KindEvidence {
     /// The configuration or an operator has declared it.
     Declaration,
-    /// The description of its system.
-    System,
+    /// The description of its application.
+    Application,
     /// The names of its znodes.
     #[default]
     Layout,

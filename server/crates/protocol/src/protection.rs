@@ -6,12 +6,12 @@ fact!(
     #[code(ProtectionCode)]
     /// Why actions are disabled, or need a rule of the policy that allows them by name.
     pub enum Protection {
-        /// The znode belongs to a system such as Kafka. `fix` says what to do instead.
-        OtherSystem {
-            system: Verbatim,
+        /// The znode belongs to an application such as Kafka. `fix` says what to do instead.
+        OtherApplication {
+            application: Verbatim,
             fix: RecipeText,
         },
-        /// The recipe forbids actions, and no known system owns the znode.
+        /// The recipe forbids actions, and no known application owns the znode.
         ProtectedRecipe {
             description: RecipeText,
         },

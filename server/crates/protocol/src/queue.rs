@@ -22,8 +22,8 @@ pub struct Queue {
     pub kind: QueueKind,
     /// The libraries that create such queues.
     pub recipe: RecipeNames,
-    /// The system that owns it, such as `ClickHouse`.
-    pub system: Option<String>,
+    /// The application that owns it, such as `ClickHouse`.
+    pub application: Option<String>,
     /// How certain the recognition is.
     pub confidence: Confidence,
     /// The number of items, including taken ones.

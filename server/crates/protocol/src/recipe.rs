@@ -152,7 +152,7 @@ pub struct RecipeTrial {
     pub paths: u32,
     /// The number of them that have at least one member, or are empty.
     pub recognised: u32,
-    /// The number of matches in protected systems.
+    /// The number of matches in protected applications.
     pub protected: u32,
     /// The first matching directories.
     pub matches: Vec<TrialMatch>,

@@ -46,7 +46,7 @@ pub struct Remedy {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum RemedyKind {
-    /// Ask the program to release it: the action `revoke`.
+    /// Ask the application to release it: the action `revoke`.
     Revoke,
     /// Stop the client, or wait until its session ends. The console cannot do that.
     Stop,

@@ -1,5 +1,6 @@
 //! The reads of the HTTP API, one file for each topic. The server, the site, the command line and the OpenAPI document use these types.
 
+mod applications;
 mod audit;
 mod cluster;
 mod compare;
@@ -9,13 +10,13 @@ mod history;
 mod locks;
 mod operations;
 mod problems;
-mod programs;
 mod queues;
 mod sessions;
 mod znodes;
 
 use serde::Serialize;
 
+pub use applications::*;
 pub use audit::*;
 pub use cluster::*;
 pub use compare::*;
@@ -25,7 +26,6 @@ pub use history::*;
 pub use locks::*;
 pub use operations::*;
 pub use problems::*;
-pub use programs::*;
 pub use queues::*;
 pub use sessions::*;
 pub use znodes::*;

@@ -2,12 +2,12 @@
 //!
 //! [`View`] and [`Content`] are their envelopes in the frames of the stream: a page of the site subscribes to a view and shows its content.
 
+mod applications;
 mod findings;
 mod list;
 mod locks;
 mod overview;
 mod problems;
-mod programs;
 mod queues;
 mod sessions;
 mod waits;
@@ -24,14 +24,15 @@ use crate::redact::{Reader, Redact};
 use crate::znode::Watchers;
 use crate::{ClusterInfo, Event, Node, SessionId, ZnodePath};
 
+pub use applications::{
+    Application, ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery, Process,
+    Usage,
+};
 pub use findings::{FindingList, FindingsQuery, SeveritiesQuery};
 pub use list::{ListCursor, ListPage, ListQuery, SortedList};
 pub use locks::{IsLockQuery, LockDetail, LockList, LockQuery, LocksQuery, MemberQuery};
 pub use overview::{Overview, OverviewQuery, StatusQuery};
 pub use problems::ProblemFilter;
-pub use programs::{
-    Process, Program, ProgramDetail, ProgramList, ProgramQuery, ProgramsQuery, Usage,
-};
 pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
 pub use sessions::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
@@ -49,7 +50,7 @@ pub enum View {
     Status,
     /// The most urgent problems, locks and queues.
     Overview,
-    /// The locks and elections. Groups of members belong to [`View::Program`].
+    /// The locks and elections. Groups of members belong to [`View::Application`].
     Locks {
         /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
         query: String,
@@ -89,14 +90,14 @@ pub enum View {
         session: SessionId,
     },
     Waits,
-    /// The known programs, then the other subtrees at the top.
-    Programs {
+    /// The known applications, then the other subtrees at the top.
+    Applications {
         /// Only those whose name, root or leader contains this text, ignoring case. Empty for all.
         query: String,
         /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
     },
-    Program {
+    Application {
         key: String,
     },
     /// The open problems by harm, then the others, the most recent first. It also changes while ZooKeeper is down.
@@ -151,8 +152,8 @@ impl View {
             | Self::Sessions { .. }
             | Self::Session { .. }
             | Self::Waits
-            | Self::Programs { .. }
-            | Self::Program { .. }
+            | Self::Applications { .. }
+            | Self::Application { .. }
             | Self::Problem { .. }
             | Self::Ensemble
             | Self::Operations { .. } => None,
@@ -168,7 +169,7 @@ impl View {
             | Self::Queue { limit, .. }
             | Self::Children(ChildRange { limit, .. })
             | Self::Sessions { limit, .. }
-            | Self::Programs { limit, .. }
+            | Self::Applications { limit, .. }
             | Self::Problems(ProblemFilter { limit, .. })
             | Self::Journal { limit, .. } => *limit = max_rows,
             Self::Status
@@ -176,7 +177,7 @@ impl View {
             | Self::Lock { .. }
             | Self::Session { .. }
             | Self::Waits
-            | Self::Program { .. }
+            | Self::Application { .. }
             | Self::Problem { .. }
             | Self::Ensemble
             | Self::Node { .. }
@@ -202,9 +203,9 @@ pub enum Content {
     Sessions(SessionList),
     Session(SessionDetail),
     Waits(WaitGraph),
-    Programs(ProgramList),
-    /// `None` if no program has the key.
-    Program(Option<Box<ProgramDetail>>),
+    Applications(ApplicationList),
+    /// `None` if no application has the key.
+    Application(Option<Box<ApplicationDetail>>),
     Problems(ProblemList),
     /// `None` if no problem has the key.
     Problem(Option<Box<ProblemRow>>),
@@ -231,8 +232,8 @@ impl Redact for Content {
             Self::Sessions(list) => list.redact(reader),
             Self::Session(detail) => detail.redact(reader),
             Self::Waits(graph) => graph.redact(reader),
-            Self::Programs(list) => list.redact(reader),
-            Self::Program(detail) => detail.redact(reader),
+            Self::Applications(list) => list.redact(reader),
+            Self::Application(detail) => detail.redact(reader),
             Self::Node(node) => node.redact(reader),
             Self::Watchers(watchers) => watchers.redact(reader),
             // Not part of a revision. Their sources redact them.

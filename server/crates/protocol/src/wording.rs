@@ -4,6 +4,7 @@
 //! sentence stays the same.
 
 mod advice;
+mod application;
 mod audit;
 mod connection_test;
 mod console;
@@ -24,7 +25,6 @@ mod servers;
 mod session;
 mod startup;
 mod stop_reason;
-mod system;
 #[cfg(all(test, feature = "facts"))]
 mod tests;
 mod warning;

@@ -41,8 +41,8 @@ pub struct Child {
     pub readable: bool,
     /// The recipe, if this directory is a lock or queue.
     pub recipe: Option<RecipeNames>,
-    /// The system that owns it, unless that system also owns its parent.
-    pub system: Option<String>,
+    /// The application that owns it, unless that application also owns its parent.
+    pub application: Option<String>,
 }
 
 /// How the children of a znode are sorted.
@@ -81,8 +81,8 @@ pub struct Node {
     pub readable: bool,
     /// The recipe, if this directory is a lock or queue.
     pub recipe: Option<RecipeNames>,
-    /// The system that owns it, such as `Kafka`.
-    pub system: Option<String>,
+    /// The application that owns it, such as `Kafka`.
+    pub application: Option<String>,
     /// The lock or queue to which it belongs.
     pub part_of: Option<PartOf>,
 }

@@ -171,7 +171,7 @@ prop_compose! {
             value: (size > 0).then(Bytes::default),
             readable,
             recipe: None,
-            system: None,
+            application: None,
         }
     }
 }

@@ -67,10 +67,10 @@ impl TreeBuilder {
         Ok(warnings)
     }
 
-    /// `false` for the protection of a system that only an unused import has brought about.
+    /// `false` for the protection of an application that only an unused import has brought about.
     pub(super) fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
         let Warning::Protection {
-            protection: Protection::OtherSystem { .. } | Protection::ProtectedRecipe { .. },
+            protection: Protection::OtherApplication { .. } | Protection::ProtectedRecipe { .. },
         } = warning
         else {
             return true;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use zooscope_cluster::HardQuota;
 use zooscope_model::{
-    CheckedTree, ClusterState, Revision, Tree, TreeLimit, Znode, check_reserved, deletable_tree,
-    enclosing_lock, item_claim, movable_tree, recipe_directory, system_warning, target,
+    CheckedTree, ClusterState, Revision, Tree, TreeLimit, Znode, application_warning,
+    check_reserved, deletable_tree, enclosing_lock, item_claim, movable_tree, recipe_directory,
+    target,
 };
 use zooscope_protocol::action::refusal::{AccessRefusal, TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{
@@ -51,7 +52,7 @@ struct TransferPlanner<'a> {
     source: Option<SourceCluster>,
     keeps_acls: bool,
     exposure: Exposure,
-    /// Also by the masks of known systems, which only lead to a warning.
+    /// Also by the masks of known applications, which only lead to a warning.
     exposure_of_secrets: Exposure,
     builder: TreeBuilder,
     draft: TreeDraft,
@@ -190,7 +191,7 @@ impl<'a> TransferPlanner<'a> {
             );
         }
 
-        // A copy of a system gets the masks of its secrets only when it is there, so they must not keep these out of it.
+        // A copy of an application gets the masks of its secrets only when it is there, so they must not keep these out of it.
         let policy = context.app.authorizer.configured_policy();
         let audit_masks = &context.app.config.audit.masks;
         // A file can name any cluster.
@@ -793,7 +794,7 @@ impl<'a> TransferPlanner<'a> {
         }
     }
 
-    /// Checks each new znode and each replacement where it belongs to another system. Deletions were checked by subtree.
+    /// Checks each new znode and each replacement where it belongs to another application. Deletions were checked by subtree.
     fn check_protection(&self, changes: &[Change]) -> Result<(), Refusal> {
         for change in changes {
             let path = &change.path;
@@ -812,9 +813,9 @@ impl<'a> TransferPlanner<'a> {
 
             let existing = self.builder.directories.get(&directory);
             let warning = existing.and_then(|directory| {
-                // A system that shares its root owns some names in it, but not the directory.
+                // An application that shares its root owns some names in it, but not the directory.
                 let by_name = || {
-                    let warning = system_warning(&self.builder.revision, path);
+                    let warning = application_warning(&self.builder.revision, path);
                     warning.filter(|warning| self.builder.applies(warning, path))
                 };
                 directory.protection.clone().or_else(by_name)

@@ -1,4 +1,4 @@
-//! An import can make a subtree look like another system, such as Kafka. Its protection must not keep the import from being continued
+//! An import can make a subtree look like another application, such as Kafka. Its protection must not keep the import from being continued
 //! or undone, until a client has used the subtree.
 //!
 //! Each transaction of the console creates a commit marker, so a znode that it wrote has the czxid of a marker.

@@ -76,7 +76,7 @@ pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
         return;
     }
 
-    // The masks of systems are not the administrator's choice, so they take away only the plans that touch their znodes.
+    // The masks of applications are not the administrator's choice, so they take away only the plans that touch their znodes.
     let path = entry
         .path
         .as_deref()

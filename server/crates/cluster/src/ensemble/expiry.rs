@@ -10,7 +10,7 @@ use super::round::Round;
 
 /// The clients of one outage have different timeouts.
 const WINDOW: Duration = Duration::from_secs(30);
-/// The time from which the usual rate is taken. Some programs exit without closing their sessions all day.
+/// The time from which the usual rate is taken. Some applications exit without closing their sessions all day.
 const BASELINE: Duration = Duration::from_secs(600);
 const SHOWN_FOR: Duration = Duration::from_secs(60);
 const MIN_SESSIONS: u64 = 10;

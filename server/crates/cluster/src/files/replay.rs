@@ -168,7 +168,7 @@ impl<'a> Replay<'a> {
 
         if is_replaced {
             self.timeline
-                .remember_secrets(self.state.revision.system_secrets());
+                .remember_secrets(self.state.revision.application_secrets());
             self.deferred.clear();
             self.tree = self.timeline.whole_tree(self.state.position, &self.tree);
             self.work += self.tree.len();
@@ -293,7 +293,7 @@ impl<'a> Replay<'a> {
         (urgency, ends)
     }
 
-    /// A system can come and go between two revisions, so this looks at the tree before each deletion that may end one.
+    /// An application can come and go between two revisions, so this looks at the tree before each deletion that may end one.
     fn remember_secrets(&mut self, deleted: &ZnodePath) {
         if may_mark_secrets(deleted) {
             self.apply_deferred();

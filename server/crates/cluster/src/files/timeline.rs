@@ -47,7 +47,7 @@ pub(super) struct Timeline {
     pub(super) end: Timestamp,
     /// The shortest time between two ticks.
     pub(super) tick_ms: u64,
-    /// Those of the systems that were deleted during the replay.
+    /// Those of the applications that were deleted during the replay.
     past_secrets: Mutex<Vec<PathPattern>>,
 }
 

@@ -168,7 +168,7 @@ impl Mirror {
         self.state.files.get()
     }
 
-    /// Where the systems kept keys or passwords that a data directory has lost before its present. Empty for a live cluster.
+    /// Where the applications kept keys or passwords that a data directory has lost before its present. Empty for a live cluster.
     pub fn past_secrets(&self) -> Vec<PathPattern> {
         self.files()
             .map(|files| files.past_secrets())
@@ -270,7 +270,7 @@ impl Mirror {
             truncated: false,
             acl,
             recipe: None,
-            system: None,
+            application: None,
             part_of: None,
         })
     }

@@ -22,7 +22,7 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
         None => (name, effect_of_later_child(*kinds.first()?)),
     };
 
-    // The critical effects advise deleting the child, but one with a number may be the contender of an unknown program.
+    // The critical effects advise deleting the child, but one with a number may be the contender of an unknown application.
     let is_numbered = name.and_then(sequence::split).is_some();
     let (severity, effect) = if severity == Severity::Critical && is_numbered {
         (Severity::Warn, ForeignChildEffect::MayBeContender)

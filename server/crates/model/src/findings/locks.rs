@@ -255,7 +255,7 @@ pub(super) fn holder_without_session(state: &ClusterState, found: &mut Vec<Findi
     }
 }
 
-/// Never critical, because some programs elect their leader this way: the standby tries the lock on a timer.
+/// Never critical, because some applications elect their leader this way: the standby tries the lock on a timer.
 pub(super) fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, attempts) in &state.observations.failed_attempts {
         let Some(since) = attempts.repeated_since() else {

@@ -77,7 +77,7 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
     state.seconds_since(since) >= state.thresholds.queue
 }
 
-/// A queue that belongs to a system should be left alone. One that is known only by its shape may be a log.
+/// A queue that belongs to an application should be left alone. One that is known only by its shape may be a log.
 fn stall_severity(queue: &DetectedQueue) -> Severity {
     match queue.recipe.protection() {
         Some(_) => Severity::Info,

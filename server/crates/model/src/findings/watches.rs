@@ -134,7 +134,7 @@ pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
 pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
     // Clients watch a leader to find it, as Accumulo's tablet servers do.
     let is_followed = |lock: &WatchedLock<'_>| {
-        lock.lock.recipe.system.is_some() || state.is_election(lock.directory.path, lock.lock)
+        lock.lock.recipe.application.is_some() || state.is_election(lock.directory.path, lock.lock)
     };
 
     let locks = state.watched_locks();

@@ -112,7 +112,7 @@ pub(crate) fn address_in(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(address.as_bytes()).ok()
 }
 
-/// Whether data is one line that its program chose as a name.
+/// Whether data is one line that its application chose as a name.
 fn is_plain_name(data: &[u8]) -> bool {
     let is_name = |text: &str| !text.trim().contains(char::is_control) && !is_json_object(text);
     as_text(data).is_some_and(is_name) && !is_default_of_curator(data)
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn identity_of_each_system_is_decoded() {
+    fn identity_of_each_application_is_decoded() {
         let solr = "72057634818818361-10.0.0.1:8983_solr-core_node2-n_0000000003";
         for name in [solr, &format!("-{solr}")] {
             let node = decode_identity(MemberKind::SolrCandidate, name, b"");

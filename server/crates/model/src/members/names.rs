@@ -1,4 +1,4 @@
-//! Classifies znodes by their names. If two programs use the same names, the first bytes of the data decide.
+//! Classifies znodes by their names. If two applications use the same names, the first bytes of the data decide.
 //!
 //! A znode that the console may not read has no data, and often no stat. Its name alone decides then.
 
@@ -474,7 +474,7 @@ impl NamedZnode<'_> {
     }
 }
 
-/// Curator writes the address of its host into a znode without data, unless the program has switched that off.
+/// Curator writes the address of its host into a znode without data, unless the application has switched that off.
 pub(super) fn is_default_of_curator(data: &[u8]) -> bool {
     data.is_empty() || str::from_utf8(data).is_ok_and(|text| text.parse::<IpAddr>().is_ok())
 }
@@ -503,7 +503,7 @@ fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMod
             return Some((MemberKind::NativeLock, LockMode::Exclusive));
         }
 
-        // `WriteLock` writes these two bytes into each of its znodes. Other programs use its names without them.
+        // `WriteLock` writes these two bytes into each of its znodes. Other applications use its names without them.
         let is_write_lock = znode.data() == [0x12, 0x34] || !znode.readable();
         let kind = if is_write_lock {
             MemberKind::ApacheLock

@@ -3,7 +3,7 @@
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::recipes::SystemRoots;
+use crate::recipes::ApplicationRoots;
 use crate::saturating_u32;
 use crate::tree::{Difference, DifferenceKind, Tree, Znode};
 
@@ -62,10 +62,10 @@ impl ChangeCounts {
         before: &Tree,
         after: &Tree,
         differences: &[Difference],
-        systems: &SystemRoots,
+        applications: &ApplicationRoots,
     ) {
-        // The children of these may belong to different programs, so each counts for itself.
-        let is_shared = |path: &ZnodePath| path.is_root() || systems.contains(path);
+        // The children of these may belong to different applications, so each counts for itself.
+        let is_shared = |path: &ZnodePath| path.is_root() || applications.contains(path);
 
         for Difference { path, kind } in differences {
             let old = (*kind != DifferenceKind::Created)

@@ -32,7 +32,7 @@ pub(crate) struct ShortTerms {
 }
 
 impl ShortTerms {
-    /// Limits the memory if a program holds an election for each piece of work.
+    /// Limits the memory if an application holds an election for each piece of work.
     const MAX_ELECTIONS: usize = 10_000;
 
     /// Whether the next term can no longer be short.
@@ -122,10 +122,10 @@ impl Observations {
     }
 
     fn count_term(&mut self, path: &ZnodePath, ended: &Tenure, change: &Change<'_>) {
-        // A system may use a latch as a mutex, as ElasticJob does. Only its description says which ones elect.
+        // An application may use a latch as a mutex, as ElasticJob does. Only its description says which ones elect.
         let is_election = change.old_catalog.locks.get(path).is_some_and(|lock| {
-            let is_described =
-                lock.recipe.system.is_none() || lock.kind_evidence == KindEvidence::System;
+            let is_described = lock.recipe.application.is_none()
+                || lock.kind_evidence == KindEvidence::Application;
             lock.kind == LockKind::Election && is_described
         });
         if !is_election || ended.since.millis_until(change.at) >= SHORT_TERM_MS {

@@ -12,7 +12,7 @@ use zooscope_protocol::{MemberState, Refusal, SessionId, Step, ZnodePath};
 use super::draft::Draft;
 use super::handover::lock_effects;
 use super::holder::LockMember;
-use super::release::{program_warnings, warnings};
+use super::release::{application_warnings, warnings};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -121,7 +121,7 @@ impl SessionHoldings<'_> {
             .flat_map(|(_, holder)| warnings(state, holder))
             .filter(|warning| known.insert(warning.clone()))
             .collect();
-        all.extend(program_warnings(
+        all.extend(application_warnings(
             self.releasable.iter().map(|(_, holder)| holder),
         ));
 

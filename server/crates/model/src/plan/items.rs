@@ -173,7 +173,7 @@ pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
     Err(ItemRefusal::ItemTooLarge.into())
 }
 
-/// Refuses queues of other systems, queues whose actions are switched off, and directories that only look like a queue.
+/// Refuses queues of other applications, queues whose actions are switched off, and directories that only look like a queue.
 pub(super) fn check_allowed(
     state: &ClusterState,
     path: &ZnodePath,

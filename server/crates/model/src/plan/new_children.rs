@@ -6,13 +6,13 @@ use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Confidence, QueueKind, Refusal, ZnodePath};
 
 use super::items::queue_with_items;
-use super::protection::{LockOrQueue, enclosing_lock, other_system};
+use super::protection::{LockOrQueue, enclosing_lock, other_application};
 use crate::state::ClusterState;
 
 /// The use of a directory, as far as it matters for new children.
 #[derive(Debug, Clone, Default)]
 pub struct NewChildren {
-    /// Set if the directory belongs to another system.
+    /// Set if the directory belongs to another application.
     pub protection: Option<Warning>,
     /// Set if it only looks like a queue.
     pub likely_queue: Option<Warning>,
@@ -30,7 +30,7 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
     let recipe = lock.as_ref().and_then(|lock| LockOrQueue::at(state, lock));
 
     let mut children = NewChildren {
-        protection: other_system(state, directory),
+        protection: other_application(state, directory),
         is_lock_in_use: recipe.is_some_and(LockOrQueue::is_in_use),
         lock,
         ..NewChildren::default()

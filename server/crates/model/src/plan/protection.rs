@@ -1,4 +1,4 @@
-//! Protects znodes from direct edits. Members of locks and queues have their own actions, and znodes of other systems need a policy rule.
+//! Protects znodes from direct edits. Members of locks and queues have their own actions, and znodes of other applications need a policy rule.
 
 use std::iter::successors;
 
@@ -11,7 +11,9 @@ use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 use super::checks::check_actions_on;
 use super::holder::is_in_inner_lock;
 use crate::members::LOCK_PATH_SUFFIXES;
-use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, System, outer_directory};
+use crate::recipes::{
+    DetectedLock, DetectedQueue, DetectedRecipe, KnownApplication, outer_directory,
+};
 use crate::state::ClusterState;
 
 #[derive(Clone, Copy)]
@@ -40,15 +42,15 @@ pub fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<Warni
     if owner.as_ref().is_some_and(Owner::has_own_actions) {
         check_actions_on(state, znode)?;
     }
-    if let Some(warning) = other_system(state, znode) {
+    if let Some(warning) = other_application(state, znode) {
         return Ok(vec![warning]);
     }
 
     let Some(owner) = owner else {
-        let neighbour = state.catalog.systems.neighbour(znode);
-        let system = neighbour.map(|system| Verbatim::new(system.name));
+        let neighbour = state.catalog.applications.neighbour(znode);
+        let application = neighbour.map(|application| Verbatim::new(application.name));
         return Ok(Vec::from_iter(
-            system.map(|system| Warning::BesideSystem { system }),
+            application.map(|application| Warning::BesideApplication { application }),
         ));
     };
     if owner.has_own_actions() {
@@ -72,7 +74,9 @@ pub(super) fn check_new_child(
     if owner.as_ref().is_some_and(Owner::refuses_children) {
         check_actions_on(state, parent)?;
     }
-    if let Some(warning) = other_system(state, parent).or_else(|| system_warning(state, path)) {
+    if let Some(warning) =
+        other_application(state, parent).or_else(|| application_warning(state, path))
+    {
         return Ok(vec![warning]);
     }
 
@@ -124,21 +128,25 @@ pub fn recipe_directory(
     Some((owner.lock_or_queue.kind(), owner.path))
 }
 
-/// The warning for a znode that belongs to another system, or whose actions are switched off.
-pub(super) fn other_system(state: &ClusterState, znode: &ZnodePath) -> Option<Warning> {
+/// The warning for a znode that belongs to another application, or whose actions are switched off.
+pub(super) fn other_application(state: &ClusterState, znode: &ZnodePath) -> Option<Warning> {
     match owner(state, znode).and_then(|owner| owner.protection()) {
         Some(
-            protection @ (Protection::OtherSystem { .. } | Protection::ProtectedRecipe { .. }),
+            protection @ (Protection::OtherApplication { .. } | Protection::ProtectedRecipe { .. }),
         ) => Some(Warning::Protection { protection }),
-        _ => system_warning(state, znode),
+        _ => application_warning(state, znode),
     }
 }
 
-/// The warning for a path in the subtree of a known system, with the system's fix, or in one whose actions are switched off. The znode
+/// The warning for a path in the subtree of a known application, with the application's fix, or in one whose actions are switched off. The znode
 /// need not exist.
-pub fn system_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
-    let of_system = state.catalog.systems.owner(path).map(System::protection);
-    let protection = of_system.or_else(|| state.declarations().actions_off(path))?;
+pub fn application_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
+    let of_application = state
+        .catalog
+        .applications
+        .owner(path)
+        .map(KnownApplication::protection);
+    let protection = of_application.or_else(|| state.declarations().actions_off(path))?;
 
     Some(Warning::Protection { protection })
 }

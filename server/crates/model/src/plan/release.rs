@@ -26,7 +26,7 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
     draft.guards.extend(holder.holder_guards());
     draft.warnings = warnings(state, &holder);
     draft.warnings.extend(fix_first(state, &holder.lock_path));
-    draft.warnings.extend(program_warnings([&holder]));
+    draft.warnings.extend(application_warnings([&holder]));
 
     draft.effects = lock_effects(state, &[&holder], None);
     if holder.member.session.is_some() {
@@ -67,8 +67,8 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
     [old_holder, lifetime].into_iter().chain(doubt).collect()
 }
 
-/// The library does not tell what its program does when it finds a lock free. Locks of known systems are never released.
-pub(super) fn program_warnings<'a>(
+/// The library does not tell what its application does when it finds a lock free. Locks of known applications are never released.
+pub(super) fn application_warnings<'a>(
     holders: impl IntoIterator<Item = &'a LockMember<'a>>,
 ) -> Vec<Warning> {
     let uncontended = holders
@@ -81,7 +81,7 @@ pub(super) fn program_warnings<'a>(
         more: saturating_u32(locks.len() - 1),
     });
 
-    [Warning::UnknownProgram]
+    [Warning::UnknownApplication]
         .into_iter()
         .chain(no_waiters)
         .collect()

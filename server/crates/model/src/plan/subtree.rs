@@ -268,14 +268,14 @@ pub(super) fn recipe_warnings(
     change: SubtreeChange,
 ) -> Vec<Warning> {
     let top = znodes.first().map(|(top, _)| top);
-    let mut protection = top.map_or_else(Vec::new, |top| contained_systems(state, top));
+    let mut protection = top.map_or_else(Vec::new, |top| contained_applications(state, top));
     let mut named = Vec::new();
     for (path, _) in znodes.iter().skip(1) {
         let Some(lock_or_queue) = LockOrQueue::at(state, path) else {
             continue;
         };
         match lock_or_queue.recipe().protection() {
-            Some(_) if state.catalog.systems.owner(path).is_some() => {}
+            Some(_) if state.catalog.applications.owner(path).is_some() => {}
             Some(own) => protection.push(Protection::ContainsProtected {
                 path: path.into(),
                 protection: Box::new(own),
@@ -302,17 +302,17 @@ pub(super) fn recipe_warnings(
     warnings
 }
 
-/// The systems in a subtree, except the one that owns its top.
-fn contained_systems(state: &ClusterState, top: &ZnodePath) -> Vec<Protection> {
-    let systems = &state.catalog.systems;
-    let owner = systems.owner(top).map(|owner| owner.name);
-    let others = systems
+/// The applications in a subtree, except the one that owns its top.
+fn contained_applications(state: &ClusterState, top: &ZnodePath) -> Vec<Protection> {
+    let applications = &state.catalog.applications;
+    let owner = applications.owner(top).map(|owner| owner.name);
+    let others = applications
         .within(top)
-        .filter(|(_, system)| Some(system.name) != owner);
+        .filter(|(_, application)| Some(application.name) != owner);
 
-    let protections = others.map(|(root, system)| Protection::ContainsProtected {
+    let protections = others.map(|(root, application)| Protection::ContainsProtected {
         path: root.into(),
-        protection: Box::new(system.protection()),
+        protection: Box::new(application.protection()),
     });
     protections.take(MAX_NAMED).collect()
 }

@@ -52,7 +52,7 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Any program may choose such names.
+/// Any application may choose such names.
 pub(super) const PARTY: Recipe = Recipe {
     names: &["aiozk.Party"],
     structure: Structure::group(MemberKind::AiozkMember),

@@ -27,8 +27,8 @@ pub(super) const GO_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// zookeeper-client (Rust), 0.11.2, with `LockPrefix::new_shared` or `new_custom`. The program chooses the prefix: its documentation uses
-/// `n-` and `lock-`, and programs use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. A waiter watches
+/// zookeeper-client (Rust), 0.11.2, with `LockPrefix::new_shared` or `new_custom`. The application chooses the prefix: its documentation uses
+/// `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. A waiter watches
 /// its predecessor.
 pub(super) const RUST_LOCK: Recipe = Recipe {
     names: &["zookeeper-client.Lock", "php-zookeeper-recipes.Lock"],
@@ -179,7 +179,7 @@ pub(super) const NODE_MASTER: Recipe = Recipe {
 /// ShedLock 4.42.0, with its default path. The znode has no owner, so it outlives a crash of the holder.
 pub(super) const SHEDLOCK: Recipe = Recipe {
     names: &["shedlock.ZookeeperCuratorLockProvider"],
-    program: Some("ShedLock"),
+    used_by: Some("ShedLock"),
     structure: Structure::single(LockKind::Lease, LockMode::Lease),
     layout: "`shedlock/<task>` persistent, with a time as data: the task is locked until then.",
     release: ReleaseRule {

@@ -39,7 +39,7 @@ pub(super) const MUTEX: Recipe = Recipe {
 /// One directory in which `InterProcessMutex`, go-zookeeper's `Lock` (1.0.4) and locks with znodes `…lock-<seq>` (zookeeper-client,
 /// hand-written ones) contend together.
 ///
-/// Curator and go-zookeeper wait for all of them. Other programs may ignore foreign znodes.
+/// Curator and go-zookeeper wait for all of them. Other applications may ignore foreign znodes.
 pub(super) const MIXED_LOCK: Recipe = Recipe {
     names: &[
         "curator.InterProcessMutex",
@@ -182,7 +182,7 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
 /// the group of the registry.
 pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
     names: &["dubbo.ServiceDiscovery", "curator.ServiceDiscovery"],
-    program: Some("Dubbo"),
+    used_by: Some("Dubbo"),
     layout: "`<application>/<host>:<port>` ephemeral, with JSON that names a class of Dubbo.",
     protection: Some(
         "A Dubbo provider whose znode is deleted gets no more calls. Stop its process instead.",
@@ -199,7 +199,7 @@ pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
 /// Spring Cloud Zookeeper 5.0.1.
 pub(super) const SPRING_CLOUD_INSTANCES: Recipe = Recipe {
     names: &["spring-cloud.ServiceRegistry", "curator.ServiceDiscovery"],
-    program: Some("Spring Cloud"),
+    used_by: Some("Spring Cloud"),
     layout: "`<application>/<id>` ephemeral, with JSON that names a class of Spring Cloud.",
     protection: Some(
         "An instance of Spring Cloud whose znode is deleted is no longer discovered, and does not register again. Stop its process instead.",
@@ -218,7 +218,7 @@ fn has_payload(directory: &Directory<'_>, class: &str) -> bool {
     first.is_some_and(|member| member.data_contains(class))
 }
 
-/// `GroupMember`, and any other group of services. The program chooses ids and payloads, and nothing else marks a group.
+/// `GroupMember`, and any other group of services. The application chooses ids and payloads, and nothing else marks a group.
 ///
 /// OpenStack's tooz (9.2) keeps the election of a group beside its members, as a kazoo lock in `leader`. Curator's `PersistentNode` has
 /// names with a guid, and its `ServiceDiscovery` has JSON of its own: neither is shown, because they only publish addresses. A member that

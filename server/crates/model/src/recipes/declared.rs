@@ -20,11 +20,11 @@ pub(super) const NO_SEQUENCE: &str = "The console cannot give an item a new numb
                            ZooKeeper numbers the items, add the group `sequence` to `members`.";
 
 pub(super) const HAS_CLAIMS: &str = "Its consumers claim items with znodes beside them. The console cannot make an action wait for such a claim, so use \
-                              the program to change this queue.";
+                              the application to change this queue.";
 
 pub(super) const RELEASE: ReleaseRule = ReleaseRule {
-    revoke: Err("A declared recipe does not describe how to ask its program to release."),
-    waiter_deleted: "It is not known how the program reacts if its znode is deleted while it waits.",
+    revoke: Err("A declared recipe does not describe how to ask its application to release."),
+    waiter_deleted: "It is not known how the application reacts if its znode is deleted while it waits.",
     ..ReleaseRule::UNKNOWN
 };
 

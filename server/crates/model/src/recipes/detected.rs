@@ -12,7 +12,7 @@ use zooscope_protocol::{
     Zxid,
 };
 
-use super::{QueueLayout, Recipe, ReleaseRule, System, names_of};
+use super::{KnownApplication, QueueLayout, Recipe, ReleaseRule, names_of};
 use crate::directory_findings;
 use crate::holders::{HolderRule, LockCounts, library_kinds};
 use crate::members::{DeclaredRecipe, Directory, MemberKind, Members, claimed_item, sequence};
@@ -33,10 +33,10 @@ pub(crate) struct DetectedRecipe {
     pub(crate) confidence: Confidence,
     /// Why the console never acts on it, as a sentence.
     protection: Option<&'static str>,
-    /// The name of the system that owns it.
-    pub(crate) system: Option<&'static str>,
-    /// See [`Recipe::program`].
-    pub(crate) program: Option<&'static str>,
+    /// The name of the application that owns it.
+    pub(crate) application: Option<&'static str>,
+    /// See [`Recipe::used_by`].
+    pub(crate) used_by: Option<&'static str>,
     /// See [`Recipe::is_probed`].
     pub(crate) is_probed: bool,
     layout: &'static str,
@@ -118,17 +118,19 @@ impl DetectedRecipe {
             declared,
             confidence,
             protection,
-            system: None,
-            program: recipe.program,
+            application: None,
+            used_by: recipe.used_by,
             is_probed,
             layout,
         }
     }
 
-    /// Everything that a system owns is protected, whatever its recipe allows elsewhere.
-    pub(super) fn assign_to(&mut self, system: Option<&'static System>) {
-        self.system = system.map(|system| system.name);
-        self.protection = self.protection.or(system.map(|system| system.fix));
+    /// Everything that an application owns is protected, whatever its recipe allows elsewhere.
+    pub(super) fn assign_to(&mut self, application: Option<&'static KnownApplication>) {
+        self.application = application.map(|application| application.name);
+        self.protection = self
+            .protection
+            .or(application.map(|application| application.fix));
     }
 
     pub(crate) fn is_protected(&self) -> bool {
@@ -139,8 +141,11 @@ impl DetectedRecipe {
     pub(crate) fn protection(&self) -> Option<Protection> {
         let text = RecipeText::new(self.protection?);
 
-        Some(match self.system.map(Verbatim::new) {
-            Some(system) => Protection::OtherSystem { system, fix: text },
+        Some(match self.application.map(Verbatim::new) {
+            Some(application) => Protection::OtherApplication {
+                application,
+                fix: text,
+            },
             None => Protection::ProtectedRecipe { description: text },
         })
     }

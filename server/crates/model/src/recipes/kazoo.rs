@@ -64,7 +64,7 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
         ..ReleaseRule::COMMON
     },
     matches: |directory| !has_persistent_leases(directory) && is_semaphore(directory),
-    // Other children may be leases that another program created, or the directory also serves another purpose.
+    // Other children may be leases that another application created, or the directory also serves another purpose.
     is_certain: |directory| {
         directory.member_count(MemberKind::KazooLease) == directory.znode.child_count()
     },

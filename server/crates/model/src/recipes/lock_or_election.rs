@@ -50,9 +50,8 @@ impl DetectedLock {
 
         let mut names = directory.path.segments().rev().take(2);
         match (self.kind, self.kind_evidence) {
-            known @ ((_, KindEvidence::System) | (LockKind::Election, KindEvidence::Layout)) => {
-                known
-            }
+            known @ ((_, KindEvidence::Application)
+            | (LockKind::Election, KindEvidence::Layout)) => known,
             _ if names.any(says_election) => (LockKind::Election, KindEvidence::Name),
             _ if self.has_holder_written(directory) => {
                 (LockKind::Election, KindEvidence::HolderWrites)

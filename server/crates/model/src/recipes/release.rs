@@ -54,7 +54,7 @@ impl ReleaseRule {
         reaction: "The old holder is not notified: it may continue as if it held the lock.",
         old_holder: OldHolder::Unknown,
         late_release: "",
-        waiter_deleted: "It is not known what its program does when its znode is deleted.",
+        waiter_deleted: "It is not known what its application does when its znode is deleted.",
     };
 
     pub(super) const GROUP_MEMBER: Self = Self {

@@ -1,4 +1,4 @@
-//! Layouts of unknown programs, recognised by their shape. They are never more than likely, so actions need a declaration.
+//! Layouts of unknown applications, recognised by their shape. They are never more than likely, so actions need a declaration.
 
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, ZnodePath};
 
@@ -30,7 +30,7 @@ const ITEM_WORDS: [&str; 7] = ["entry", "item", "job", "message", "msg", "reques
 /// In addition to the words for members of a group.
 const PRESENCE_WORDS: [&str; 6] = ["active", "alive", "heartbeat", "id", "live", "node"];
 
-/// txzookeeper 0.9.8, `ReliableQueue`. Its items are ephemeral by default. Other programs use the same names.
+/// txzookeeper 0.9.8, `ReliableQueue`. Its items are ephemeral by default. Other applications use the same names.
 pub(super) const TXZOOKEEPER_QUEUE: Recipe = Recipe {
     names: &["txzookeeper.ReliableQueue", "unknown.Queue"],
     layout: "`entry-<seq>` ephemeral or persistent, and `entry-<seq>-processing` ephemeral while a consumer has the item.",
@@ -130,7 +130,7 @@ pub(super) const SINGLE_ELECTION: Recipe = Recipe {
     ..SINGLE_LOCK
 };
 
-/// A system's lock keeps its recipe, but gets this rule and confidence: see `DetectedLock::new`.
+/// An application's lock keeps its recipe, but gets this rule and confidence: see `DetectedLock::new`.
 pub(super) const SEVERAL_LIBRARIES: Recipe = Recipe {
     names: &["mixed.Lock"],
     structure: Structure::Lock(LockKind::Mutex, HolderRule::SeveralLibraries),

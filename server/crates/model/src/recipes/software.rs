@@ -1,11 +1,11 @@
-//! The libraries and systems that the console knows, for the table in the documentation.
+//! The libraries and applications that the console knows, for the table in the documentation.
 
 use std::collections::BTreeSet;
 
 use zooscope_protocol::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
-use super::systems::{Evidence, SYSTEMS, System};
+use super::applications::{APPLICATIONS, Evidence, KnownApplication};
 use super::{IdentityPin, RECIPES, Recipe, Structure, shapes};
 
 /// The prefixes of recipe names, each with the versions in which the layouts were found.
@@ -26,15 +26,15 @@ const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("zookeeper-crate", "0.8", Evidence::Read),
 ];
 
-/// A library or a system.
+/// A library or an application.
 #[derive(Debug, Clone, Default)]
 pub struct Software {
     /// For a library, the prefix of its recipe names.
     pub name: &'static str,
-    pub is_system: bool,
+    pub is_application: bool,
     /// Empty if its layouts do not come from a specific version.
     pub version: &'static str,
-    /// Whether the real program ran against ZooKeeper. Otherwise its source or documentation was read.
+    /// Whether the real application ran against ZooKeeper. Otherwise its source or documentation was read.
     pub was_run: bool,
     /// The kind of each of its recipes, with the confidence of the recognition.
     pub kinds: Vec<(RecipeKind, Confidence)>,
@@ -53,7 +53,7 @@ pub enum RecipeAction {
     ChangeItems,
 }
 
-/// The libraries, then the systems, each sorted by name.
+/// The libraries, then the applications, each sorted by name.
 pub fn known_software() -> Vec<Software> {
     let names: BTreeSet<&str> = RECIPES
         .iter()
@@ -61,17 +61,17 @@ pub fn known_software() -> Vec<Software> {
         .collect();
     let mut all: Vec<Software> = names.into_iter().map(library).collect();
 
-    // The likely variants of a system's recipes are no library.
-    let is_system = |name: &str| {
-        SYSTEMS
+    // The likely variants of an application's recipes are no library.
+    let is_application = |name: &str| {
+        APPLICATIONS
             .iter()
-            .any(|system| system.name.eq_ignore_ascii_case(name))
+            .any(|application| application.name.eq_ignore_ascii_case(name))
     };
-    all.retain(|library| !is_system(library.name));
+    all.retain(|library| !is_application(library.name));
     all.retain(|library| prefixes(&shapes::SEVERAL_LIBRARIES).next() != Some(library.name));
 
-    all.extend(SYSTEMS.iter().copied().map(system));
-    all.sort_by_key(|software| (software.is_system, software.name.to_lowercase()));
+    all.extend(APPLICATIONS.iter().copied().map(application));
+    all.sort_by_key(|software| (software.is_application, software.name.to_lowercase()));
     all
 }
 
@@ -100,15 +100,18 @@ fn library(name: &'static str) -> Software {
     }
 }
 
-fn system(system: &System) -> Software {
-    let recipes = system.recipes.iter();
-    let roles = system.leaderships.iter().map(|leadership| leadership.role);
+fn application(application: &KnownApplication) -> Software {
+    let recipes = application.recipes.iter();
+    let roles = application
+        .leaderships
+        .iter()
+        .map(|leadership| leadership.role);
 
     Software {
-        name: system.name,
-        is_system: true,
-        version: system.version,
-        was_run: system.evidence == Evidence::Run,
+        name: application.name,
+        is_application: true,
+        version: application.version,
+        was_run: application.evidence == Evidence::Run,
         kinds: recipes
             .map(|(_, recipe)| (recipe.kind(), recipe.confidence))
             .collect(),

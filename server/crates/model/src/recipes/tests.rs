@@ -47,9 +47,12 @@ fn recipes_have_sentences() {
     listing.add("protection", declared::HAS_CLAIMS);
     listing.add_release(&declared::RELEASE);
 
-    for (system, recipe) in all_recipes() {
+    for (application, recipe) in all_recipes() {
         listing.start(&recipe.names.join(", "));
-        listing.add("system", system.map_or("", |system| system.fix));
+        listing.add(
+            "application",
+            application.map_or("", |application| application.fix),
+        );
         listing.add("layout", recipe.layout);
         listing.add("protection", recipe.protection.unwrap_or_default());
         listing.add_release(&recipe.release);

@@ -127,7 +127,7 @@ pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
     ..DOCUMENTED_ELECTION
 };
 
-/// Whether the directory of an unknown program is a lock or an election.
+/// Whether the directory of an unknown application is a lock or an election.
 fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<LockKind> {
     directory.all_are(members).then_some(())?;
     let label = first_label(directory, members)?;

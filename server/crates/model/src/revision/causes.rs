@@ -39,7 +39,7 @@ struct Subjects<'a> {
     /// In the order of [`precedence`].
     by_key: BTreeMap<ProblemKey, Vec<usize>>,
     deadlocks: BTreeMap<&'a ZnodePath, ProblemKey>,
-    /// The subtrees of systems whose queues stand still because of another problem.
+    /// The subtrees of applications whose queues stand still because of another problem.
     stalled: Vec<(&'a ZnodePath, ProblemKey)>,
     /// For the jobs and services of a process that is gone: the problem of its first one.
     same_process: BTreeMap<ProblemKey, ProblemKey>,
@@ -179,7 +179,7 @@ impl<'a> Subjects<'a> {
     }
 
     /// The other problem that explains the main finding of a lock: its deadlock, or the last problem in the chain of waiting holders. For
-    /// the queue of a system, the missing leader that would work it off.
+    /// the queue of an application, the missing leader that would work it off.
     fn root_of(&self, finding: &Finding) -> Option<ProblemKey> {
         /// A longer chain may be a cycle that is no deadlock, or not yet.
         const MAX_CHAIN: usize = 64;
@@ -279,8 +279,12 @@ fn same_process(
         .symptoms
         .iter()
         .map(|observed| &observed.symptom);
-    let processes = symptoms
-        .filter_map(|symptom| Some((&symptom.about, (symptom.system, symptom.missing_process()?))));
+    let processes = symptoms.filter_map(|symptom| {
+        Some((
+            &symptom.about,
+            (symptom.application, symptom.missing_process()?),
+        ))
+    });
     let processes: BTreeMap<_, _> = processes.collect();
 
     let mut firsts = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Shows the backlogs of systems as queues. Their pieces are spread over directories, and are taken in any order.
+//! Shows the backlogs of applications as queues. Their pieces are spread over directories, and are taken in any order.
 
 use zooscope_protocol::{Bytes, Confidence, Item, Queue, QueueKind, RecipeNames, ZnodePath};
 
@@ -13,7 +13,7 @@ pub(super) fn backlog_paths(revision: &Revision) -> impl Iterator<Item = &ZnodeP
 
 pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     let backlog = backlogs(revision).find(|backlog| backlog.about == *path)?;
-    let protection = revision.catalog.systems.owner(path)?.protection();
+    let protection = revision.catalog.applications.owner(path)?.protection();
     let oldest = pieces(revision, backlog).next();
 
     // Those that are not listed may be hidden.
@@ -29,8 +29,8 @@ pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Que
     Some(Queue {
         path: path.clone(),
         kind: QueueKind::Fifo,
-        recipe: RecipeNames::one(&format!("{}.Backlog", backlog.system)),
-        system: Some(backlog.system.to_owned()),
+        recipe: RecipeNames::one(&format!("{}.Backlog", backlog.application)),
+        application: Some(backlog.application.to_owned()),
         confidence: Confidence::Certain,
         depth: saturating_u32(pieces(revision, backlog).count()).saturating_add(unlisted),
         oldest: oldest.map(|(_, znode)| znode.stat().ctime),

@@ -3,9 +3,9 @@
 use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
-    ItemStart, Journal, ListQuery, LockQuery, LocksQuery, NodeQuery, OverviewQuery, ProgramQuery,
-    ProgramsQuery, QueueQuery, SessionQuery, SessionsQuery, SortedList, StatusQuery, WaitsQuery,
-    WatchersQuery,
+    ApplicationQuery, ApplicationsQuery, ItemStart, Journal, ListQuery, LockQuery, LocksQuery,
+    NodeQuery, OverviewQuery, QueueQuery, SessionQuery, SessionsQuery, SortedList, StatusQuery,
+    WaitsQuery, WatchersQuery,
 };
 use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
 
@@ -68,15 +68,15 @@ impl Query for View {
                 Content::Session(SessionQuery(*session).answer(revision, reader))
             }
             Self::Waits => Content::Waits(WaitsQuery.answer(revision, reader)),
-            Self::Programs { query, limit } => {
-                let query = ProgramsQuery {
+            Self::Applications { query, limit } => {
+                let query = ApplicationsQuery {
                     text: query,
                     limit: *limit as usize,
                 };
-                Content::Programs(query.answer(revision, reader))
+                Content::Applications(query.answer(revision, reader))
             }
-            Self::Program { key } => {
-                Content::Program(ProgramQuery(key).answer(revision, reader).map(Box::new))
+            Self::Application { key } => {
+                Content::Application(ApplicationQuery(key).answer(revision, reader).map(Box::new))
             }
             Self::Problems(_) => Content::Problems(ProblemList {
                 incomplete: true,

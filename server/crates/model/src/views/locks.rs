@@ -116,7 +116,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
         kind_evidence,
         usual_hold_ms: usual_hold_ms.filter(|_| changes_hands(revision, path, lock)),
         recipe: lock.recipe.libraries(),
-        system: lock.recipe.system.map(str::to_owned),
+        application: lock.recipe.application.map(str::to_owned),
         protection: protection(revision, path, &lock.recipe),
         holders,
         waiters: shown(lock.rule.waiters(&directory, max_members)),

@@ -106,7 +106,7 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
 
     Overview {
         locks: saturating_u32(locks().count()),
-        has_own_locks: recipes.any(|recipe| recipe.system.is_none()),
+        has_own_locks: recipes.any(|recipe| recipe.application.is_none()),
         contended: saturating_u32(contended.len()),
         waiter_count: blocked
             .fold(0, u32::saturating_add)

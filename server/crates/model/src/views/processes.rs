@@ -43,8 +43,8 @@ fn own_name(revision: &Revision, member: &Member) -> Option<String> {
     }
 
     let (path, lock) = revision.lock_around(&member.path)?;
-    let is_of_system = lock.recipe.system.is_some();
-    if is_of_system && lock.rule == HolderRule::Group(MemberKind::Ephemeral) {
+    let is_of_application = lock.recipe.application.is_some();
+    if is_of_application && lock.rule == HolderRule::Group(MemberKind::Ephemeral) {
         return displayable(&member.name);
     }
 
@@ -54,7 +54,7 @@ fn own_name(revision: &Revision, member: &Member) -> Option<String> {
     let directory = revision
         .tree
         .get(&path)
-        .filter(|_| has_written && !is_of_system)?;
+        .filter(|_| has_written && !is_of_application)?;
     let is_own = member.state == MemberState::Holding && directory.stat().mtime >= member.created;
     is_own.then(|| decode_identity(MemberKind::GoLock, "", directory.data()))?
 }
@@ -74,7 +74,7 @@ fn with_address(revision: &Revision, session: SessionId, name: Option<String>) -
         return name;
     };
 
-    // Curator writes the IP address of its host if the program gives it no name.
+    // Curator writes the IP address of its host if the application gives it no name.
     let is_host = |name: &String| name.parse::<IpAddr>().is_ok() || host_of(&address) == name;
     Some(match name.filter(|name| !is_host(name)) {
         Some(name) => format!("{name} ({address})"),
@@ -94,7 +94,7 @@ fn registered_address(
 ) -> Option<String> {
     // Most other znodes of a contender's session are contenders, too.
     let is_plain_lock =
-        |lock: &DetectedLock| lock.kind != LockKind::Group && lock.recipe.system.is_none();
+        |lock: &DetectedLock| lock.kind != LockKind::Group && lock.recipe.application.is_none();
     if revision
         .lock_around(path)
         .is_some_and(|(_, lock)| is_plain_lock(lock))
@@ -103,23 +103,24 @@ fn registered_address(
     }
 
     let znode = revision.tree.get(path).filter(|znode| znode.readable())?;
-    let is_of_system = revision.catalog.systems.owner(path).is_some();
+    let is_of_application = revision.catalog.applications.owner(path).is_some();
 
     if let Some((_, lock, member)) = revision.full().contender(path) {
         let is_registry =
             lock.kind == LockKind::Group && lock.recipe.confidence != Confidence::Likely;
-        if is_of_system || is_registry {
+        if is_of_application || is_registry {
             return address_in(member.identity?.as_bytes()).map(str::to_owned);
         }
     }
 
-    // In an unknown program, it may be the address of any server that the owner uses, or a key such as `order:12345`.
+    // In an unknown application, it may be the address of any server that the owner uses, or a key such as `order:12345`.
     let is_registration = path.segments().rev().skip(1).take(2).any(is_presence_name);
     let is_own = |address: &str| is_registration || hosts.contains(&Some(host_of(address)));
 
     let texts = [path.name().as_bytes(), znode.data()];
     texts.into_iter().find_map(|text| {
         let address = address_in(text)?;
-        (is_of_system || address.as_bytes() == text && is_own(address)).then(|| address.to_owned())
+        (is_of_application || address.as_bytes() == text && is_own(address))
+            .then(|| address.to_owned())
     })
 }

@@ -89,7 +89,7 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         out_rate: flow.and_then(|flow| flow.out_rate),
         stalled_since,
         consumers: queue.taken_items.consumers.filter(|_| !has_hidden),
-        system: queue.recipe.system.map(str::to_owned),
+        application: queue.recipe.application.map(str::to_owned),
         protection: super::protection(revision, path, &queue.recipe),
         trend: flow.map(|flow| flow.trend.clone()).unwrap_or_default(),
         findings: revision.findings().at(path),

@@ -85,7 +85,7 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
         acl: None,
         readable: znode.readable(),
         recipe: recipe(revision, path),
-        system: system(revision, path).map(str::to_owned),
+        application: application(revision, path).map(str::to_owned),
         part_of: lock_or_queue(revision, path).or_else(|| part_of(revision, path)),
     })
 }
@@ -110,8 +110,8 @@ pub(super) fn recipe(revision: &Revision, path: &ZnodePath) -> Option<RecipeName
         .map(DetectedRecipe::libraries)
 }
 
-fn system(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
-    Some(revision.catalog.systems.owner(path)?.name)
+fn application(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
+    Some(revision.catalog.applications.owner(path)?.name)
 }
 
 pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
@@ -272,8 +272,8 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
         .as_ref()
         .is_none_or(|path| is_readable(revision, path, znode));
 
-    let owner = path.as_ref().and_then(|path| system(revision, path));
-    let owner = owner.filter(|name| system(revision, &range.path) != Some(*name));
+    let owner = path.as_ref().and_then(|path| application(revision, path));
+    let owner = owner.filter(|name| application(revision, &range.path) != Some(*name));
 
     let path = path.filter(|_| may_be_directory);
     Child {
@@ -299,6 +299,6 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
         }),
         readable,
         recipe: path.and_then(|path| recipe(revision, &path)),
-        system: owner.map(str::to_owned),
+        application: owner.map(str::to_owned),
     }
 }

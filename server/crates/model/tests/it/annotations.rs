@@ -1,4 +1,4 @@
-//! What the console does not know about a program, and the declarations that tell it: notes, `actions = false` and marks.
+//! What the console does not know about an application, and the declarations that tell it: notes, `actions = false` and marks.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ fn evict(session: i64) -> Action {
 }
 
 #[test]
-fn plans_say_that_the_program_is_unknown() {
+fn plans_say_that_the_application_is_unknown() {
     let mut zk = TestTree::default();
     zk.kazoo("/a", &[1]);
     zk.kazoo("/b", &[1]);
@@ -59,8 +59,8 @@ fn plans_say_that_the_program_is_unknown() {
     let now = zk.revision();
 
     let warnings = |action| codes(&try_plan(&now, &action).unwrap().warnings);
-    assert!(warnings(release(&now, "/a")).ends_with(&["unknown_program", "no_waiters"]));
-    assert!(warnings(release(&now, "/contended")).ends_with(&["unknown_program"]));
+    assert!(warnings(release(&now, "/a")).ends_with(&["unknown_application", "no_waiters"]));
+    assert!(warnings(release(&now, "/contended")).ends_with(&["unknown_application"]));
 
     let item = target(&now, "/q/entry-100-0000000000");
     for action in [Action::Requeue(item.clone().into()), Action::Delete(item)] {

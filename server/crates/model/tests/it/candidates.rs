@@ -1,4 +1,4 @@
-//! Locks of unknown programs, which are recognised by their watches.
+//! Locks of unknown applications, which are recognised by their watches.
 
 use zooscope_model::views;
 use zooscope_protocol::{Confidence, LockKind};

@@ -535,7 +535,7 @@ fn trial_shows_matches_without_changes() {
 }
 
 #[test]
-fn trial_warns_of_other_systems() {
+fn trial_warns_of_other_applications() {
     let znodes = [
         ("/kafka/brokers/ids/7", 1, "{}"),
         ("/kafka/locks/ids/a", 2, ""),

@@ -100,7 +100,7 @@ fn foreign_child_explains_known_library_behaviour() {
             native,
             "a-0000000001",
             Severity::Warn,
-            "it may hold this lock for another program",
+            "it may hold this lock for another application",
         ),
         (
             native,

@@ -635,7 +635,7 @@ fn batch_combines_single_plans() {
 }
 
 #[test]
-fn likely_and_system_queues_refuse_actions() {
+fn likely_and_application_queues_refuse_actions() {
     let recorded = fixture("clickhouse-replicated");
     let queue = "/clickhouse/task_queue/ddl";
     let target = Target::from(&item(&recorded, queue, 0));

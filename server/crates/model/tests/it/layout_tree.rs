@@ -47,7 +47,7 @@ impl LayoutTree {
         Self(live_revision(tree, Timestamp(1_000)))
     }
 
-    /// Checks the only lock, and that it can be released only if it is certain and belongs to no other system. `members` are the
+    /// Checks the only lock, and that it can be released only if it is certain and belongs to no other application. `members` are the
     /// holders and the waiters: `a b | c>b` if `a` and `b` hold and `c` waits for `b`.
     #[track_caller]
     pub(crate) fn check_lock(
@@ -101,7 +101,7 @@ impl LayoutTree {
         lock
     }
 
-    /// Checks the only queue, and that its items can be requeued only if it is certain and belongs to no other system.
+    /// Checks the only queue, and that its items can be requeued only if it is certain and belongs to no other application.
     #[track_caller]
     pub(crate) fn check_queue(
         &self,

@@ -525,7 +525,7 @@ fn ambiguous_names_are_likely() {
 }
 
 #[test]
-fn systems_with_curator_name_both() {
+fn applications_with_curator_name_both() {
     const MARKS: &str = "/storm/supervisors
                          /flink/default/leader/dispatcher
                          /spark/master_status
@@ -595,7 +595,7 @@ fn systems_with_curator_name_both() {
         assert!(lock.protection.is_some(), "{path}");
     }
 
-    // Other programs use similar names.
+    // Other applications use similar names.
     let shop = LayoutTree::parse("/shop/leader-lock/_c_{a}-latch-0000000000 @1");
     let names = "storm.LeaderElector or curator.LeaderLatch";
     let lock = shop.check_lock(
@@ -809,7 +809,7 @@ fn unrelated_sequences_are_not_a_lock() {
         "/ledgers/underreplication/ledgers/0000/0000/0000/0000/urL0000000123",
         // Several znodes of one session.
         "/services/orders/a @1\n/services/orders/b @1",
-        // Znodes named like those of systems, without the expected siblings.
+        // Znodes named like those of applications, without the expected siblings.
         "/x/controller @1\n/x/leader @1\n/x/master @1\n/x/sub/y",
     ] {
         assert_nothing_found(&LayoutTree::parse(tree).0);

@@ -39,7 +39,7 @@ fn kazoo_release_pins_the_directory() {
             "old_holder_not_notified",
             "no_undo",
             "holder_unchecked",
-            "unknown_program"
+            "unknown_application"
         ]
     );
     assert_eq!(

@@ -2,6 +2,8 @@
 
 mod acl_plans;
 mod annotations;
+mod application_layouts;
+mod applications;
 mod candidates;
 mod causes;
 mod children;
@@ -20,7 +22,6 @@ mod layouts;
 mod lock_plans;
 mod missed_contenders;
 mod private_members;
-mod programs;
 mod properties;
 mod queue_growth;
 mod queue_rates;
@@ -33,7 +34,6 @@ mod search;
 mod shapes;
 mod stuck_locks;
 mod support;
-mod systems;
 mod test_tree;
 mod tree_builder;
 mod two_libraries;

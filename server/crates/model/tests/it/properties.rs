@@ -23,7 +23,7 @@ const UUIDS: [&str; 3] = [
     "3e99de5a-6a44-4a37-b8a3-ffb1190076aa",
 ];
 
-/// Names that identify a recipe, or a system beside them.
+/// Names that identify a recipe, or an application beside them.
 const FIXED_NAMES: [&str; 25] = [
     "ready",
     "sentinel",

@@ -317,7 +317,7 @@ fn release_warnings_describe_each_library() {
             "old_holder_not_notified",
             "no_undo",
             "holder_unchecked",
-            "unknown_program",
+            "unknown_application",
         ];
         assert_eq!(codes(&planned.warnings), expected, "{file}");
         assert!(
@@ -420,7 +420,7 @@ fn non_holders_are_refused_with_reason() {
 }
 
 #[test]
-fn likely_and_system_locks_have_no_remedies() {
+fn likely_and_application_locks_have_no_remedies() {
     for file in Fixture::files() {
         let revision = fixture(&file);
         for path in views::lock_paths(&revision, "", LockSort::Path) {

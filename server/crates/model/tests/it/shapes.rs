@@ -1,4 +1,4 @@
-//! Queues, locks and leases of unknown programs, which are recognised by their shape.
+//! Queues, locks and leases of unknown applications, which are recognised by their shape.
 
 use zooscope_model::{Revision, views};
 use zooscope_protocol::recipe::DeclaredKind;

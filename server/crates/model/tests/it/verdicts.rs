@@ -150,14 +150,14 @@ fn long_hold_is_judged_by_layout_and_name() {
         (
             "/solr/overseer_elect/election",
             SOLR,
-            KindEvidence::System,
+            KindEvidence::Application,
             None,
         ),
     ];
 
     for (path, prefix, evidence, verdict) in cases {
         let mut run = Run::new();
-        if evidence == KindEvidence::System {
+        if evidence == KindEvidence::Application {
             run.change(|zk| zk.ephemeral("/solr/overseer_elect/leader", 1));
         }
         (1..=9).for_each(|session| drop(run.join(path, prefix, session)));

@@ -139,7 +139,7 @@ fn set_data_checks_version_and_content() {
 }
 
 #[test]
-fn members_and_system_znodes_refuse_changes() {
+fn members_and_application_znodes_refuse_changes() {
     let revision = app().revision();
     let contender = app().nth_child("/app/lock", 0);
     for path in [

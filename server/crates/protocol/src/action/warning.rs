@@ -30,8 +30,8 @@ fact!(
             change: IrreversibleChange,
         },
         PersistentHolder,
-        /// The console knows the library of a lock, but not the program that uses it.
-        UnknownProgram,
+        /// The console knows the library of a lock, but not the application that uses it.
+        UnknownApplication,
         /// No client waits for `lock`, nor for `more` other locks of the plan.
         NoWaiters {
             lock: FactPath,
@@ -86,7 +86,7 @@ fact!(
             declared: bool,
         },
         LockPathUnknown,
-        /// The console knows the library of a queue, but not the programs that use it.
+        /// The console knows the library of a queue, but not the applications that use it.
         UnknownConsumers,
         /// kazoo 2.11 creates the directory of a `Lock` only before its first use (`assured_path`).
         LockMayBeReused,
@@ -102,9 +102,9 @@ fact!(
         Protection {
             protection: Protection,
         },
-        /// A system is at `/`, and the znode is in none of its known subtrees.
-        BesideSystem {
-            system: Verbatim,
+        /// An application is at `/`, and the znode is in none of its known subtrees.
+        BesideApplication {
+            application: Verbatim,
         },
         UsedByClients {
             owner: RecipeDirectory,
@@ -157,7 +157,7 @@ fact!(
             more: u32,
             is_in_use: bool,
         },
-        /// `path` is the first copy of a key or a password of a known system that has no mask.
+        /// `path` is the first copy of a key or a password of a known application that has no mask.
         CopiesSecrets {
             path: FactPath,
         },

@@ -42,7 +42,7 @@ pub struct Client {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Verbatim(String);
 
-/// English sentences from the description of a built-in recipe or system. Every reader gets them unchanged.
+/// English sentences from the description of a built-in recipe or application. Every reader gets them unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecipeText(Cow<'static, str>);

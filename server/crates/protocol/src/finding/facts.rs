@@ -9,10 +9,10 @@ fact!(
     #[code(FindingCode)]
     /// A problem with its evidence. It has start times and rounded numbers, so that it does not change every second.
     pub enum FindingFact {
-        /// Work of a system waits, outside a queue of its own.
+        /// Work of an application waits, outside a queue of its own.
         Backlog {
-            system: Verbatim,
-            /// The system's name for one piece of work, such as `ledger`.
+            application: Verbatim,
+            /// The application's name for one piece of work, such as `ledger`.
             unit: Verbatim,
             oldest: FactPath,
             /// The member or the peer that should take the work, if the tree names it.
@@ -22,9 +22,9 @@ fact!(
             since: Timestamp,
             fix: RecipeText,
         },
-        /// One host does not finish an item of a system's queue, so later items wait.
+        /// One host does not finish an item of an application's queue, so later items wait.
         BlockedQueue {
-            system: Verbatim,
+            application: Verbatim,
             item: FactPath,
             host: Excerpt,
             since: Timestamp,
@@ -54,9 +54,9 @@ fact!(
             /// When the console saw the first of these attempts.
             since: Timestamp,
         },
-        /// Work of a system belongs to a member that has no session.
+        /// Work of an application belongs to a member that has no session.
         DeadMemberHasWork {
-            system: Verbatim,
+            application: Verbatim,
             /// The first of its shards.
             shard: FactPath,
             member: Excerpt,
@@ -111,17 +111,17 @@ fact!(
         HolderWaits { holder: Client },
         /// The ephemeral znode of a holder or leader has outlived its session.
         HolderWithoutSession { znode: FactPath, session: SessionId },
-        /// A member of a system is registered, but not running.
+        /// A member of an application is registered, but not running.
         InactiveMember {
-            system: Verbatim,
+            application: Verbatim,
             member: FactPath,
             /// When the console first saw it.
             since: Timestamp,
             fix: RecipeText,
         },
-        /// A system cannot assign its work until one member has finished a shard.
+        /// An application cannot assign its work until one member has finished a shard.
         JobBlocked {
-            system: Verbatim,
+            application: Verbatim,
             shard: FactPath,
             member: Excerpt,
             /// When the console first saw it.
@@ -175,13 +175,13 @@ fact!(
             since: Timestamp,
             first_item: FactPath,
             created: Timestamp,
-            /// Why the queue should be left alone, if it belongs to another system.
+            /// Why the queue should be left alone, if it belongs to another application.
             protection: Option<Protection>,
         },
-        /// Members of a system are alive, and none of them leads.
+        /// Members of an application are alive, and none of them leads.
         NoLeader {
-            system: Verbatim,
-            /// The system's name for its leader.
+            application: Verbatim,
+            /// The application's name for its leader.
             role: Verbatim,
             /// One of the live members.
             member: Client,
@@ -189,9 +189,9 @@ fact!(
             since: Timestamp,
             fix: RecipeText,
         },
-        /// Clients of a system use a service that no member provides.
+        /// Clients of an application use a service that no member provides.
         NoProvider {
-            system: Verbatim,
+            application: Verbatim,
             /// The applications that have provided it, if the registry names them.
             applications: Option<Excerpt>,
             service: FactPath,
@@ -202,14 +202,14 @@ fact!(
         },
         /// Consumers have claims on items that do not exist.
         OrphanedClaim { count: u32, example: FactPath },
-        /// Parts of a running system have no leader, because none of their replicas is alive.
+        /// Parts of a running application have no leader, because none of their replicas is alive.
         PartWithoutLeader {
-            system: Verbatim,
-            /// The system's name for a part, such as `partition`.
+            application: Verbatim,
+            /// The application's name for a part, such as `partition`.
             unit: Verbatim,
             /// The znode of the first part.
             part: FactPath,
-            /// That part as the system names it, such as `orders-0`.
+            /// That part as the application names it, such as `orders-0`.
             name: Excerpt,
             count: u32,
             /// When the console first saw it.
@@ -218,9 +218,9 @@ fact!(
         },
         /// A contender remains when its client dies.
         PersistentContender { znode: FactPath },
-        /// Members of a system are registered with znodes that outlive their processes.
+        /// Members of an application are registered with znodes that outlive their processes.
         PersistentRegistration {
-            system: Verbatim,
+            application: Verbatim,
             example: FactPath,
             count: u32,
             fix: RecipeText,
@@ -250,10 +250,10 @@ fact!(
             znode: FactPath,
             watched: FactPath,
         },
-        /// The session that has published itself as the leader of a system is not the first candidate of the election.
+        /// The session that has published itself as the leader of an application is not the first candidate of the election.
         PublishedLeaderDiffers {
-            system: Verbatim,
-            /// The system's name for its leader.
+            application: Verbatim,
+            /// The application's name for its leader.
             role: Verbatim,
             /// With the znode in which it has published itself.
             published: Client,
@@ -272,7 +272,7 @@ fact!(
             added: u32,
             /// The number of items that left between them.
             removed: u32,
-            /// Why the queue should be left alone, if it belongs to another system.
+            /// Why the queue should be left alone, if it belongs to another application.
             protection: Option<Protection>,
         },
         /// A voting server is out, and the loss of one more ends the quorum.
@@ -346,7 +346,7 @@ fact!(
         StuckHead {
             item: FactPath,
             since: Timestamp,
-            /// Why the queue should be left alone, if it belongs to another system.
+            /// Why the queue should be left alone, if it belongs to another application.
             protection: Option<Protection>,
         },
         /// An item has been taken for longer than the threshold.
@@ -462,7 +462,7 @@ fact!(
         /// It does not match the declared recipe.
         NotDeclared,
         Unknown,
-        /// It has a sequence number, so it may hold the lock for an unknown program.
+        /// It has a sequence number, so it may hold the lock for an unknown application.
         MayBeContender,
     }
 );

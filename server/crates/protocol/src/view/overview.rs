@@ -20,7 +20,7 @@ pub struct OverviewQuery;
 pub struct Overview {
     /// Without groups of members.
     pub locks: u32,
-    /// Whether a lock, an election or a queue belongs to no system.
+    /// Whether a lock, an election or a queue belongs to no application.
     pub has_own_locks: bool,
     /// The number of locks with waiting clients.
     pub contended: u32,

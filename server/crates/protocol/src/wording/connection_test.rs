@@ -42,7 +42,7 @@ impl Wording for ConnectionCheck {
             Self::DigestUnconfirmed => "ZooKeeper accepts any digest password, and no ACL near the root proves this one.".into(),
             Self::ChrootMissing { chroot } => format!("There is no znode `{}`. Correct the chroot, or create it.", chroot.text()),
             Self::ChrootUnreadable { chroot } => format!("The ACL of `{}` refuses the console. Check the sign-in and the password.", chroot.text()),
-            Self::TreeRead { locks, queues, programs, .. } => contents(*locks, *queues, programs),
+            Self::TreeRead { locks, queues, applications, .. } => contents(*locks, *queues, applications),
             Self::TreePartlyRead { znodes } => format!("The test stopped after {}. The console reads the rest later.", counted(*znodes, "znode")),
             Self::PrivateZnodes => "Their ACLs refuse the console, so it misses what is below them. Check the sign-in.".into(),
             Self::ClientsUnknown => "They need an AdminServer, or `cons` in `zoo.cfg`.".into(),
@@ -88,15 +88,15 @@ fn servers(version: &[u32], round_trip_ms: u64, leader: Option<&Verbatim>) -> St
     )
 }
 
-fn contents(locks: u32, queues: u32, programs: &[Verbatim]) -> String {
+fn contents(locks: u32, queues: u32, applications: &[Verbatim]) -> String {
     let recipes = format!(
         "Recognised {} and {}.",
         counted(locks, "lock"),
         counted(queues, "queue")
     );
-    match programs {
+    match applications {
         [] => recipes,
-        _ => format!("{recipes} Also {}.", list(programs)),
+        _ => format!("{recipes} Also {}.", list(applications)),
     }
 }
 

@@ -18,7 +18,7 @@ impl Wording for Effect {
             Self::MoreLocksReleased { count } => format!("Also releases {}.", counted(*count, "more lock")),
             Self::SessionStaysOpen { evicted: true } => "The session stays open, with its other znodes and waits.".into(),
             Self::SessionStaysOpen { evicted: false } => "The old holder's session stays open, with its other locks and waits.".into(),
-            Self::HolderNotified => "Curator notifies the program, which decides when to release the lock.".into(),
+            Self::HolderNotified => "Curator notifies the application, which decides when to release the lock.".into(),
             Self::WaitsForRelease => "The console waits ten seconds for the release. After that, you can release the lock by force.".into(),
             Self::PendingLeaseAcquired => "Another pending client acquires its lease if the semaphore has a free slot.".into(),
             Self::QueuesAgain { writer } => queues_again(writer.as_ref()),

@@ -11,14 +11,14 @@ impl FindingCode {
     pub fn explanation(self) -> Explanation {
         let (meaning, fix) = match self {
             Self::Backlog => (
-                "A system has work that waits: ledgers that lack a copy, logs for a replication peer, messages for a participant, or topics to \
+                "An application has work that waits: ledgers that lack a copy, logs for a replication peer, messages for a participant, or topics to \
                  delete. It is information at first, and a warning when nothing has left for `thresholds.queue_s`.",
-                "Follow the advice for that system in the finding. Don't delete the znodes: the work would be lost.",
+                "Follow the advice for that application in the finding. Don't delete the znodes: the work would be lost.",
             ),
             Self::BlockedQueue => (
-                "One host has not finished an item of a system's queue for `thresholds.queue_s`, and later items wait for it. In \
+                "One host has not finished an item of an application's queue for `thresholds.queue_s`, and later items wait for it. In \
                  ClickHouse, the items are distributed DDL queries.",
-                "Check that the named host runs and makes progress. Use the system's own commands, and don't delete the item: other \
+                "Check that the named host runs and makes progress. Use the application's own commands, and don't delete the item: other \
                  hosts read it too.",
             ),
             Self::BlockedSemaphore => (
@@ -54,8 +54,8 @@ impl FindingCode {
             Self::ForeignChild => (
                 "The directory of a lock or queue has a child that its recipe does not create. Some libraries ignore such a child. \
                  Others fail, or take it for the holder, a lease or an item. The finding says which applies.",
-                "Find the program that created the child, and give it another directory. Delete the child if it does harm, but not if \
-                 it may be the contender of another program.",
+                "Find the application that created the child, and give it another directory. Delete the child if it does harm, but not if \
+                 it may be the contender of another application.",
             ),
             Self::GrowingName => (
                 "The name of an item ends with several sequence numbers. Curator appended one when a consumer returned the item \
@@ -90,17 +90,17 @@ impl FindingCode {
             Self::HolderWaits => (
                 "The client that looks like the holder watches another contender, so it is waiting itself. The lock follows other rules \
                  than the detected recipe. Its real holder is unknown, and the console refuses to release this client.",
-                "Find out how the program orders its contenders, and declare that recipe on the Recipes page or in `[[recipe]]`.",
+                "Find out how the application orders its contenders, and declare that recipe on the Recipes page or in `[[recipe]]`.",
             ),
             Self::HolderWithoutSession => (
                 "The ephemeral znode of a holder or leader still exists, but two reports of the servers lack its session. ZooKeeper has \
                  failed to delete it, so it never expires and no client takes over.",
-                "Use Repair, which deletes the znode. If the lock belongs to a system, follow that system's procedure.",
+                "Use Repair, which deletes the znode. If the lock belongs to an application, follow that application's procedure.",
             ),
             Self::InactiveMember => (
-                "A member of a system, such as a replica of ClickHouse, is registered, but has had no ephemeral znode for \
+                "A member of an application, such as a replica of ClickHouse, is registered, but has had no ephemeral znode for \
                  `thresholds.abandoned_s`. Its process is stopped, or has no session.",
-                "Start the member. If it is gone for good, remove it with the system's own command, not by deleting znodes.",
+                "Start the member. If it is gone for good, remove it with the application's own command, not by deleting znodes.",
             ),
             Self::JobBlocked => (
                 "The shards of a job must be assigned again, and the leader waits for a shard that still runs. No instance starts a run \
@@ -132,7 +132,7 @@ impl FindingCode {
             Self::LeftOverDirectories => (
                 "A directory has at least 50 empty directories of unused locks, and one is older than `thresholds.left_over_s`. Their \
                  library never deletes them, and they use memory on every server.",
-                "Delete those whose names will not be used again. To prevent it, let the program create them as containers.",
+                "Delete those whose names will not be used again. To prevent it, let the application create them as containers.",
             ),
             Self::ListSize => (
                 "The list of a directory's children has reached 70 % of the 1 MB that a Java client accepts by default. Above that \
@@ -156,31 +156,31 @@ impl FindingCode {
                 "Restart its client.",
             ),
             Self::NoConsumer => (
-                "A queue has items, none has left for `thresholds.queue_s`, and there is no sign of a consumer. For the queue of a \
-                 system, or one that is known only by its shape, this is only information.",
-                "Start a consumer, or read its log to see why it does not take the first item. Repair the queue of a system with that \
-                 system's tools.",
+                "A queue has items, none has left for `thresholds.queue_s`, and there is no sign of a consumer. For the queue of an \
+                 application, or one that is known only by its shape, this is only information.",
+                "Start a consumer, or read its log to see why it does not take the first item. Repair the queue of an application with that \
+                 application's tools.",
             ),
             Self::NoLeader => (
-                "Members of a system are alive, but none has been the leader for at least the second number of `thresholds.waiting_s`. \
+                "Members of an application are alive, but none has been the leader for at least the second number of `thresholds.waiting_s`. \
                  The work that needs the leader has stopped.",
-                "Read the logs of the members to see why none takes over, and follow the advice for that system in the finding. Don't \
+                "Read the logs of the members to see why none takes over, and follow the advice for that application in the finding. Don't \
                  create or delete its znodes by hand.",
             ),
             Self::PartWithoutLeader => (
-                "A partition or a shard has no leader, because no replica that could lead is alive. Other members of the system run.",
+                "A partition or a shard has no leader, because no replica that could lead is alive. Other members of the application run.",
                 "Start the members that have the replicas.",
             ),
             Self::PersistentContender => (
                 "A contender of a lock is a persistent znode. It belongs to no session, so it stays when its client dies, and then \
                  blocks the lock for ever.",
-                "Its data may name the client. Release it if that client no longer runs. If the program uses persistent znodes on \
+                "Its data may name the client. Release it if that client no longer runs. If the application uses persistent znodes on \
                  purpose, declare its recipe with `persistent = true`.",
             ),
             Self::PersistentRegistration => (
-                "Members of a system are registered with persistent znodes, where ephemeral ones are expected. They stay listed after \
+                "Members of an application are registered with persistent znodes, where ephemeral ones are expected. They stay listed after \
                  their processes have ended, and the console cannot tell whether they run.",
-                "Check that each listed member runs. Remove the others with the system's own tools.",
+                "Check that each listed member runs. Remove the others with the application's own tools.",
             ),
             Self::PhantomWaiter => (
                 "A session watches a contender, but has no znode in the lock. Most likely it stopped waiting after a timeout, or only \
@@ -206,10 +206,10 @@ impl FindingCode {
                 "Restart its client.",
             ),
             Self::PublishedLeaderDiffers => (
-                "A system such as Solr or Flink publishes its leader in a znode. For the second number of `thresholds.waiting_s`, that \
+                "An application such as Solr or Flink publishes its leader in a znode. For the second number of `thresholds.waiting_s`, that \
                  znode has belonged to another session than the first candidate of the election. The old leader may still be at work, \
                  and the new one may be unable to take over.",
-                "Find the process of the published session, and follow the advice for that system in the finding. Don't delete \
+                "Find the process of the published session, and follow the advice for that application in the finding. Don't delete \
                  candidates: that does not stop the old leader.",
             ),
             Self::QueueGrows => (
@@ -248,7 +248,7 @@ impl FindingCode {
                 "A session holds a lock and also waits for it. That is harmless if two threads share the session. If one thread \
                  acquires a lock that is not reentrant a second time, it waits for ever.",
                 "Take a thread dump of the client. If the waiting thread is also the holder, restart the process, and correct the \
-                 program.",
+                 application.",
             ),
             Self::SeparateServers => (
                 "The connect string leads to standalone servers, or to several ensembles. Each has its own tree, and grants each lock \
@@ -289,7 +289,7 @@ impl FindingCode {
             Self::ConnectionLimit => (
                 "A host has as many connections to a server as `maxClientCnxns` allows, or the server keeps refusing connections. New \
                  clients on that host cannot connect, and others cannot come back after an interruption.",
-                "Restart the program that leaks connections on that host. If many clients share its address, as behind NAT, raise \
+                "Restart the application that leaks connections on that host. If many clients share its address, as behind NAT, raise \
                  `maxClientCnxns`. Without such a host, check `maxCnxns`.",
             ),
             Self::ConsumerDisconnected => (
@@ -317,14 +317,14 @@ impl FindingCode {
             ),
             Self::ContendersGiveUp => (
                 "One holder has kept a lock for `thresholds.held_s` while other clients tried it and gave up, so the lock shows no \
-                 waiters. This is never critical, because some programs elect their leader this way.",
+                 waiters. This is never critical, because some applications elect their leader this way.",
                 "If the holder hangs or has forgotten the lock, restart its client. If the others are standbys, mark the lock as an \
                  election.",
             ),
             Self::TwoLibraries => (
                 "Clients of two libraries contend for one lock. A library may ignore the znodes of the other, so both clients can hold \
                  the lock at once. It is critical if ZooKeeper's watches show that they do.",
-                "If both hold it, stop one of the programs, and delete neither znode. Then use one library, or make each recognise the \
+                "If both hold it, stop one of the applications, and delete neither znode. Then use one library, or make each recognise the \
                  other's znodes, in kazoo with `extra_lock_patterns`.",
             ),
             Self::UnlistedZnode => (

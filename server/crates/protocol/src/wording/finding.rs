@@ -1,6 +1,6 @@
 //! The sentences of findings, of the advice for deadlocks, and of detection reasons.
 
-use super::{Wording, ensemble, system};
+use super::{Wording, application, ensemble};
 use crate::duration::{format_duration, format_upper_bound};
 use crate::fact::{Client, Excerpt, FactPath, Verbatim};
 use crate::finding::{
@@ -16,13 +16,13 @@ impl Wording for FindingFact {
     #[rustfmt::skip]
     fn sentence(&self) -> String {
         match self {
-            Self::Backlog { system, unit, oldest, worker, count, since, fix } => system::backlog(system, &system::backlog_size(*count, unit, worker.as_ref()), oldest, *since, fix),
-            Self::BlockedQueue { item, host, since, is_running, waiting, fix, .. } => system::blocked_queue(item, host, *since, *is_running, *waiting, fix),
+            Self::Backlog { application, unit, oldest, worker, count, since, fix } => application::backlog(application, &application::backlog_size(*count, unit, worker.as_ref()), oldest, *since, fix),
+            Self::BlockedQueue { item, host, since, is_running, waiting, fix, .. } => application::blocked_queue(item, host, *since, *is_running, *waiting, fix),
             Self::BlockedSemaphore { waiter, znode, since } => blocked_semaphore(waiter, znode, *since),
             Self::ConnectionLimit { server, since, host } => ensemble::connection_limit(server, *since, host),
             Self::ConsumerDisconnected { claim } => taken_item(claim, "is not finished"),
             Self::ContendersGiveUp { holder, since } => contenders_give_up(holder, *since),
-            Self::DeadMemberHasWork { shard, member, since, fix, .. } => system::dead_member_has_work(shard, member, *since, fix),
+            Self::DeadMemberHasWork { shard, member, since, fix, .. } => application::dead_member_has_work(shard, member, *since, fix),
             Self::Deadlock { session_count, since, cycle, advice } => deadlock(*session_count, *since, cycle, advice),
             Self::EnsembleDown { since, answering } => ensemble::down(*since, *answering),
             Self::FilesRunOut { server, since, limit } => ensemble::files_run_out(server, *since, *limit),
@@ -34,8 +34,8 @@ impl Wording for FindingFact {
             Self::HolderDisconnected { holder, expires } => holder_disconnected(holder, *expires),
             Self::HolderWaits { holder } => holder_waits(holder),
             Self::HolderWithoutSession { znode, session } => without_session(znode, *session),
-            Self::InactiveMember { system, member, since, fix } => system::inactive_member(system, member, *since, fix),
-            Self::JobBlocked { system, shard, member, since, fix } => system::job_blocked(system, shard, member, *since, fix),
+            Self::InactiveMember { application, member, since, fix } => application::inactive_member(application, member, *since, fix),
+            Self::JobBlocked { application, shard, member, since, fix } => application::job_blocked(application, shard, member, *since, fix),
             Self::LeaderFlapping { min_terms, since } => leader_flapping(*min_terms, *since),
             Self::LeakedContender { session, first, second, is_holding } => leaked_contender(*session, first, second, *is_holding),
             Self::LeaseEnded { end } => lease_ended(end),
@@ -46,17 +46,17 @@ impl Wording for FindingFact {
             Self::NeverPurged { server, since, size_gb } => ensemble::never_purged(server, *since, *size_gb),
             Self::NeverWakes { waiter, znode } => never_wakes(waiter, znode),
             Self::NoConsumer { since, first_item, created, protection } => no_consumer(*since, first_item, *created, protection.as_ref()),
-            Self::NoLeader { system, role, member, since, fix } => system::no_leader(system, role, member, *since, fix),
-            Self::NoProvider { service, applications, consumer_count, since, fix, .. } => system::no_provider(service, applications.as_ref(), *consumer_count, *since, fix),
+            Self::NoLeader { application, role, member, since, fix } => application::no_leader(application, role, member, *since, fix),
+            Self::NoProvider { service, applications, consumer_count, since, fix, .. } => application::no_provider(service, applications.as_ref(), *consumer_count, *since, fix),
             Self::OrphanedClaim { count, example } => orphaned_claim(*count, example),
-            Self::PartWithoutLeader { system, unit, name, count, since, fix, .. } => system::part_without_leader(system, unit, name, *count, *since, fix),
+            Self::PartWithoutLeader { application, unit, name, count, since, fix, .. } => application::part_without_leader(application, unit, name, *count, *since, fix),
             Self::PersistentContender { znode } => persistent_contender(znode),
-            Self::PersistentRegistration { system, example, count, fix } => system::persistent_registration(system, example, *count, fix),
+            Self::PersistentRegistration { application, example, count, fix } => application::persistent_registration(application, example, *count, fix),
             Self::PhantomWaiter { session, watched } => phantom_waiter(*session, watched),
             Self::PoisonLoop { item, min_retries, since, evidence } => poison_loop(item, *min_retries, *since, *evidence),
             Self::PossiblyAbandoned { lease, holder_name, since } => possibly_abandoned(lease, holder_name.as_ref(), *since),
             Self::PredecessorGone { waiter, znode, watched } => predecessor_gone(waiter, znode, watched),
-            Self::PublishedLeaderDiffers { system, role, published, first_candidate, since, fix } => system::published_leader_differs(system, role, published, first_candidate.as_ref(), *since, fix),
+            Self::PublishedLeaderDiffers { application, role, published, first_candidate, since, fix } => application::published_leader_differs(application, role, published, first_candidate.as_ref(), *since, fix),
             Self::QueueGrows { since, until, added, removed, protection } => queue_grows(*since, *until, *added, *removed, protection.as_ref()),
             Self::QuorumAtRisk { available, voters } => ensemble::quorum_at_risk(*available, *voters),
             Self::QuotaNearlyFull { znode, percent, limit, unit, is_hard } => ensemble::quota(znode, *percent, *limit, *unit, *is_hard),
@@ -511,10 +511,10 @@ fn two_libraries(first: &Client, second: &Client, exclusion: Exclusion) -> Strin
             "The second waits for the first, but in the opposite order both might hold."
         }
         Exclusion::BothHold => {
-            "Both hold it: ZooKeeper's watches show that the second waits for nobody. Stop one of the two programs."
+            "Both hold it: ZooKeeper's watches show that the second waits for nobody. Stop one of the two applications."
         }
         Exclusion::Unknown => {
-            "Both may hold it: no watch shows that the second waits. Check both programs, and delete neither znode."
+            "Both may hold it: no watch shows that the second waits. Check both applications, and delete neither znode."
         }
     };
 
@@ -700,7 +700,7 @@ fn foreign_child(
             );
         }
         ForeignChildEffect::MayBeContender => {
-            "It has a sequence number, so it may hold this lock for another program, and block the other clients. Find that program \
+            "It has a sequence number, so it may hold this lock for another application, and block the other clients. Find that application \
              before you change anything."
         }
         ForeignChildEffect::SortsLast => "It sorts after the contenders, so the lock still works.",

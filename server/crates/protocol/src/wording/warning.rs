@@ -19,8 +19,8 @@ impl Wording for Warning {
             Self::NoUndo { change } => no_undo(change),
             Self::PersistentHolder => "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. \
                  Read its data first.".into(),
-            Self::UnknownProgram => "The program may treat a lost lock as the holder's death. The console knows only the layout of \
-                 this lock, not the program. Some programs then abort the holder's job, or give its resources to another.".into(),
+            Self::UnknownApplication => "The application may treat a lost lock as the holder's death. The console knows only the layout of \
+                 this lock, not the application. Some applications then abort the holder's job, or give its resources to another.".into(),
             Self::NoWaiters { lock, more } => no_waiters(lock, *more),
             Self::HolderWaits => "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, \
                  although the declared recipe says that it holds.".into(),
@@ -47,14 +47,14 @@ impl Wording for Warning {
             Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),
             Self::LockPathUnknown => "If this queue was built with a lock path that the console does not see, a consumer may be \
                  processing the item, and it is processed twice.".into(),
-            Self::UnknownConsumers => "The program may depend on the item's name or position. The console knows only the layout of \
+            Self::UnknownConsumers => "The application may depend on the item's name or position. The console knows only the layout of \
                  this queue, not its producers and consumers.".into(),
             Self::LockMayBeReused => "A running kazoo client that takes one of these locks again fails until it restarts.".into(),
             Self::ItemConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
             Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
             Self::ProcessedAgain { reason } => processed_again(reason.text()),
             Self::Protection { protection } => protection.sentence(),
-            Self::BesideSystem { system } => format!("{} keeps its data at the top of this tree, and this znode may be part of it.", system.text()),
+            Self::BesideApplication { application } => format!("{} keeps its data at the top of this tree, and this znode may be part of it.", application.text()),
             Self::UsedByClients { owner } => format!("Clients of {} may depend on this znode.", owner.phrase()),
             Self::ContainsRecipes { named, more, change } => contains_recipes(named, *more, *change),
             Self::ContainsEphemerals { count, owners, more_owners } => ephemerals(*count, owners, *more_owners),
@@ -79,7 +79,7 @@ impl Wording for Warning {
             ),
             Self::MovesRecipes { named, more, is_in_use } => moves_recipes(named, *more, *is_in_use),
             Self::CopiesSecrets { path } => format!("Keys or passwords may become visible. The source keeps them masked, but every user can read `{}` \
-                 unless the console recognises their system at the target, too.", path.text()),
+                 unless the console recognises their application at the target, too.", path.text()),
             Self::MoveBetweenClusters => "Znodes can end up in both clusters. ZooKeeper has no transaction for two clusters, so each \
                  batch is first copied, and then deleted at the source. If the console stops in between, repeat the move. If a client \
                  changes or consumes a znode in between, its copy stays, and the result names it.".into(),
@@ -132,7 +132,7 @@ impl Wording for Blockage {
 impl Wording for Protection {
     fn sentence(&self) -> String {
         match self {
-            Self::OtherSystem { fix, .. } => fix.text().to_owned(),
+            Self::OtherApplication { fix, .. } => fix.text().to_owned(),
             Self::ProtectedRecipe { description } => description.text().to_owned(),
             Self::ContainsProtected { path, protection } => {
                 format!(
@@ -152,7 +152,7 @@ impl Wording for Protection {
                 directory.kind.noun()
             ),
             Self::LikelyQueue { queue } => format!(
-                "`{}` only looks like a queue: other programs create the same layout, and may react differently if an item moves.",
+                "`{}` only looks like a queue: other applications create the same layout, and may react differently if an item moves.",
                 queue.text()
             ),
             Self::ActionsOff { path, recipe, note } => {
@@ -176,7 +176,7 @@ fn no_waiters(lock: &FactPath, more: u32) -> String {
     };
 
     format!(
-        "No client waits for `{}`{others}. Such a lock often marks that its owner is alive, and a release then starts the program's \
+        "No client waits for `{}`{others}. Such a lock often marks that its owner is alive, and a release then starts the application's \
          clean-up while the owner still works.",
         lock.text()
     )
@@ -307,7 +307,7 @@ fn listener_unknown(missing: MissingWatches) -> String {
     };
 
     format!(
-        "The console cannot tell{yet} whether the program listens for the request, because {cause}. If it does not listen, \
+        "The console cannot tell{yet} whether the application listens for the request, because {cause}. If it does not listen, \
          nothing happens."
     )
 }

@@ -13,7 +13,7 @@ reasons!(
         RuleDoesNotAllow { rule: Verbatim, permission: Permission, role: Role } => Forbidden,
         PathsHidden { role: Role } => Forbidden,
         RulesDiffer => Forbidden,
-        /// The plan changes znodes of another system, which only a rule that names the permission allows.
+        /// The plan changes znodes of another application, which only a rule that names the permission allows.
         NotAllowedByName { warning: Box<Statement<Warning>>, path: FactPath, permission: Permission } => NotAllowed,
         DeadLetterExposed { directory: FactPath } => NotAllowed,
         /// A new ACL could let any ZooKeeper client read the data.

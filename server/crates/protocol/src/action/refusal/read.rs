@@ -24,7 +24,7 @@ reasons!(
         NoSuchSession { session: SessionId } => NotFound,
         NoSuchIncident => NotFound,
         NoSuchProblem => NotFound,
-        NoSuchProgram => NotFound,
+        NoSuchApplication => NotFound,
         NoSuchRecipe => NoRecipe,
         NoSuchAuditAction => NotFound,
         AuditUnreadable => NoAudit,

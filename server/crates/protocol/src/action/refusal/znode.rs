@@ -13,7 +13,7 @@ reasons!(
         TargetUnreadable { path: FactPath } => NoAuth,
         ReservedByZookeeper { path: FactPath } => NotAllowed,
         ReservedByConsole { path: FactPath } => NotAllowed,
-        /// The recipe forbids actions, usually because the znode belongs to another system.
+        /// The recipe forbids actions, usually because the znode belongs to another application.
         ProtectedRecipe { protection: Protection } => NotAllowed,
         /// A declaration has `actions = false`.
         ActionsOff { protection: Protection } => NotAllowed,

@@ -38,7 +38,7 @@ impl Wording for AccessRefusal {
                 path,
                 permission,
             } => &format!(
-                "{warning} A `[[policy]]` for `{}` can allow `{permission}` by its name; a rule that also covers the surroundings of a system does not count",
+                "{warning} A `[[policy]]` for `{}` can allow `{permission}` by its name; a rule that also covers the surroundings of an application does not count",
                 path.text()
             ),
             Self::DeadLetterExposed { directory } => &format!(

@@ -16,8 +16,8 @@ impl Wording for ItemRefusal {
                 path.text()
             ),
             Self::LikelyQueue { queue } => format!(
-                "`{}` only looks like a queue: other programs create the same layout, and may react differently if an item \
-                 moves. If you know the program, declare its recipe",
+                "`{}` only looks like a queue: other applications create the same layout, and may react differently if an item \
+                 moves. If you know the application, declare its recipe",
                 queue.text()
             ),
             Self::ItemHasChildren => "the item has children, although items of this recipe have none; look at them first".into(),

@@ -53,8 +53,8 @@ impl Wording for LockRefusal {
                 lock.text()
             ),
             Self::LikelyLock { lock } => format!(
-                "`{}` only looks like a lock: other programs create the same layout, and may react differently if a znode is \
-                 deleted. If you know the program, declare its recipe",
+                "`{}` only looks like a lock: other applications create the same layout, and may react differently if a znode is \
+                 deleted. If you know the application, declare its recipe",
                 lock.text()
             ),
             Self::DirectoryDeleted => "the znode's directory no longer exists; plan again".into(),

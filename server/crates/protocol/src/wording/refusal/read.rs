@@ -37,8 +37,8 @@ impl Wording for ReadRefusal {
             ),
             Self::NoSuchIncident => "there is no incident with this number; old ones are deleted",
             Self::NoSuchProblem => "there is no problem with this key; short ones are not kept",
-            Self::NoSuchProgram => {
-                "there is no program with this key; take it from the list of programs"
+            Self::NoSuchApplication => {
+                "there is no application with this key; take it from the list of applications"
             }
             Self::NoSuchRecipe => {
                 "there is no recipe with this name; GET /api/v1/recipes lists them"

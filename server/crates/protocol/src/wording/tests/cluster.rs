@@ -84,7 +84,7 @@ fn connection_checks() {
             znodes: 900,
             locks: 14,
             queues: 1,
-            programs: vec![text("Kafka"), text("HBase")],
+            applications: vec![text("Kafka"), text("HBase")],
         },
         TreePartlyRead { znodes: 80_000 },
         PrivateZnodes,

@@ -78,7 +78,7 @@ fn holders() -> Vec<FindingFact> {
         exclusion,
     };
     let published = |first_candidate| FindingFact::PublishedLeaderDiffers {
-        system: Verbatim::new("Solr"),
+        application: Verbatim::new("Solr"),
         role: Verbatim::new("overseer"),
         published: Client::new(&znode("overseer_elect/leader"), None, Some(OTHER_SESSION)),
         first_candidate,
@@ -201,11 +201,11 @@ fn waiters() -> Vec<FindingFact> {
     ]
 }
 
-fn systems() -> Vec<FindingFact> {
-    let system = || Verbatim::new("Kafka");
+fn applications() -> Vec<FindingFact> {
+    let application = || Verbatim::new("Kafka");
     let fix = || RecipeText::new("Restart it.");
     let blocked = |is_running, waiting| FindingFact::BlockedQueue {
-        system: system(),
+        application: application(),
         item: path(ITEM),
         host: Excerpt::new(&znode(ITEM), CLIENT_NAME),
         since: SINCE,
@@ -214,7 +214,7 @@ fn systems() -> Vec<FindingFact> {
         fix: fix(),
     };
     let persistent = |count| FindingFact::PersistentRegistration {
-        system: system(),
+        application: application(),
         example: path("brokers/ids/7"),
         count,
         fix: fix(),
@@ -226,7 +226,7 @@ fn systems() -> Vec<FindingFact> {
         persistent(1),
         persistent(2),
         FindingFact::Backlog {
-            system: system(),
+            application: application(),
             unit: Verbatim::new("topic"),
             oldest: path("admin/delete_topics/orders"),
             worker: None,
@@ -235,14 +235,14 @@ fn systems() -> Vec<FindingFact> {
             fix: fix(),
         },
         FindingFact::DeadMemberHasWork {
-            system: system(),
+            application: application(),
             shard: path("sharding/1"),
             member: Excerpt::new(&znode(ITEM), CLIENT_NAME),
             since: SINCE,
             fix: fix(),
         },
         FindingFact::JobBlocked {
-            system: system(),
+            application: application(),
             shard: path("sharding/1"),
             member: Excerpt::new(&znode(ITEM), CLIENT_NAME),
             since: SINCE,
@@ -250,14 +250,14 @@ fn systems() -> Vec<FindingFact> {
         },
         FindingFact::NoProvider {
             applications: Some(super::excerpt()),
-            system: system(),
+            application: application(),
             service: path("com.example.Stock"),
             consumer_count: 1,
             since: SINCE,
             fix: fix(),
         },
         FindingFact::PartWithoutLeader {
-            system: system(),
+            application: application(),
             unit: Verbatim::new("partition"),
             part: path(ITEM),
             name: Excerpt::new(&znode(ITEM), CLIENT_NAME),
@@ -266,14 +266,14 @@ fn systems() -> Vec<FindingFact> {
             fix: fix(),
         },
         FindingFact::NoLeader {
-            system: system(),
+            application: application(),
             role: Verbatim::new("controller"),
             member: Client::new(&znode("brokers/ids/7"), None, None),
             since: SINCE,
             fix: fix(),
         },
         FindingFact::InactiveMember {
-            system: system(),
+            application: application(),
             member: path("brokers/ids/7"),
             since: SINCE,
             fix: fix(),
@@ -283,9 +283,9 @@ fn systems() -> Vec<FindingFact> {
 
 fn queues() -> Vec<FindingFact> {
     let protection = || {
-        Some(Protection::OtherSystem {
-            system: Verbatim::new("Solr"),
-            fix: RecipeText::new("It belongs to another system."),
+        Some(Protection::OtherApplication {
+            application: Verbatim::new("Solr"),
+            fix: RecipeText::new("It belongs to another application."),
         })
     };
     let no_consumer = |protection| FindingFact::NoConsumer {
@@ -544,7 +544,7 @@ fn examples() -> Vec<FindingFact> {
         holders(),
         waiters(),
         queues(),
-        systems(),
+        applications(),
         foreign_children(),
         directories(),
         servers(),

@@ -5,8 +5,8 @@ use crate::protection::{DirectoryKind, Protection};
 
 #[test]
 fn protections() {
-    let kafka = Protection::OtherSystem {
-        system: Verbatim::new("Kafka"),
+    let kafka = Protection::OtherApplication {
+        application: Verbatim::new("Kafka"),
         fix: RecipeText::new("It belongs to Kafka. Use `kafka-topics`."),
     };
 

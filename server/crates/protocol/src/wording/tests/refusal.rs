@@ -145,7 +145,7 @@ fn read_refusals() {
         NoSuchSession { session: session() },
         NoSuchIncident,
         NoSuchProblem,
-        NoSuchProgram,
+        NoSuchApplication,
         NoSuchRecipe,
         NoSuchAuditAction,
         AuditUnreadable,

@@ -76,7 +76,7 @@ fn lock_warnings() -> Vec<Warning> {
             path: path("config"),
         }),
         Warning::PersistentHolder,
-        Warning::UnknownProgram,
+        Warning::UnknownApplication,
         no_waiters(0),
         no_waiters(1),
         no_waiters(2),
@@ -135,8 +135,8 @@ fn item_warnings() -> Vec<Warning> {
         Warning::LockPathUnknown,
         Warning::UnknownConsumers,
         Warning::LockMayBeReused,
-        Warning::BesideSystem {
-            system: Verbatim::new("Solr"),
+        Warning::BesideApplication {
+            application: Verbatim::new("Solr"),
         },
         Warning::ItemConsumed { restored: false },
         Warning::ItemConsumed { restored: true },

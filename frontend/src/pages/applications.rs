@@ -1,0 +1,291 @@
+//! The list of the applications that use ZooKeeper, and of the other subtrees at the top.
+
+use std::cmp::Reverse;
+
+use leptos::prelude::*;
+use zooscope_protocol::View;
+use zooscope_protocol::view::{Application, ApplicationList, Usage};
+
+use crate::components::{
+    Icon, Lines, absence_state, dynamic, icon, keyed_rows, latest, level_class, level_mark,
+    level_of, option_control, text_of, when,
+};
+use crate::format::{UNKNOWN, format_number, format_rate, format_size, or_unknown, visible_name};
+use crate::pages::application::application_page;
+use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
+use crate::router::{Page, Router, UrlOption};
+use crate::state::{ClusterState, use_view};
+use crate::text;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Measure {
+    Znodes,
+    Size,
+    Changes,
+}
+
+static MEASURES: [UrlOption<Measure>; 3] = [
+    UrlOption {
+        value: Measure::Znodes,
+        in_url: "",
+        label: "Znodes",
+    },
+    UrlOption {
+        value: Measure::Size,
+        in_url: "size",
+        label: "Size",
+    },
+    UrlOption {
+        value: Measure::Changes,
+        in_url: "changes",
+        label: "Changes",
+    },
+];
+
+const COLUMNS: &[Column<Row<Application>>] = &[
+    Column::new("c-name fill", "Application and root", application_name),
+    Column::new("c-holder fill", "Leader", |application| {
+        text_of(application, leader_name).into_any()
+    }),
+    Column::new(
+        "c-members right num",
+        "Members",
+        |application: Row<Application>| text_of(application, member_count).into_any(),
+    )
+    .hint(text::MEMBERS_HINT),
+    Column::new(
+        "c-znodes right num",
+        "Znodes",
+        |application: Row<Application>| text_of(application, znode_count).into_any(),
+    )
+    .narrow_suffix(" znodes"),
+    Column::new("c-size right num", "Size", |application| {
+        text_of(application, |application| {
+            format_size(application.usage.bytes)
+        })
+        .into_any()
+    }),
+    Column::new(
+        "c-changes right num",
+        "Changes/s",
+        |application: Row<Application>| text_of(application, change_rate).into_any(),
+    )
+    .hint(text::CHANGES_HINT),
+    Column::new("c-outcome right", "Problems", problem_count).hint(text::APPLICATION_PROBLEMS_HINT),
+];
+
+#[component]
+pub(crate) fn Applications() -> impl IntoView {
+    let data = use_list(|query, limit| View::Applications { query, limit });
+
+    let list = List {
+        class: "t-applications",
+        lines: Lines::Two,
+        title: "Applications",
+        row_testid: "application-row",
+        filter_hint: "name, root or leader",
+        filter_label: "Filter applications by name, root or leader",
+        columns: COLUMNS,
+        keys,
+        total: |list| list.total,
+        find,
+        page: Page::Application,
+        detail: application_page,
+        row_class: |_| "",
+        empty_state: || {
+            absence_state(
+                Icon::APPLICATIONS,
+                "No applications",
+                text::NO_APPLICATIONS_BODY,
+            )
+        },
+    };
+
+    let head = ListHead {
+        tools: None,
+        notes: Some(share_bar(data.view.select(ApplicationList::clone))),
+    };
+    list_page(list, data, head)
+}
+
+/// The first applications, for the overview.
+pub(super) fn application_section() -> AnyView {
+    const MAX_ROWS: u32 = 10;
+
+    let router = expect_context::<Router>();
+    let view = use_view(|| View::Applications {
+        query: String::new(),
+        limit: MAX_ROWS,
+    });
+    let list = view.select(ApplicationList::clone);
+
+    let row = move |key: String, _| {
+        let href = router.live_href(Page::Application(key.clone()));
+        let application = latest(move || find(&list.read(), &key));
+
+        view! {
+            <tr data-testid="overview-application">
+                <td class="o-path"><a class="row-link" href=href>{application_name(application)}</a></td>
+                <td class="cut" data-label="Leader">{text_of(application, leader_name)}</td>
+                <td class="right num" data-label="Members">{text_of(application, member_count)}</td>
+                <td class="right num" data-label="Znodes">{text_of(application, znode_count)}</td>
+                <td class="right num" data-label="Changes/s">{text_of(application, change_rate)}</td>
+                <td class="right" data-label="Problems">{problem_count(application)}</td>
+            </tr>
+        }
+        .into_any()
+    };
+
+    let panel = move || {
+        view! {
+            <section class="panel">
+                <header class="panel-head">
+                    <h2>"Applications"</h2>
+                    <span class="spacer"></span>
+                    <a class="link" href=router.live_href(Page::Applications)>"All applications"</a>
+                </header>
+                <table class="summary o-applications" aria-label="Applications">
+                    <thead>
+                        <tr>
+                            <th scope="col" class="o-path">"Application and root"</th>
+                            <th scope="col">"Leader"</th>
+                            {["Members", "Znodes", "Changes/s", "Problems"]
+                                .map(|title| view! { <th scope="col" class="o-count right">{title}</th> })}
+                        </tr>
+                    </thead>
+                    <tbody>{keyed_rows(move || keys(&list.read()), row)}</tbody>
+                </table>
+            </section>
+        }
+        .into_any()
+    };
+    when(move || list.read().total > 0, panel).into_any()
+}
+
+fn keys(list: &ApplicationList) -> Vec<String> {
+    list.items
+        .iter()
+        .map(|application| application.key.clone())
+        .collect()
+}
+
+fn find(list: &ApplicationList, key: &str) -> Option<Application> {
+    list.items
+        .iter()
+        .find(|application| application.key == key)
+        .cloned()
+}
+
+fn application_name(application: Row<Application>) -> AnyView {
+    let name = application
+        .read_untracked()
+        .as_ref()
+        .and_then(|application| application.name.clone());
+    let (class, tile) = match name {
+        Some(name) => (
+            "application-name known",
+            name.chars().take(2).collect::<String>().into_any(),
+        ),
+        None => ("application-name", icon(Icon::FOLDER).into_any()),
+    };
+    let subtitle = text_of(application, |application| {
+        visible_name(&text::application_subtitle(application))
+    });
+
+    view! {
+        <span class=class>
+            <span class="application-tile" aria-hidden="true">{tile}</span>
+            <span class="application-title cut">{text_of(application, |application| visible_name(application.title()))}</span>
+            <span class="application-subtitle cut" title=subtitle>{subtitle}</span>
+        </span>
+    }
+    .into_any()
+}
+
+fn leader_name(application: &Application) -> String {
+    or_unknown(application.leader.as_ref().map(text::process_name))
+}
+
+fn member_count(application: &Application) -> String {
+    or_unknown((application.members > 0).then(|| format_number(application.members.into())))
+}
+
+fn znode_count(application: &Application) -> String {
+    format_number(application.usage.znodes)
+}
+
+fn change_rate(application: &Application) -> String {
+    format_rate(application.usage.changes_per_second)
+}
+
+fn problem_count(application: Row<Application>) -> AnyView {
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let problems = Memo::new(move |_| {
+        let application = application.read();
+        let application = application.as_ref()?;
+        Some((level_of(application.severity?), application.problems))
+    });
+
+    dynamic(move || match problems.get() {
+        Some((level, count)) => {
+            let class = format!("pill {}", level_class(level));
+            view! { <span class=class data-testid="application-problems">{level_mark(level)} {count}</span> }.into_any()
+        }
+        None if has_evidence.get() => view! { <span class="quiet">"None found"</span> }.into_any(),
+        None => UNKNOWN.into_any(),
+    })
+    .into_any()
+}
+
+/// The largest applications by the chosen measure, and the rest.
+fn share_bar(list: Memo<ApplicationList>) -> AnyView {
+    let router = expect_context::<Router>();
+    let shares = Memo::new(move |_| shares(&list.read(), router.option("share", &MEASURES)));
+
+    let segment = |(title, percent): (String, u32)| {
+        view! {
+            <li style:flex-grow=percent.to_string()>
+                <span class="cut" title=title.clone()>{title.clone()}</span>
+                <span class="quiet num">{format!("{percent}%")}</span>
+            </li>
+        }
+    };
+
+    view! {
+        <div class="shares" data-testid="shares">
+            <span class="soft">"Share of"</span>
+            {option_control("Share of", "share", &MEASURES)}
+            <ol>{dynamic(move || shares.get().into_iter().map(segment).collect_view())}</ol>
+        </div>
+    }
+    .into_any()
+}
+
+/// Titles with their percentages. Empty if the total is zero.
+fn shares(list: &ApplicationList, measure: Measure) -> Vec<(String, u32)> {
+    const MAX_NAMED: usize = 4;
+
+    let amount = |usage: &Usage| match measure {
+        Measure::Znodes => usage.znodes as f64,
+        Measure::Size => usage.bytes as f64,
+        Measure::Changes => usage.changes_per_second.unwrap_or_default(),
+    };
+    let total = amount(&list.usage);
+    if total <= 0.0 {
+        return Vec::new();
+    }
+
+    let share = |application: &Application| {
+        let percent = (amount(&application.usage) / total * 100.0).round() as u32;
+        (visible_name(application.title()), percent)
+    };
+    let mut shares: Vec<(String, u32)> = list.items.iter().map(share).collect();
+    shares.sort_by_key(|(_, percent)| Reverse(*percent));
+    shares.truncate(MAX_NAMED);
+
+    // Less may be an error of rounding.
+    let rest = 100_u32.saturating_sub(shares.iter().map(|(_, percent)| percent).sum());
+    shares.extend((rest > 1).then(|| ("Other".to_owned(), rest)));
+    shares.retain(|(_, percent)| *percent > 0);
+    shares
+}

@@ -1,0 +1,38 @@
+//! Texts about the applications that use a cluster.
+
+use zooscope_protocol::view::{Application, Process};
+
+use crate::format::{identity_name, short_session};
+use crate::text::many;
+
+pub const NO_APPLICATIONS_BODY: &str = "This ZooKeeper has no znodes besides its own.";
+pub const NO_APPLICATION_BODY: &str = "Its znodes may have been deleted.";
+pub const MEMBERS_HINT: &str =
+    "Processes with an ephemeral znode here. A process without one cannot be seen.";
+pub const CHANGES_HINT: &str = "Creations, deletions and writes in the last 10 to 20 seconds";
+pub const APPLICATION_PROBLEMS_HINT: &str = "Only faults that show in ZooKeeper can be found";
+
+/// The root of a known application, or what another subtree contains.
+pub fn application_subtitle(application: &Application) -> String {
+    if application.name.is_some() {
+        return application.root.to_string();
+    }
+
+    let counts = [
+        (application.locks, "lock", "locks"),
+        (application.elections, "election", "elections"),
+        (application.queues, "queue", "queues"),
+    ];
+    let present = counts.into_iter().filter(|(count, ..)| *count > 0);
+    let parts: Vec<String> = present
+        .map(|(count, one, several)| many(count.into(), one, several))
+        .collect();
+    parts.join(", ")
+}
+
+/// Its own name, its address or its session.
+pub fn process_name(process: &Process) -> String {
+    identity_name(process.name.as_deref())
+        .or_else(|| process.client.clone())
+        .unwrap_or_else(|| short_session(process.session))
+}

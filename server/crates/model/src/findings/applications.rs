@@ -1,0 +1,182 @@
+//! Faults of applications that have lasted: no leader or the wrong one, work that has stopped, and registrations without a session.
+
+use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
+
+use crate::observations::ObservedSymptom;
+use crate::recipes::{Symptom, SymptomKind, mapping_of};
+use crate::state::ClusterState;
+
+pub(super) fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
+    for observed in state.observations.symptoms.iter() {
+        let symptom = &observed.symptom;
+        let Some(severity) = severity(state, observed) else {
+            continue;
+        };
+
+        let about = symptom.about.clone();
+        let scope = if state.lock(&about).is_some() {
+            FindingScope::Lock(about)
+        } else if state.queue(&about).is_some() || !symptom.work.is_empty() {
+            FindingScope::Queue(about)
+        } else {
+            FindingScope::Directory(about)
+        };
+
+        let evidence = vec![symptom.evidence.clone()];
+        found.push(Finding::new(
+            fact(state, symptom, observed.first_seen),
+            severity,
+            scope,
+            evidence,
+        ));
+    }
+}
+
+/// `None` while the symptom may still be normal.
+fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity> {
+    let thresholds = &state.thresholds;
+    let seconds = observed.first_seen.millis_until(observed.last_seen) / 1_000;
+
+    match observed.symptom.kind {
+        // In a failover the old leader's znodes may stay for a moment.
+        SymptomKind::OtherLeader { .. } => {
+            (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
+        }
+        SymptomKind::NoLeader { grace_seconds, .. } => {
+            let severity = thresholds.waiting.severity(seconds);
+            severity.filter(|severity| *severity > Severity::Info && seconds >= grace_seconds)
+        }
+        SymptomKind::BlockedQueue { since, .. } => {
+            (state.seconds_since(since) >= thresholds.queue).then_some(Severity::Warn)
+        }
+        SymptomKind::InactiveMember => (seconds >= thresholds.abandoned).then_some(Severity::Warn),
+        // Nothing shows whether their processes still run.
+        SymptomKind::PersistentMembers => Some(Severity::Info),
+        SymptomKind::Backlog { .. } if seconds < thresholds.queue => Some(Severity::Info),
+        SymptomKind::Backlog { .. } => Some(Severity::Warn),
+        SymptomKind::JobBlocked { period_seconds, .. } => {
+            (seconds >= thresholds.queue.max(period_seconds)).then_some(Severity::Warn)
+        }
+        // A restart of a member causes these for a moment.
+        SymptomKind::DeadMemberHasWork { .. }
+        | SymptomKind::NoProvider
+        | SymptomKind::PartWithoutLeader { .. } => {
+            (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
+        }
+    }
+}
+
+fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> FindingFact {
+    let application = Verbatim::new(symptom.application);
+    let fix = RecipeText::new(symptom.fix);
+    let evidence = (&symptom.evidence).into();
+
+    // The name of a shard's member is the data of its child `instance`.
+    let assigned = |member: &str| {
+        let source = symptom.evidence.child("instance");
+        Excerpt::new(
+            source.as_ref().unwrap_or(&symptom.evidence),
+            member.to_owned(),
+        )
+    };
+
+    match &symptom.kind {
+        SymptomKind::NoLeader { role, .. } => FindingFact::NoLeader {
+            application,
+            role: Verbatim::new(*role),
+            member: match state.contender(&symptom.evidence) {
+                Some((.., member)) if member.identity.is_some() => Client::of(&member),
+                _ => Client::new(&symptom.evidence, None, None),
+            },
+            since: first_seen,
+            fix,
+        },
+        SymptomKind::OtherLeader { role, session } => {
+            let tenure = state.observations.tenures.get(&symptom.about);
+            let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
+
+            FindingFact::PublishedLeaderDiffers {
+                application,
+                role: Verbatim::new(*role),
+                published: Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session)),
+                first_candidate: first.map(|(.., candidate)| Client::of(&candidate)),
+                since: first_seen,
+                fix,
+            }
+        }
+        SymptomKind::BlockedQueue {
+            host,
+            since,
+            is_running,
+            waiting,
+        } => FindingFact::BlockedQueue {
+            application,
+            item: evidence,
+            host: Excerpt::new(&symptom.evidence, host.clone()),
+            since: *since,
+            is_running: *is_running,
+            waiting: *waiting,
+            fix,
+        },
+        SymptomKind::PersistentMembers => FindingFact::PersistentRegistration {
+            application,
+            example: evidence,
+            count: symptom.count,
+            fix,
+        },
+        SymptomKind::Backlog { unit, .. } => FindingFact::Backlog {
+            application,
+            unit: Verbatim::new(*unit),
+            oldest: evidence,
+            worker: symptom
+                .name
+                .as_ref()
+                .map(|name| Excerpt::new(&symptom.evidence, name)),
+            count: symptom.count,
+            since: first_seen,
+            fix,
+        },
+        SymptomKind::DeadMemberHasWork { member } => FindingFact::DeadMemberHasWork {
+            application,
+            shard: evidence,
+            member: assigned(member),
+            since: first_seen,
+            fix,
+        },
+        SymptomKind::JobBlocked { member, .. } => FindingFact::JobBlocked {
+            application,
+            shard: evidence,
+            member: assigned(member),
+            since: first_seen,
+            fix,
+        },
+        SymptomKind::NoProvider => FindingFact::NoProvider {
+            application,
+            applications: symptom
+                .name
+                .as_ref()
+                .zip(mapping_of(&symptom.about))
+                .map(|(names, mapping)| Excerpt::new(&mapping, names)),
+            service: (&symptom.about).into(),
+            consumer_count: symptom.count,
+            since: first_seen,
+            fix,
+        },
+        SymptomKind::PartWithoutLeader { unit } => FindingFact::PartWithoutLeader {
+            application,
+            unit: Verbatim::new(*unit),
+            part: evidence,
+            name: Excerpt::new(&symptom.evidence, symptom.name.clone().unwrap_or_default()),
+            count: symptom.count,
+            since: first_seen,
+            fix,
+        },
+        SymptomKind::InactiveMember => FindingFact::InactiveMember {
+            application,
+            member: evidence,
+            since: first_seen,
+            fix,
+        },
+    }
+}

@@ -1,0 +1,284 @@
+//! Applications: applications that own a subtree, such as Kafka or Solr. The root of an application is a setting, so it is recognised by the znodes
+//! below it, never by its own path.
+//!
+//! All paths in a description are [patterns](pattern) relative to the root. The README explains how to add an application.
+
+use super::Recipe;
+use crate::tree::{Tree, Znode};
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::fact::{RecipeText, Verbatim};
+use zooscope_protocol::protection::Protection;
+
+mod pattern;
+mod roots;
+mod symptoms;
+
+mod accumulo;
+mod bookkeeper;
+mod clickhouse;
+mod druid;
+mod dubbo;
+mod elasticjob;
+mod flink;
+mod hadoop;
+mod hbase;
+mod helix;
+mod hive;
+mod kafka;
+pub(super) mod mesos;
+mod nifi;
+mod nodepool;
+mod oozie;
+mod patroni;
+mod pulsar;
+mod solr;
+mod spark;
+pub(super) mod storm;
+mod vault;
+mod vitess;
+mod yarn;
+mod zuul;
+
+pub(crate) use dubbo::mapping_of;
+pub(crate) use roots::{ApplicationRoots, within};
+pub use roots::{may_mark_secrets, secrets_marked_by};
+pub(crate) use symptoms::{Symptom, SymptomKind, symptoms};
+
+use symptoms::ApplicationRoot;
+
+pub(super) static APPLICATIONS: &[&KnownApplication] = &[
+    &accumulo::APPLICATION,
+    &bookkeeper::APPLICATION,
+    &clickhouse::APPLICATION,
+    &druid::APPLICATION,
+    &dubbo::APPLICATION,
+    &elasticjob::APPLICATION,
+    &flink::APPLICATION,
+    &hadoop::APPLICATION,
+    &hbase::APPLICATION,
+    &helix::APPLICATION,
+    &hive::APPLICATION,
+    &kafka::APPLICATION,
+    &mesos::APPLICATION,
+    &nifi::APPLICATION,
+    &nodepool::APPLICATION,
+    &oozie::APPLICATION,
+    &patroni::APPLICATION,
+    &pulsar::APPLICATION,
+    &solr::APPLICATION,
+    &spark::APPLICATION,
+    &storm::APPLICATION,
+    &vault::APPLICATION,
+    &vitess::APPLICATION,
+    &yarn::APPLICATION,
+    &zuul::APPLICATION,
+];
+
+/// The description of one application.
+pub(crate) struct KnownApplication {
+    pub(crate) name: &'static str,
+    /// The versions in which the layout was found. Empty if that is not known. An application with a recording in `tests/applications` sets
+    /// neither this nor `evidence`.
+    pub(super) version: &'static str,
+    pub(super) evidence: Evidence,
+    /// A znode is a root if it has all marks of one signature. Put the rarest mark first: the first scan looks for it.
+    signatures: &'static [&'static [Mark]],
+    /// The children of the root that it creates. At `/` it owns only these.
+    children: &'static [&'static str],
+    /// Whether it owns only `children` at any other root, too. Otherwise it owns the root with everything below it.
+    shares_root: bool,
+    /// The siblings of the root that it owns, too.
+    beside: &'static [&'static str],
+    /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree, and begin with `../`.
+    secrets: &'static [&'static str],
+    /// The signatures of the znode that has `secrets`, if that is not a root of the application.
+    secret_signatures: &'static [&'static [Mark]],
+    /// Which of its roots are one application.
+    pub(crate) extent: Extent,
+    /// The other applications that it uses in its own znodes.
+    embedded: &'static [&'static str],
+    /// Why its znodes must not be changed and what to do instead, as sentences.
+    pub(crate) fix: &'static str,
+    /// Its locks and queues with their directories, in the order in which they are tried.
+    pub(super) recipes: &'static [(&'static str, &'static Recipe)],
+    /// The main role first.
+    pub(super) leaderships: &'static [Leadership],
+    publications: &'static [Publication],
+    /// The directories in which each running member has an ephemeral znode.
+    registries: &'static [&'static str],
+    /// Further checks. They run once a second for each root.
+    checks: &'static [fn(&ApplicationRoot<'_>, &mut Vec<Symptom>)],
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    /// Each root.
+    Root,
+    /// The roots with the same parent.
+    Siblings,
+    /// All roots, because nothing in the tree tells which of them belong together.
+    Tree,
+}
+
+/// How a layout is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Evidence {
+    /// The real application ran against ZooKeeper.
+    Run,
+    /// From its source or its documentation.
+    Read,
+}
+
+/// A znode that shows an application. The first segment of its pattern must not be `*` alone.
+struct Mark {
+    pattern: &'static str,
+    /// Gets the name and the znode. It must not look at the children.
+    test: fn(&str, &Znode) -> bool,
+}
+
+/// A role that one member has while any member is alive.
+pub(super) struct Leadership {
+    pub(super) role: &'static str,
+    /// The directories that each have their own leader. Empty for the root.
+    groups: &'static str,
+    /// The ephemeral znodes of the members, relative to the group.
+    members: &'static [&'static str],
+    /// The znodes of which one exists while a member leads. `$1` and `$2` are the names at the wildcards of `groups`.
+    leader: &'static [&'static str],
+    /// The subtrees with the queues that only the leader works off.
+    queues: &'static [&'static str],
+    /// How long a normal election can take, if that is longer than the thresholds for waiting.
+    grace_seconds: u64,
+    /// Whether an operator has switched the election off.
+    is_suspended: fn(&ApplicationRoot<'_>) -> bool,
+    /// The consequence of having no leader and what to do, as sentences.
+    fix: &'static str,
+}
+
+/// An election whose winner publishes itself in other ephemeral znodes. Clients follow these, not the order of the candidates.
+struct Publication {
+    role: &'static str,
+    election: &'static str,
+    /// `$1` and `$2` are the names at the wildcards of `election`.
+    published: &'static str,
+    /// The consequence if another session owns them than the first candidate, and what to do, as sentences.
+    fix: &'static str,
+}
+
+impl KnownApplication {
+    const DEFAULT: Self = Self {
+        name: "",
+        version: "",
+        evidence: Evidence::Read,
+        signatures: &[],
+        children: &[],
+        shares_root: false,
+        beside: &[],
+        secrets: &[],
+        secret_signatures: &[],
+        extent: Extent::Root,
+        embedded: &[],
+        fix: "",
+        recipes: &[],
+        leaderships: &[],
+        publications: &[],
+        registries: &[],
+        checks: &[],
+    };
+
+    fn is_root(&self, znode: &Znode) -> bool {
+        self.signatures
+            .iter()
+            .any(|marks| Mark::are_all_in(marks, znode))
+    }
+
+    fn keeps_secrets_in(&self, znode: &Znode) -> bool {
+        self.signatures_of_secrets()
+            .any(|marks| Mark::are_all_in(marks, znode))
+    }
+
+    /// Without those of a directory that is a root only because of its contenders, such as the lock of each server of Accumulo.
+    fn signatures_of_secrets(&self) -> impl Iterator<Item = &'static [Mark]> {
+        let is_lock = |marks: &[Mark]| matches!(marks, [only] if only.pattern.ends_with('*') && !only.pattern.contains('/'));
+
+        let signatures = match self.secret_signatures {
+            _ if self.secrets.is_empty() => &[],
+            [] => self.signatures,
+            own => own,
+        };
+        signatures
+            .iter()
+            .copied()
+            .filter(move |marks| !is_lock(marks))
+    }
+
+    /// Whether it owns only its `children` at this root.
+    fn is_guest_at(&self, root: &ZnodePath) -> bool {
+        self.shares_root || root.is_root()
+    }
+
+    /// Whether it owns the path `below` a root.
+    fn owns(&self, root: &ZnodePath, below: &str) -> bool {
+        let name = pattern::segments(below).next().unwrap_or_default();
+        let is_own = |child: &&str| pattern::matches_name(child, name);
+        !self.is_guest_at(root) || self.children.iter().any(is_own)
+    }
+
+    /// The tops of the subtrees that it owns. If the root `is_taken` by another application, they are its children.
+    pub(crate) fn subtrees(&self, tree: &Tree, root: &ZnodePath, is_taken: bool) -> Vec<ZnodePath> {
+        let mut subtrees = if is_taken || self.is_guest_at(root) {
+            pattern::paths(tree, root, self.children)
+        } else {
+            vec![root.clone()]
+        };
+
+        if let Some(parent) = root.parent() {
+            subtrees.extend(pattern::paths(tree, &parent, self.beside));
+        }
+        subtrees
+    }
+
+    /// The znodes of the candidates for its main role, or those in which the leader publishes itself. `None` if it names no role.
+    pub(crate) fn leader_znodes(&self, tree: &Tree, root: &ZnodePath) -> Option<Vec<ZnodePath>> {
+        Some(pattern::paths(tree, root, self.leaderships.first()?.leader))
+    }
+
+    pub(crate) fn protection(&self) -> Protection {
+        Protection::OtherApplication {
+            application: Verbatim::new(self.name),
+            fix: RecipeText::new(self.fix),
+        }
+    }
+}
+
+impl Mark {
+    const fn at(pattern: &'static str) -> Self {
+        Self::with(pattern, |_, _| true)
+    }
+
+    const fn with(pattern: &'static str, test: fn(&str, &Znode) -> bool) -> Self {
+        Self { pattern, test }
+    }
+
+    fn are_all_in(marks: &[Self], znode: &Znode) -> bool {
+        /// A wildcard in a mark tries only the first children, so that the cost of a change is bounded.
+        const MAX_SAMPLED: usize = 16;
+
+        marks
+            .iter()
+            .all(|mark| pattern::any(znode, mark.pattern, MAX_SAMPLED, mark.test))
+    }
+}
+
+impl Leadership {
+    const DEFAULT: Self = Self {
+        role: "",
+        groups: "",
+        members: &[],
+        leader: &[],
+        queues: &[],
+        grace_seconds: 0,
+        is_suspended: |_| false,
+        fix: "",
+    };
+}

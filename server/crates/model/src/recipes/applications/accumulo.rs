@@ -1,0 +1,88 @@
+//! Apache Accumulo. The root is the directory of an instance. A lock is also recognised on its own.
+
+use super::{KnownApplication, Leadership, Mark};
+use crate::members::MemberKind;
+use crate::recipes::{Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Accumulo",
+    signatures: &[
+        &[Mark::at("root_tablet"), Mark::at("tservers")],
+        &[Mark::at("managers/lock/zlock#*")],
+        &[Mark::at("zlock#*")],
+    ],
+    children: &[
+        "bulk_failed_copyq",
+        "compactors",
+        "config",
+        "coordinators",
+        "dead",
+        "fate",
+        "gc",
+        "hdfs_reservations",
+        "managers",
+        "monitor",
+        "namespaces",
+        "next_file",
+        "problems",
+        "recovery",
+        "replication",
+        "root_tablet",
+        "sservers",
+        "table_locks",
+        "tables",
+        "tservers",
+        "users",
+        "wals",
+        "zlock#*",
+    ],
+    // Clients find an instance by its name there.
+    beside: &["instances"],
+    secrets: &["users/*", "delegation_token_keys/*"],
+    fix: "It belongs to Accumulo, which keeps the state of its tables and servers here. Use `accumulo admin` or the Accumulo \
+           shell.",
+    recipes: &[
+        ("", &ACCUMULO_SERVER),
+        ("", &ACCUMULO_LOCK),
+        ("table_locks/*", &ACCUMULO_TABLE_LOCK),
+    ],
+    leaderships: &[Leadership {
+        role: "manager",
+        members: &["tservers/*/zlock#*"],
+        leader: &["managers/lock/*", "masters/lock/*"],
+        fix: "Tablets are not assigned or recovered. Start a manager, or read its log.",
+        ..Leadership::DEFAULT
+    }],
+    ..KnownApplication::DEFAULT
+};
+
+/// `ServiceLock` (`ZooLock`). A server watches its own znode, and its process halts if that is deleted.
+const ACCUMULO_LOCK: Recipe = Recipe {
+    names: &["accumulo.ServiceLock"],
+    structure: Structure::election(MemberKind::AccumuloLock),
+    layout: "`zlock#<uuid>#<seq>` ephemeral: the lowest number is the active server.",
+    protection: Some(
+        "It is the lock of an Accumulo server, which halts at once if it loses the lock. Use `accumulo admin stop` instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// Each tablet server and scan server has a lock of its own, for which nobody waits.
+const ACCUMULO_SERVER: Recipe = Recipe {
+    names: &["accumulo.Servers"],
+    structure: Structure::group(MemberKind::AccumuloLock),
+    layout: "`tservers/<host>:<port>/zlock#<uuid>#<seq>` ephemeral while that server runs.",
+    matches: |directory| matches!(directory.parent_name(), "tservers" | "sservers"),
+    ..ACCUMULO_LOCK
+};
+
+/// The lock of a table or a namespace, 2.1.4. It belongs to a transaction of the manager (FATE), and survives a restart with it.
+const ACCUMULO_TABLE_LOCK: Recipe = Recipe {
+    names: &["accumulo.DistributedReadWriteLock"],
+    structure: Structure::read_write(MemberKind::AccumuloTableLock),
+    layout: "`table_locks/<table>/flock#<seq>` persistent, with `READ:` or `WRITE:` and a transaction as data.",
+    protection: Some(
+        "It belongs to a transaction of Accumulo's manager. `accumulo admin fate --summary` shows what that transaction does.",
+    ),
+    ..Recipe::DEFAULT
+};

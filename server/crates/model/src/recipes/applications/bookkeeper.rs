@@ -1,0 +1,108 @@
+//! Apache BookKeeper. The root is `zkLedgersRootPath`. The auditor is optional, so its absence is no problem.
+
+use super::{ApplicationRoot, KnownApplication, Mark, Symptom, SymptomKind};
+use crate::members::MemberKind;
+use crate::recipes::{REGISTRY, Recipe, Structure};
+use crate::saturating_u32;
+use crate::tree::Znode;
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "BookKeeper",
+    signatures: &[
+        &[Mark::at("LAYOUT"), Mark::at("available")],
+        &[Mark::at("underreplication/auditorelection")],
+        &[
+            Mark::at("underreplication/ledgers"),
+            Mark::at("underreplication/locks"),
+        ],
+    ],
+    // The metadata of the ledgers is in directories that are named by the first digits of their ids.
+    children: &[
+        "0*",
+        "INSTANCEID",
+        "LAYOUT",
+        "available",
+        "cookies",
+        "idgen",
+        "underreplication",
+    ],
+    // The metadata of a ledger has its password.
+    secrets: &["0*/*/**", "L0*"],
+    fix: "It belongs to BookKeeper: a ledger without its metadata is lost. Use `bookkeeper shell`.",
+    recipes: &[
+        ("underreplication/auditorelection", &BOOKKEEPER_AUDITOR),
+        ("underreplication/locks", &BOOKKEEPER_LEDGER_LOCKS),
+        ("available", &BOOKIES),
+        ("available/readonly", &BOOKIES),
+    ],
+    checks: &[underreplicated_ledgers],
+    ..KnownApplication::DEFAULT
+};
+
+/// BookKeeper 4.x, `AuditorElector`: `<ledgers>/underreplication/auditorelection`. The data is the bookie. Two auditors were observed
+/// with 4.18.2.
+const BOOKKEEPER_AUDITOR: Recipe = Recipe {
+    names: &["bookkeeper.AuditorElector"],
+    structure: Structure::election(MemberKind::BookkeeperVote),
+    layout: "`auditorelection/V_<seq>` ephemeral: the lowest number is the auditor.",
+    protection: Some(
+        "It elects the auditor of BookKeeper. If its vote is deleted, the old auditor goes on beside the new one. Restart its autorecovery \
+         instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// BookKeeper 4.x, `ZkLedgerUnderreplicationManager`. The digits are the id of a ledger. Each znode is a lock without waiters, so they are
+/// shown as a group of workers.
+const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
+    names: &["bookkeeper.UnderreplicationLocks"],
+    structure: Structure::group(MemberKind::LedgerLock),
+    layout: "`underreplication/locks/urL<ledger>` ephemeral while a worker copies the ledger.",
+    protection: Some(
+        "Each znode marks a ledger that a BookKeeper worker is copying. Without it, another worker would copy the same ledger. Use \
+         `bookkeeper shell` instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+const BOOKIES: Recipe = Recipe {
+    names: &["bookkeeper.Bookies"],
+    layout: "`available/<bookie>` ephemeral, or `available/readonly/<bookie>` if it takes no writes.",
+    ..REGISTRY
+};
+
+/// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker deletes the mark after its repair.
+fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
+    /// This runs once a second.
+    const MAX_LISTED: usize = 2_000;
+
+    let fix = "These ledgers lack a copy. Start the lost bookie or another one, and see `bookkeeper shell listunderreplicated`.";
+
+    let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
+        return;
+    };
+
+    // Paths are expensive, so the ledgers after these are only counted.
+    let paths = root
+        .tree
+        .subtree(&directory)
+        .filter(|(path, _)| is_mark(path.name()));
+    let listed = paths.take(MAX_LISTED).collect();
+    let count = saturating_u32(count_marks(top));
+
+    let kind = SymptomKind::Backlog {
+        unit: "ledger",
+        is_ordered: false,
+    };
+    let backlog = root.backlog(directory, listed, kind, fix);
+    found.extend(backlog.map(|backlog| Symptom { count, ..backlog }));
+}
+
+fn is_mark(name: &str) -> bool {
+    name.starts_with("urL")
+}
+
+fn count_marks(directory: &Znode) -> usize {
+    let count = |(name, child)| if is_mark(name) { 1 } else { count_marks(child) };
+    directory.children().map(count).sum()
+}

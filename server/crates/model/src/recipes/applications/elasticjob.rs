@@ -1,0 +1,119 @@
+//! Apache ShardingSphere ElasticJob. Each job is a root. Its `LeaderLatch` is held only during an election.
+
+use super::{
+    ApplicationRoot, Extent, KnownApplication, Leadership, Mark, Symptom, SymptomKind, pattern,
+};
+use crate::members::{MemberKind, displayable};
+use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
+use crate::tree::Znode;
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "ElasticJob",
+    signatures: &[
+        &[
+            Mark::at("sharding"),
+            Mark::at("instances"),
+            Mark::at("servers"),
+            Mark::at("config"),
+        ],
+        &[
+            Mark::at("leader/election"),
+            Mark::at("instances"),
+            Mark::at("servers"),
+        ],
+    ],
+    children: &["config", "instances", "leader", "servers", "sharding"],
+    extent: Extent::Siblings,
+    fix: "It belongs to a job of ElasticJob: a change here can run a shard twice or not at all. Use ElasticJob's console or its \
+           operation API.",
+    recipes: &[
+        ("leader/election/instance", &LEADER),
+        ("instances", &INSTANCES),
+    ],
+    leaderships: &[Leadership {
+        role: "leader",
+        members: &["instances/*"],
+        leader: &["leader/election/instance"],
+        fix: "The job does not run, because its shards are not assigned. Restart one instance, which starts an election.",
+        is_suspended: is_disabled,
+        ..Leadership::DEFAULT
+    }],
+    registries: &["instances"],
+    checks: &[stopped_shards],
+    ..KnownApplication::DEFAULT
+};
+
+const LEADER: Recipe = Recipe {
+    names: &["elasticjob.LeaderService"],
+    layout: "`leader/election/instance` ephemeral, with the instance as data: its creator assigns the shards.",
+    ..LEADER_ZNODE
+};
+
+const INSTANCES: Recipe = Recipe {
+    names: &["elasticjob.Instances"],
+    structure: Structure::group(MemberKind::Ephemeral),
+    layout: "`instances/<address>@-@<process>` ephemeral, beside `servers` and `sharding`.",
+    ..Recipe::DEFAULT
+};
+
+/// An instance on a disabled server does not stand for election.
+fn is_disabled(job: &ApplicationRoot<'_>) -> bool {
+    let servers = job.find("servers/*");
+    !servers.is_empty()
+        && servers
+            .iter()
+            .all(|(_, server)| server.data() == b"DISABLED")
+}
+
+/// Observed with 3.0.4. While `necessary` exists, the next run waits until no shard runs, and then assigns the shards again. Without it, a
+/// shard stays with its instance even if that is gone.
+fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
+    let Some(instances) = job
+        .znode
+        .child("instances")
+        .filter(|list| list.child_count() > 0)
+    else {
+        return;
+    };
+    let needs_assignment = !pattern::is_absent(job.znode, "leader/sharding/necessary");
+
+    let symptom = job.find("sharding/*").into_iter().find_map(|(path, shard)| {
+        let instance = str::from_utf8(shard.child("instance")?.data()).ok()?;
+        let is_alive = instances.child(instance).is_some();
+        let member = displayable(instance)?;
+
+        let (kind, fix) = if needs_assignment && shard.child("running").is_some() && is_alive {
+            let period_seconds = longest_pause(job.znode.child("config")?)?;
+            let fix = "No instance starts a run until then. Stop that process if it hangs.";
+            (SymptomKind::JobBlocked { member, period_seconds }, fix)
+        } else if !needs_assignment && !is_alive && shard.child("disabled").is_none() {
+            let fix = "The shard does not run. Start or restart an instance, which makes the leader assign the shards again.";
+            (SymptomKind::DeadMemberHasWork { member }, fix)
+        } else {
+            return None;
+        };
+
+        Some(job.symptom(job.path.clone(), path, kind, fix))
+    });
+    found.extend(symptom);
+}
+
+/// An upper bound for the seconds between two runs, from the Quartz expression in `cron`. `None` for a job without one.
+fn longest_pause(config: &Znode) -> Option<u64> {
+    const DAY: u64 = 86_400;
+
+    let mut lines = str::from_utf8(config.data()).ok()?.lines();
+    let cron = lines.find_map(|line| line.strip_prefix("cron: "))?;
+    let fields: Vec<&str> = cron.trim_matches(['\'', '"']).split_whitespace().collect();
+    let [_, minute, hour, days @ ..] = fields.as_slice() else {
+        return None;
+    };
+
+    let is_any = |field: &&str| matches!(*field, "*" | "?");
+    Some(match (is_any(minute), is_any(hour)) {
+        _ if !days.iter().all(is_any) => 31 * DAY,
+        (true, true) => 60,
+        (false, true) => 3_600,
+        (_, false) => DAY,
+    })
+}

@@ -1,0 +1,32 @@
+//! The automatic failover of HDFS and YARN. The root is the directory of one name service. Standby nodes create no znodes.
+
+use super::{Evidence, KnownApplication, Mark};
+use crate::recipes::{LEADER_ZNODE, Recipe};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Hadoop",
+    version: "3.2",
+    evidence: Evidence::Run,
+    signatures: &[
+        &[Mark::at("ActiveStandbyElectorLock")],
+        &[Mark::at("ActiveBreadCrumb")],
+    ],
+    children: &["ActiveBreadCrumb", "ActiveStandbyElectorLock"],
+    fix: "It belongs to Hadoop's failover, which needs it to fence the last active node. Use `hdfs haadmin`, `yarn rmadmin` or \
+           `hdfs zkfc -formatZK`.",
+    recipes: &[("ActiveStandbyElectorLock", &ACTIVE_STANDBY_ELECTOR)],
+    ..KnownApplication::DEFAULT
+};
+
+/// `ActiveStandbyElector` of HDFS' failover controllers and of YARN's resource managers. The client that creates the lock is active, the
+/// others watch it. `ActiveBreadCrumb` beside it names the node to fence. If the lock is deleted, the active node notices it and steps
+/// down, and all nodes compete for it.
+const ACTIVE_STANDBY_ELECTOR: Recipe = Recipe {
+    names: &["hadoop.ActiveStandbyElector"],
+    layout: "`ActiveStandbyElectorLock` ephemeral, with the node in a protocol buffer as data: its creator is active.",
+    protection: Some(
+        "Its owner is the active node of a Hadoop cluster. If it is deleted, that node steps down and may be fenced. Use `hdfs haadmin \
+         -failover` or `yarn rmadmin -transitionToStandby`.",
+    ),
+    ..LEADER_ZNODE
+};

@@ -1,0 +1,140 @@
+//! Apache HBase. The root is `zookeeper.znode.parent`.
+
+use std::collections::BTreeSet;
+
+use zooscope_protocol::ZnodePath;
+
+use super::{ApplicationRoot, KnownApplication, Leadership, Mark, Symptom, SymptomKind, pattern};
+use crate::members::{MemberKind, displayable};
+use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "HBase",
+    signatures: &[
+        &[Mark::at("hbaseid")],
+        &[Mark::at("table-lock/*/read-*")],
+        &[Mark::at("table-lock/*/write-*")],
+    ],
+    children: &[
+        "backup-masters",
+        "balancer",
+        "draining",
+        "flush-table-proc",
+        "hbaseid",
+        "master",
+        "master-maintenance",
+        "meta-region-server",
+        "meta-region-server*",
+        "namespace",
+        "online-snapshot",
+        "replication",
+        "rs",
+        "running",
+        "splitWAL",
+        "table",
+        "table-lock",
+    ],
+    secrets: &["tokenauth/keys/*"],
+    fix: "It belongs to HBase: a change here can lose regions or edits that are not replicated yet. Use the HBase shell or HBCK2.",
+    recipes: &[
+        ("table-lock/*", &HBASE_TABLE_LOCK),
+        ("master", &HBASE_MASTER),
+        ("rs", &HBASE_REGION_SERVERS),
+        ("backup-masters", &HBASE_BACKUP_MASTERS),
+    ],
+    leaderships: &[Leadership {
+        role: "active master",
+        members: &["backup-masters/*", "rs/*"],
+        leader: &["master"],
+        fix: "Regions of a failed server are not reassigned. Start a master, or read the log of a backup master.",
+        ..Leadership::DEFAULT
+    }],
+    registries: &["rs"],
+    checks: &[replication_backlogs],
+    ..KnownApplication::DEFAULT
+};
+
+/// HBase 1.x, `TableLockManager`. A lock is released with its version, so writing to it makes the release fail.
+const HBASE_TABLE_LOCK: Recipe = Recipe {
+    names: &["hbase.TableLockManager"],
+    structure: Structure::read_write(MemberKind::SharedLock),
+    layout: "`table-lock/<table>/read-<seq>` and `write-<seq>` ephemeral, in one queue.",
+    protection: Some(
+        "It is an HBase lock on a table: if it is deleted, the master continues as if it held it. Look at the master's procedures first.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// `ActiveMasterManager`. Masters on standby are in `backup-masters`. Observed with 2.6.4 on a local file system: 78 s after the deletion,
+/// both masters ran their procedure workers.
+const HBASE_MASTER: Recipe = Recipe {
+    names: &["hbase.ActiveMasterManager"],
+    layout: "`master` ephemeral beside `hbaseid`: its creator is active.",
+    protection: Some(
+        "Its owner is the active master of HBase, which goes on if this znode is deleted, while a backup master takes over, too. Stop the master \
+         instead.",
+    ),
+    ..LEADER_ZNODE
+};
+
+const HBASE_REGION_SERVERS: Recipe = Recipe {
+    names: &["hbase.RegionServers"],
+    structure: Structure::group(MemberKind::Ephemeral),
+    layout: "`rs/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
+    protection: Some(
+        "If the znode of a region server is deleted, HBase considers the server dead and moves its regions. Stop the server instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+const HBASE_BACKUP_MASTERS: Recipe = Recipe {
+    names: &["hbase.BackupMasters"],
+    layout: "`backup-masters/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
+    ..REGISTRY
+};
+
+/// A region server lists the logs that it has not shipped to a peer. The log that it writes is always among them.
+fn replication_backlogs(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
+    let fix = "That replication peer has not received these logs. Check with `list_peers` and `status 'replication'` that it is enabled \
+                and reachable.";
+
+    let mut waiting = Vec::new();
+    for (path, queue) in root.find("replication/rs/*/*") {
+        // Each group has its own current log. The name of a log is that of its group and a time.
+        let mut logs = pattern::find(&path, queue, "*").into_iter().peekable();
+        let group = |log: &ZnodePath| {
+            log.name()
+                .rsplit_once('.')
+                .map(|(group, _)| group.to_owned())
+        };
+
+        while let Some(log) = logs.next() {
+            if logs
+                .peek()
+                .is_some_and(|(next, _)| group(next) == group(&log.0))
+            {
+                waiting.push(log);
+            }
+        }
+    }
+
+    let peers = waiting
+        .iter()
+        .filter_map(|(log, _)| log.segments().rev().nth(1));
+    let peers: BTreeSet<&str> = peers.collect();
+    let name = displayable(&Vec::from_iter(peers).join(", "));
+
+    let directory = root.paths(&["replication/rs"]).pop();
+    let backlog = directory.and_then(|directory| {
+        root.backlog(
+            directory,
+            waiting,
+            SymptomKind::Backlog {
+                unit: "log",
+                is_ordered: true,
+            },
+            fix,
+        )
+    });
+    found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));
+}

@@ -1,0 +1,95 @@
+//! Apache Helix, which Pinot uses among others. The root is the directory of one cluster.
+
+use zooscope_protocol::{LockKind, LockMode};
+
+use super::{ApplicationRoot, KnownApplication, Leadership, Mark, Symptom, SymptomKind, pattern};
+use crate::holders::lease_end;
+use crate::members::MemberKind;
+use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Helix",
+    signatures: &[
+        &[Mark::at("LIVEINSTANCES")],
+        &[Mark::at("CONTROLLER/LEADER")],
+    ],
+    children: &[
+        "CONFIGS",
+        "CONTROLLER",
+        "EXTERNALVIEW",
+        "IDEALSTATES",
+        "INSTANCES",
+        "LIVEINSTANCES",
+        "LOCK",
+        "PROPERTYSTORE",
+        "STATEMODELDEFS",
+    ],
+    fix: "It belongs to a Helix cluster, whose controller moves partitions when it changes. Use Helix's admin API, or that of the \
+           application that embeds it.",
+    recipes: &[
+        ("CONTROLLER/LEADER", &HELIX_CONTROLLER),
+        ("LIVEINSTANCES", &HELIX_INSTANCES),
+        ("LOCK/*/*", &HELIX_LOCK),
+        ("LOCK/*/*/*", &HELIX_LOCK),
+    ],
+    leaderships: &[Leadership {
+        role: "controller",
+        members: &["LIVEINSTANCES/*"],
+        leader: &["CONTROLLER/LEADER"],
+        fix: "Partitions of a failed instance are not moved. Start or restart a controller.",
+        ..Leadership::DEFAULT
+    }],
+    registries: &["LIVEINSTANCES"],
+    checks: &[pending_messages],
+    ..KnownApplication::DEFAULT
+};
+
+/// The controller of Helix, which Pinot uses among others. The data has its `id`.
+const HELIX_CONTROLLER: Recipe = Recipe {
+    names: &["helix.Controller"],
+    layout: "`CONTROLLER/LEADER` ephemeral, with JSON as data: its creator leads.",
+    protection: Some(
+        "Its owner is the leading controller of a Helix cluster. Restart that controller instead.",
+    ),
+    ..LEADER_ZNODE
+};
+
+const HELIX_INSTANCES: Recipe = Recipe {
+    names: &["helix.LiveInstances"],
+    structure: Structure::group(MemberKind::Ephemeral),
+    layout: "`LIVEINSTANCES/<instance>` ephemeral.",
+    protection: Some(
+        "If the znode of an instance is deleted, Helix considers the instance dead and moves its partitions. Disable the instance instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// helix-lock 1.4.3. The lock has no session, so it outlives its holder until `TIMEOUT`.
+const HELIX_LOCK: Recipe = Recipe {
+    names: &["helix.ZKDistributedNonblockingLock"],
+    structure: Structure::single(LockKind::Lease, LockMode::Lease),
+    layout: "`LOCK/<scope>/<cluster>` persistent, with `OWNER` and `TIMEOUT` as JSON: that client holds until then.",
+    matches: |directory| lease_end(directory.znode.data()).is_some(),
+    ..Recipe::DEFAULT
+};
+
+/// A participant deletes a message when it has finished the transition.
+fn pending_messages(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
+    let fix = "This participant has not finished these messages. Read its log: a state transition may hang, or just take long.";
+
+    for (path, directory) in root.find("INSTANCES/*/MESSAGES") {
+        let messages = pattern::find(&path, directory, "*");
+        let name = path.segments().rev().nth(1).map(str::to_owned);
+
+        let backlog = root.backlog(
+            path,
+            messages,
+            SymptomKind::Backlog {
+                unit: "message",
+                is_ordered: true,
+            },
+            fix,
+        );
+        found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));
+    }
+}

@@ -1,0 +1,39 @@
+//! Apache Hive. Nothing marks its namespace, so each locked database, table or partition is a root.
+
+use zooscope_protocol::LockKind;
+
+use super::{Evidence, Extent, KnownApplication, Mark};
+use crate::holders::HolderRule;
+use crate::members::MemberKind;
+use crate::recipes::{Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Hive",
+    version: "2.3",
+    evidence: Evidence::Run,
+    signatures: &[
+        &[Mark::at("LOCK-SHARED-*")],
+        &[Mark::at("LOCK-EXCLUSIVE-*")],
+        &[Mark::at("LOCK-SEMI_SHARED-*")],
+    ],
+    children: &["LOCK-*"],
+    shares_root: true,
+    extent: Extent::Tree,
+    fix: "It is a lock of Hive. Use UNLOCK TABLE, or end the query.",
+    recipes: &[("", &HIVE_LOCK)],
+    ..KnownApplication::DEFAULT
+};
+
+/// Hive's `ZooKeeperHiveLockManager`. The znodes are persistent if configured to be kept alive, and then outlive their HiveServer. A client
+/// that wants a lock creates its znode, looks at the others, and deletes it again if they conflict, to retry later. So all members hold,
+/// except for an instant, and clients do not queue.
+const HIVE_LOCK: Recipe = Recipe {
+    names: &["hive.ZooKeeperHiveLockManager"],
+    structure: Structure::Lock(LockKind::ReadWrite, HolderRule::All(MemberKind::HiveLock)),
+    layout: "`LOCK-<SHARED, EXCLUSIVE or SEMI_SHARED>-<seq>` below a database, a table or a partition: each one holds.",
+    protection: Some(
+        "It is a Hive lock on a table or a partition: use UNLOCK TABLE or end the query. If the HiveServer that its data names no \
+         longer exists, delete the znode with ZooKeeper's own client.",
+    ),
+    ..Recipe::DEFAULT
+};

@@ -1,0 +1,94 @@
+//! Nodepool, which provides the machines for Zuul's jobs (`nodepool/zk`). Its root is `/nodepool`, which a chroot can move.
+
+use zooscope_protocol::QueueKind;
+
+use super::{Evidence, KnownApplication, Mark};
+use crate::members::MemberKind;
+use crate::recipes::{QueueLayout, Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Nodepool",
+    version: "11.0",
+    evidence: Evidence::Run,
+    signatures: &[
+        &[
+            Mark::at("components/pool"),
+            Mark::at("components/launcher"),
+            Mark::at("components/builder"),
+        ],
+        &[
+            Mark::at("requests-lock"),
+            Mark::at("requests"),
+            Mark::at("nodes"),
+        ],
+    ],
+    children: &[
+        "components",
+        "elections",
+        "images",
+        "launchers",
+        "nodes",
+        "requests",
+        "requests-lock",
+    ],
+    fix: "It belongs to Nodepool, whose launchers create and delete machines according to it. Use `nodepool delete` or `nodepool \
+           image-delete`, or dequeue the change in Zuul.",
+    recipes: &[
+        ("nodes/*/lock", &NODE_LOCK),
+        ("requests", &REQUESTS),
+        ("requests-lock/*", &REQUEST_LOCK),
+        ("components/*", &COMPONENTS),
+    ],
+    ..KnownApplication::DEFAULT
+};
+
+/// `DeletedNodeWorker` deletes a node that is in use and has no lock. Normally nobody waits.
+const NODE_LOCK: Recipe = Recipe {
+    names: &["nodepool.NodeLock", "kazoo.Lock"],
+    structure: Structure::mutex(MemberKind::KazooLock),
+    layout: "A kazoo lock in `nodes/<number>/lock` while a job or a launcher uses the node.",
+    protection: Some(
+        "It shows Nodepool that a node is in use. Without it, the launcher deletes the node within seconds and may give its machine to \
+         another job, while the first job still runs. Stop the job, or use `nodepool delete`.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// Zuul's requests are persistent, Nodepool's own are ephemeral. A fulfilled request stays until its requestor deletes it.
+const REQUESTS: Recipe = Recipe {
+    names: &["nodepool.NodeRequests"],
+    structure: Structure::Queue(
+        QueueKind::Priority,
+        QueueLayout::Locked(MemberKind::NodepoolRequest),
+    ),
+    layout: "`requests/<priority>-<seq>`, by priority and then by the `relative_priority` in its JSON, and a kazoo lock in \
+             `requests-lock/<same name>` while a launcher works on it.",
+    protection: Some(
+        "It is Nodepool's queue of node requests: a requestor refers to its request by the name. See `nodepool request-list`, and \
+         dequeue or promote the change in Zuul.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// `CleanupWorker._cleanupLostRequests` tries the lock of each pending request.
+const REQUEST_LOCK: Recipe = Recipe {
+    names: &["nodepool.RequestLock", "kazoo.Lock"],
+    structure: Structure::mutex(MemberKind::KazooLock),
+    layout: "A kazoo lock in `requests-lock/<request>` while a launcher works on the request.",
+    protection: Some(
+        "It shows Nodepool that a launcher works on a request. Without it, another launcher may serve the same request. Restart the \
+         launcher instead.",
+    ),
+    is_probed: true,
+    ..Recipe::DEFAULT
+};
+
+const COMPONENTS: Recipe = Recipe {
+    names: &["nodepool.ComponentRegistry"],
+    structure: Structure::group(MemberKind::ZuulComponent),
+    layout: "`components/<kind>/<host name><seq>` ephemeral for each process and pool of Nodepool.",
+    protection: Some(
+        "It lists the running processes and pools of Nodepool. Stop the process instead.",
+    ),
+    ..Recipe::DEFAULT
+};

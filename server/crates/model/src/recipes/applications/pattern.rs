@@ -1,0 +1,103 @@
+//! Patterns for the znodes of an application: relative paths in which a segment that ends with `*` matches all longer names with that prefix.
+//! The empty pattern is the znode itself.
+
+use zooscope_protocol::ZnodePath;
+
+use crate::tree::{Tree, Znode};
+
+pub(super) fn segments(pattern: &str) -> impl Iterator<Item = &str> {
+    pattern.split_terminator('/')
+}
+
+pub(super) fn matches_name(segment: &str, name: &str) -> bool {
+    match segment.strip_suffix('*') {
+        Some(prefix) => name.len() > prefix.len() && name.starts_with(prefix),
+        None => name == segment,
+    }
+}
+
+/// Whether a relative path matches the pattern.
+pub(super) fn matches(pattern: &str, path: &str) -> bool {
+    leads_to(pattern, path) && segments(pattern).count() == segments(path).count()
+}
+
+/// Whether a relative path matches the pattern or its first segments.
+pub(super) fn leads_to(pattern: &str, path: &str) -> bool {
+    let mut expected = segments(pattern);
+    segments(path).all(|name| {
+        expected
+            .next()
+            .is_some_and(|segment| matches_name(segment, name))
+    })
+}
+
+/// Whether a matching znode below `znode` passes a test. Each wildcard tries at most `limit` children.
+pub(super) fn any(
+    znode: &Znode,
+    pattern: &str,
+    limit: usize,
+    test: fn(&str, &Znode) -> bool,
+) -> bool {
+    let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
+    children(znode, segment)
+        .take(limit)
+        .any(|(name, child)| match rest {
+            "" => test(name, child),
+            _ => any(child, rest, limit, test),
+        })
+}
+
+/// Whether no znode matches, and none can be hidden in a directory that the console may not read.
+pub(super) fn is_absent(znode: &Znode, pattern: &str) -> bool {
+    let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
+    znode.readable()
+        && children(znode, segment).all(|(_, child)| !rest.is_empty() && is_absent(child, rest))
+}
+
+/// All matching znodes at or below `znode`, which has this path.
+pub(super) fn find<'a>(
+    path: &ZnodePath,
+    znode: &'a Znode,
+    pattern: &str,
+) -> Vec<(ZnodePath, &'a Znode)> {
+    let mut found = vec![(path.clone(), znode)];
+    for segment in segments(pattern) {
+        let mut next = Vec::new();
+        for (path, znode) in found {
+            let with_path = |(name, child)| Some((path.child(name).ok()?, child));
+            next.extend(children(znode, segment).filter_map(with_path));
+        }
+        found = next;
+    }
+    found
+}
+
+/// The paths at or below `top` that match one of the patterns.
+pub(super) fn paths(tree: &Tree, top: &ZnodePath, patterns: &[&str]) -> Vec<ZnodePath> {
+    let Some(znode) = tree.get(top) else {
+        return Vec::new();
+    };
+
+    let found = patterns
+        .iter()
+        .flat_map(|pattern| find(top, znode, pattern));
+    found.map(|(path, _)| path).collect()
+}
+
+fn children<'a: 's, 's>(
+    znode: &'a Znode,
+    segment: &'s str,
+) -> impl Iterator<Item = (&'s str, &'a Znode)> {
+    let prefix = segment.strip_suffix('*');
+    let exact = prefix.is_none().then(|| znode.child(segment)).flatten();
+    let prefixed = prefix.into_iter().flat_map(move |prefix| {
+        let later = znode.children_after(prefix);
+        later.take_while(move |(name, _)| name.starts_with(prefix))
+    });
+
+    let prefixed = prefixed.map(|(name, child)| -> (&'s str, &'a Znode) { (name, child) });
+    exact
+        .map(|child| (segment, child))
+        .into_iter()
+        .chain(prefixed)
+}

@@ -1,0 +1,202 @@
+//! SolrCloud. The root is the chroot of `zkHost`. The first candidate of an election leads only after it has created `leader`.
+
+use zooscope_protocol::QueueKind;
+
+use super::{
+    ApplicationRoot, KnownApplication, Leadership, Mark, Publication, Symptom, SymptomKind, pattern,
+};
+use crate::members::{Directory, MemberKind};
+use crate::recipes::{QueueLayout, REGISTRY, Recipe, Structure};
+use crate::saturating_u32;
+use crate::tree::Znode;
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Solr",
+    signatures: &[
+        &[Mark::at("live_nodes"), Mark::at("collections")],
+        &[Mark::at("overseer_elect")],
+        // They are uploaded before the first node starts.
+        &[Mark::at("security.json"), Mark::at("configs")],
+        &[Mark::at("collections/*/leader_elect")],
+        &[Mark::at("overseer/collection-queue-work")],
+        &[Mark::at("overseer/queue/qn-*")],
+    ],
+    children: &[
+        "aliases.json",
+        "autoscaling",
+        "autoscaling.json",
+        "clusterprops.json",
+        "clusterstate.json",
+        "collections",
+        "configs",
+        "distributedapi",
+        "live_nodes",
+        "node_roles",
+        "overseer",
+        "overseer_elect",
+        "security.json",
+    ],
+    secrets: &["security.json"],
+    fix: "It belongs to Solr, whose nodes cache it and act on each change. Use the Collections API, the Configsets API or \
+           `bin/solr zk`.",
+    recipes: &[
+        ("overseer_elect/election", &SOLR_ELECTION),
+        ("collections/*/leader_elect/*/election", &SOLR_ELECTION),
+        ("overseer/*", &SOLR_TASK_QUEUE),
+        ("overseer/*", &SOLR_STATE_QUEUE),
+        ("live_nodes", &LIVE_NODES),
+        ("node_roles/*/*", &NODE_ROLES),
+        ("distributedapi/*/*/Locks", &SOLR_LOCK),
+        ("distributedapi/*/*/*/Locks", &SOLR_LOCK),
+    ],
+    leaderships: &[
+        Leadership {
+            role: "overseer",
+            members: &["*"],
+            leader: &["overseer_elect/leader"],
+            queues: &["overseer"],
+            fix: "Changes of collections are not processed. Restart the node of the first candidate.",
+            groups: "overseer_elect/election",
+            ..Leadership::DEFAULT
+        },
+        Leadership {
+            role: "shard leader",
+            members: &["*"],
+            leader: &["collections/$1/leaders/$2/leader"],
+            fix: "The shard accepts no updates. Read the log of the first candidate's node. If no replica can take over, use FORCELEADER \
+           of the Collections API, which may lose updates.",
+            groups: "collections/*/leader_elect/*/election",
+            // The default of `leaderVoteWait`.
+            grace_seconds: 180,
+            ..Leadership::DEFAULT
+        },
+    ],
+    // Observed with 9.10.1, after the leader's candidate was deleted.
+    publications: &[
+        Publication {
+            role: "overseer",
+            election: "overseer_elect/election",
+            published: "overseer_elect/leader",
+            fix: "The old overseer keeps working, and the first candidate cannot take over. Restart the node of the old overseer.",
+        },
+        Publication {
+            role: "shard leader",
+            election: "collections/*/leader_elect/*/election",
+            published: "collections/$1/leaders/$2/leader",
+            fix: "The shard may refuse updates. Restart the node of the old leader; a restart of the first candidate does not help.",
+        },
+    ],
+    registries: &["live_nodes"],
+    checks: &[shards_without_candidates],
+    ..KnownApplication::DEFAULT
+};
+
+/// Solr's elections of the overseer and of each shard (`LeaderElector`): `/overseer_elect/election` and
+/// `/collections/<collection>/leader_elect/<shard>/election`. Each candidate watches its predecessor. A candidate that joins at the head gets
+/// the number of the second, so two can be equal: those are sorted by name.
+const SOLR_ELECTION: Recipe = Recipe {
+    names: &["solr.LeaderElector"],
+    structure: Structure::election(MemberKind::SolrCandidate),
+    layout: "`election/<session>-<node>-n_<seq>` ephemeral: the lowest number leads.",
+    protection: Some(
+        "It elects a leader in Solr: a node whose candidate is deleted cannot lead until it has a new session. Use the Collections API \
+         (REBALANCELEADERS) or restart the node.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// Requests to Solr's overseer (`OverseerTaskQueue`). The answer has the number of the request.
+const SOLR_TASK_QUEUE: Recipe = Recipe {
+    names: &["solr.OverseerTaskQueue"],
+    structure: Structure::Queue(
+        QueueKind::Fifo,
+        QueueLayout::Children(MemberKind::SimpleItem),
+    ),
+    layout: "`collection-queue-work/qn-<seq>` persistent, and `qnr-<same number>` ephemeral where its sender waits for the answer.",
+    protection: Some(
+        "It is a queue of Solr's overseer: the sender of a request waits for an answer with the same number, so a request that gets another \
+         number is never answered. Use the Collections API.",
+    ),
+    matches: is_task_queue,
+    ..Recipe::DEFAULT
+};
+
+/// Changes of state for Solr's overseer (`ZkDistributedQueue`).
+const SOLR_STATE_QUEUE: Recipe = Recipe {
+    names: &["solr.OverseerQueue"],
+    layout: "`qn-<seq>` persistent, below `overseer`.",
+    matches: |directory| !is_task_queue(directory),
+    ..SOLR_TASK_QUEUE
+};
+
+fn is_task_queue(directory: &Directory<'_>) -> bool {
+    directory.members(MemberKind::SolrResponse).is_some()
+        || directory.path.name() == "collection-queue-work"
+}
+
+const LIVE_NODES: Recipe = Recipe {
+    names: &["solr.LiveNodes"],
+    layout: "`live_nodes/<host>:<port>_solr` ephemeral.",
+    ..REGISTRY
+};
+
+const NODE_ROLES: Recipe = Recipe {
+    names: &["solr.NodeRoles"],
+    layout: "`node_roles/<role>/<mode>/<node>` ephemeral.",
+    ..REGISTRY
+};
+
+/// Without the overseer, each command locks its collection or shard (9.10.1).
+const SOLR_LOCK: Recipe = Recipe {
+    names: &["solr.ZkDistributedLock"],
+    structure: Structure::read_write(MemberKind::SolrLock),
+    layout: "`distributedapi/collectionlocks/<collection>/Locks/R_<seq>` and `W_<seq>` ephemeral, in one queue.",
+    ..Recipe::DEFAULT
+};
+
+/// A replica stands for election while its node is alive (9.10.1).
+fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
+    if pattern::is_absent(root.znode, "live_nodes/*") {
+        return;
+    }
+
+    let mut shards = Vec::new();
+    for (path, collection) in root.find("collections/*") {
+        for (shard_path, shard) in pattern::find(&path, collection, "leader_elect/*") {
+            let name = shard_path.name();
+            let has_no_leader = shard.child("election").is_some()
+                && pattern::is_absent(shard, "election/*")
+                && pattern::is_absent(collection, &format!("leaders/{name}/leader"));
+
+            if has_no_leader && may_exist(collection, name) {
+                shards.push((format!("{}/{name}", path.name()), shard_path));
+            }
+        }
+    }
+
+    let count = saturating_u32(shards.len());
+    let Some(((name, first), (collections, _))) = shards
+        .into_iter()
+        .next()
+        .zip(root.find("collections").pop())
+    else {
+        return;
+    };
+
+    let fix = "No node with a replica of them is alive, so they take no updates or queries. Start those nodes; CLUSTERSTATUS names them.";
+    let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
+    found.push(Symptom {
+        count,
+        name: Some(name),
+        ..root.symptom(collections, first, kind, fix)
+    });
+}
+
+/// False if the state of the collection is mirrored completely, and lacks the shard.
+fn may_exist(collection: &Znode, shard: &str) -> bool {
+    collection.child("state.json").is_some_and(|state| {
+        let is_complete = usize::try_from(state.stat().data_length) == Ok(state.data().len());
+        let is_json = state.data().starts_with(b"{");
+        !(is_complete && is_json) || state.data_contains(&format!("\"{shard}\":"))
+    })
+}

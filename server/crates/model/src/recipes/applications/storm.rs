@@ -1,0 +1,80 @@
+//! Apache Storm. The root is `storm.zookeeper.root`.
+
+use zooscope_protocol::Confidence;
+
+use super::{KnownApplication, Leadership, Mark};
+use crate::members::MemberKind;
+use crate::recipes::{REGISTRY, Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Storm",
+    signatures: &[
+        &[Mark::at("leader-lock"), Mark::at("supervisors")],
+        &[Mark::at("leader-lock"), Mark::at("storms")],
+        &[Mark::at("nimbuses")],
+        &[Mark::at("storms"), Mark::at("supervisors")],
+    ],
+    children: &[
+        "assignments",
+        "backpressure",
+        "blobstore",
+        "credentials",
+        "errors",
+        "leader-info",
+        "leader-lock",
+        "logconfigs",
+        "nimbuses",
+        "storms",
+        "supervisors",
+        "workerbeats",
+    ],
+    secrets: &["credentials/*", "secretkeys/**"],
+    fix: "It belongs to Storm, which keeps its topologies and their assignments here. Use `storm kill` or `storm rebalance`.",
+    recipes: &[
+        ("leader-lock", &STORM_LEADER),
+        ("nimbuses", &NIMBUSES),
+        ("supervisors", &SUPERVISORS),
+    ],
+    leaderships: &[Leadership {
+        role: "leading Nimbus",
+        members: &["nimbuses/*", "supervisors/*"],
+        leader: &["leader-lock/*"],
+        fix: "Failed workers are not reassigned. Start a Nimbus, or read its log: one that lacks the code of a topology refuses to \
+           lead.",
+        ..Leadership::DEFAULT
+    }],
+    registries: &["supervisors"],
+    ..KnownApplication::DEFAULT
+};
+
+/// Storm's Nimbus: a Curator `LeaderLatch`, data `host:port`.
+const STORM_LEADER: Recipe = Recipe {
+    names: &["storm.LeaderElector", "curator.LeaderLatch"],
+    structure: Structure::election(MemberKind::CuratorLatch),
+    layout: "`leader-lock/_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
+    protection: Some(
+        "It elects the leading Nimbus of Storm, which would not notice that its znode is deleted: there would be two leaders. Restart the leading \
+         Nimbus instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// Other applications use this name, too.
+pub(in crate::recipes) const STORM_LEADER_BY_NAME: Recipe = Recipe {
+    confidence: Confidence::Likely,
+    protection: None,
+    directory: &["leader-lock"],
+    ..STORM_LEADER
+};
+
+const NIMBUSES: Recipe = Recipe {
+    names: &["storm.Nimbuses"],
+    layout: "`nimbuses/<host>` ephemeral.",
+    ..REGISTRY
+};
+
+const SUPERVISORS: Recipe = Recipe {
+    names: &["storm.Supervisors"],
+    layout: "`supervisors/<uuid>-<address>` ephemeral.",
+    ..REGISTRY
+};

@@ -1,0 +1,304 @@
+//! Faults of applications as one tree shows them. A symptom becomes a finding when it lasts.
+
+use std::sync::Arc;
+
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
+
+use super::{ApplicationRoots, KnownApplication, Leadership, Publication, pattern};
+use crate::members::{MemberIndexes, MemberKind, address_in};
+use crate::saturating_u32;
+use crate::tree::{Tree, Znode};
+
+#[derive(Debug, Clone)]
+pub(crate) struct Symptom {
+    pub(crate) application: &'static str,
+    /// The directory that has the fault.
+    pub(crate) about: ZnodePath,
+    /// The znode that shows it.
+    pub(crate) evidence: ZnodePath,
+    pub(crate) kind: SymptomKind,
+    /// The number of znodes like the evidence. The symptom lasts when it changes.
+    pub(crate) count: u32,
+    /// The application's name for the evidence, if that is not the name of its znode. For a backlog or a service, who should do
+    /// the work. For another leader, its address.
+    pub(crate) name: Option<String>,
+    /// What to do, as sentences.
+    pub(crate) fix: &'static str,
+    /// The pieces of a backlog, the oldest first. A long one may lack some.
+    pub(crate) work: Arc<[ZnodePath]>,
+    /// The subtrees whose queues stand still because of it.
+    pub(crate) stalled: Vec<ZnodePath>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SymptomKind {
+    /// The evidence is a live member.
+    NoLeader {
+        role: &'static str,
+        grace_seconds: u64,
+    },
+    /// The evidence is a znode in which this session has published itself as the leader, although it is not the first candidate.
+    OtherLeader {
+        role: &'static str,
+        session: SessionId,
+    },
+    /// The evidence is the first item that the host has not finished.
+    BlockedQueue {
+        host: String,
+        since: Timestamp,
+        is_running: bool,
+        waiting: u32,
+    },
+    /// Registrations that should be ephemeral are persistent. The evidence is the first.
+    PersistentMembers,
+    /// A member is registered, but its ephemeral znode is missing.
+    InactiveMember,
+    /// The evidence is the oldest piece of work. If it `is_ordered`, other pieces leave while that one is stuck.
+    Backlog {
+        unit: &'static str,
+        is_ordered: bool,
+    },
+    /// The evidence is a shard.
+    DeadMemberHasWork { member: String },
+    /// The evidence is the shard that still runs. The next run is due within `period_seconds`.
+    JobBlocked { member: String, period_seconds: u64 },
+    /// The evidence is a consumer.
+    NoProvider,
+    /// The evidence is the first part.
+    PartWithoutLeader { unit: &'static str },
+}
+
+impl Symptom {
+    /// The process that is gone. Its jobs or services have one cause.
+    pub(crate) fn missing_process(&self) -> Option<&str> {
+        match &self.kind {
+            SymptomKind::DeadMemberHasWork { member } => Some(member),
+            SymptomKind::NoProvider => self.name.as_deref(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn has_other_leader(&self) -> bool {
+        matches!(self.kind, SymptomKind::OtherLeader { .. })
+    }
+
+    /// Whether a backlog has made progress.
+    pub(crate) fn has_moved_since(&self, earlier: &Self) -> bool {
+        let SymptomKind::Backlog { is_ordered, .. } = self.kind else {
+            return false;
+        };
+        self.evidence != earlier.evidence || !is_ordered && self.count < earlier.count
+    }
+}
+
+/// One root of an application.
+pub(super) struct ApplicationRoot<'a> {
+    pub(super) tree: &'a Tree,
+    pub(super) path: &'a ZnodePath,
+    pub(super) znode: &'a Znode,
+    application: &'static KnownApplication,
+}
+
+/// Linear in the number of roots and of their elections. `leader_session` gives the owner of the first candidate of an election.
+pub(crate) fn symptoms(
+    tree: &Tree,
+    applications: &ApplicationRoots,
+    member_indexes: &MemberIndexes,
+    leader_session: impl Fn(&ZnodePath) -> Option<SessionId> + Copy,
+) -> Vec<Symptom> {
+    let top = ZnodePath::root();
+    let mut found = Vec::new();
+    for (path, application) in applications.within(&top) {
+        let Some(znode) = tree.get(path) else {
+            continue;
+        };
+        let root = ApplicationRoot {
+            tree,
+            path,
+            znode,
+            application,
+        };
+
+        for leadership in application.leaderships {
+            root.missing_leaders(leadership, &mut found);
+        }
+        for publication in application.publications {
+            root.other_leaders(publication, leader_session, &mut found);
+        }
+        for registry in application.registries {
+            root.persistent_members(registry, member_indexes, &mut found);
+        }
+        for check in application.checks {
+            check(&root, &mut found);
+        }
+    }
+    found
+}
+
+impl<'a> ApplicationRoot<'a> {
+    pub(super) fn find(&self, pattern: &str) -> Vec<(ZnodePath, &'a Znode)> {
+        pattern::find(self.path, self.znode, pattern)
+    }
+
+    pub(super) fn symptom(
+        &self,
+        about: ZnodePath,
+        evidence: ZnodePath,
+        kind: SymptomKind,
+        fix: &'static str,
+    ) -> Symptom {
+        Symptom {
+            application: self.application.name,
+            about,
+            evidence,
+            kind,
+            count: 1,
+            name: None,
+            fix,
+            work: Arc::default(),
+            stalled: Vec::new(),
+        }
+    }
+
+    /// The symptom of the work below `directory`, with the oldest piece as its evidence. `None` without work.
+    pub(super) fn backlog(
+        &self,
+        directory: ZnodePath,
+        mut work: Vec<(ZnodePath, &Znode)>,
+        kind: SymptomKind,
+        fix: &'static str,
+    ) -> Option<Symptom> {
+        work.sort_by_key(|(_, znode)| znode.stat().czxid);
+        let work: Arc<[ZnodePath]> = work.into_iter().map(|(path, _)| path).collect();
+        let oldest = work.first()?.clone();
+
+        Some(Symptom {
+            count: saturating_u32(work.len()),
+            work,
+            ..self.symptom(directory, oldest, kind, fix)
+        })
+    }
+
+    /// The paths that exist at these patterns.
+    pub(super) fn paths(&self, patterns: &[&str]) -> Vec<ZnodePath> {
+        pattern::paths(self.tree, self.path, patterns)
+    }
+
+    fn missing_leaders(&self, leadership: &Leadership, found: &mut Vec<Symptom>) {
+        let &Leadership {
+            role,
+            groups,
+            grace_seconds,
+            fix,
+            ..
+        } = leadership;
+
+        for (group, znode) in self.find(groups) {
+            let is_absent = |leader: &&str| {
+                pattern::is_absent(self.znode, &self.fill_in(leader, groups, &group))
+            };
+            if !leadership.leader.iter().all(is_absent) || (leadership.is_suspended)(self) {
+                continue;
+            }
+
+            let patterns = leadership.members.iter();
+            let mut members = patterns.flat_map(|members| pattern::find(&group, znode, members));
+            if let Some((member, _)) = members.find(|(_, member)| member.is_ephemeral()) {
+                let kind = SymptomKind::NoLeader {
+                    role,
+                    grace_seconds,
+                };
+                found.push(Symptom {
+                    stalled: self.paths(leadership.queues),
+                    ..self.symptom(group.clone(), member, kind, fix)
+                });
+            }
+        }
+    }
+
+    fn other_leaders(
+        &self,
+        publication: &Publication,
+        leader_session: impl Fn(&ZnodePath) -> Option<SessionId>,
+        found: &mut Vec<Symptom>,
+    ) {
+        let &Publication { role, fix, .. } = publication;
+
+        for (election, znode) in self.find(publication.election) {
+            let first_session = leader_session(&election);
+            if first_session.is_none() && (znode.child_count() > 0 || !znode.readable()) {
+                continue;
+            }
+
+            let pattern = self.fill_in(publication.published, publication.election, &election);
+            let other = self
+                .find(&pattern)
+                .into_iter()
+                .find_map(|(path, published)| {
+                    let session = published.stat().owner()?;
+                    (Some(session) != first_session).then_some((path, session, published))
+                });
+
+            if let Some((path, session, published)) = other {
+                let kind = SymptomKind::OtherLeader { role, session };
+                let name = address_in(published.data()).map(str::to_owned);
+                found.push(Symptom {
+                    name,
+                    ..self.symptom(election, path, kind, fix)
+                });
+            }
+        }
+    }
+
+    /// Replaces `$1` and so on by the names that `group` has at the wildcards of `groups`.
+    fn fill_in(&self, leader: &str, groups: &str, group: &ZnodePath) -> String {
+        let names = group.segments().skip(self.path.depth());
+        let wildcards = pattern::segments(groups)
+            .zip(names)
+            .filter(|(segment, _)| *segment == "*");
+        let names: Vec<&str> = wildcards.map(|(_, name)| name).collect();
+
+        let name_at = |segment: &str| {
+            let number: usize = segment.strip_prefix('$')?.parse().ok()?;
+            names.get(number.checked_sub(1)?).copied()
+        };
+        let segments = pattern::segments(leader).map(|segment| name_at(segment).unwrap_or(segment));
+        segments.collect::<Vec<_>>().join("/")
+    }
+
+    fn persistent_members(
+        &self,
+        registry: &str,
+        indexes: &MemberIndexes,
+        found: &mut Vec<Symptom>,
+    ) {
+        for (path, directory) in self.find(registry) {
+            // The index spares a healthy registry the scan.
+            let ephemeral = indexes
+                .get(&path)
+                .and_then(|index| index.members(MemberKind::Ephemeral));
+            if ephemeral.is_some_and(|members| members.len() == directory.child_count()) {
+                continue;
+            }
+
+            let mut persistent = directory
+                .children()
+                .filter(|(_, member)| member.is_persistent());
+            let Some(first) = persistent
+                .next()
+                .and_then(|(name, _)| path.child(name).ok())
+            else {
+                continue;
+            };
+
+            let count = saturating_u32(persistent.count() + 1);
+            let symptom = self.symptom(
+                path,
+                first,
+                SymptomKind::PersistentMembers,
+                self.application.fix,
+            );
+            found.push(Symptom { count, ..symptom });
+        }
+    }
+}

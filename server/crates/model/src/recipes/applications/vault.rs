@@ -1,0 +1,37 @@
+//! HashiCorp Vault with `storage "zookeeper"`. The root is the `path` of that storage. Each value is a znode whose name begins with `_`.
+
+use super::{KnownApplication, Mark};
+use crate::members::MemberKind;
+use crate::recipes::{Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Vault",
+    signatures: &[
+        &[Mark::at("core/_keyring")],
+        &[Mark::at("core/_seal-config")],
+    ],
+    children: &["audit", "auth", "core", "logical", "sys"],
+    // Its other values are encrypted with these keys.
+    secrets: &[
+        "core/_keyring",
+        "core/_master",
+        "core/_shamir-kek",
+        "core/_index-header-hmac-key",
+        "core/hsm/*",
+        "core/wrapping/*",
+    ],
+    fix: "It belongs to Vault, whose secrets are lost without its keyring. Use the `vault` command.",
+    recipes: &[("core/_lock", &VAULT_ELECTION)],
+    ..KnownApplication::DEFAULT
+};
+
+/// go-zookeeper's lock. The active server watches the directory, into which it has written its id (1.21.4).
+const VAULT_ELECTION: Recipe = Recipe {
+    names: &["vault.HALock", "go-zookeeper.Lock"],
+    structure: Structure::election(MemberKind::GoLock),
+    layout: "`core/_lock/_c_<32 hex digits>-lock-<seq>` ephemeral: the lowest number is the active server.",
+    protection: Some(
+        "It elects the active server of Vault, which steps down only after a standby has taken over. Use `vault operator step-down`.",
+    ),
+    ..Recipe::DEFAULT
+};

@@ -1,0 +1,51 @@
+//! Vitess' topology. The global root, each cell's root and each locked directory are roots.
+
+use super::{Extent, KnownApplication, Mark};
+use crate::members::MemberKind;
+use crate::recipes::{Recipe, Structure};
+use crate::tree::Znode;
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "Vitess",
+    signatures: &[
+        &[Mark::at("keyspaces/*/Keyspace")],
+        &[Mark::at("tablets/*/Tablet")],
+        &[Mark::with("locks/0*", is_lock)],
+    ],
+    children: &[
+        "cells",
+        "elections",
+        "internal",
+        "keyspaces",
+        "locks",
+        "tablets",
+    ],
+    shares_root: true,
+    extent: Extent::Tree,
+    fix: "It belongs to Vitess' topology, by which queries are routed. Use `vtctldclient`.",
+    recipes: &[("locks", &VITESS_LOCK), ("elections/*", &VITESS_ELECTION)],
+    ..KnownApplication::DEFAULT
+};
+
+/// The locks in Vitess' topology (`zk2topo`). Without the JSON it is the lock of another application that uses the same rule.
+const VITESS_LOCK: Recipe = Recipe {
+    names: &["vitess.Lock"],
+    structure: Structure::mutex(MemberKind::BareLock),
+    layout: "`locks/<seq>` ephemeral, data JSON with a `HostName`: the lowest number holds.",
+    protection: Some(
+        "It protects Vitess' topology while a command changes it: without it two commands could change it at once. End the command that holds \
+         it instead.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+const VITESS_ELECTION: Recipe = Recipe {
+    names: &["vitess.LeaderParticipation"],
+    structure: Structure::election(MemberKind::BareLock),
+    layout: "`elections/<name>/<seq>` ephemeral: the lowest number leads.",
+    ..Recipe::DEFAULT
+};
+
+fn is_lock(_: &str, znode: &Znode) -> bool {
+    znode.data_contains("\"HostName\"")
+}

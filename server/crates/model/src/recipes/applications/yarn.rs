@@ -1,0 +1,64 @@
+//! YARN's resource manager. One root is `yarn.resourcemanager.zk-state-store.parent-path`, another the parent of its elections.
+
+use zooscope_protocol::{LockKind, LockMode};
+
+use super::{Extent, KnownApplication, Mark};
+use crate::holders::HolderRule;
+use crate::members::MemberKind;
+use crate::recipes::{Recipe, Structure};
+
+pub(super) const APPLICATION: KnownApplication = KnownApplication {
+    name: "YARN",
+    signatures: &[
+        &[Mark::at("ZKRMStateRoot")],
+        &[Mark::at("yarn-leader-election")],
+    ],
+    children: &["ZKRMStateRoot", "yarn-leader-election"],
+    shares_root: true,
+    extent: Extent::Tree,
+    embedded: &["Hadoop"],
+    // The attempts of an application have the keys of its tokens.
+    secrets: &[
+        "ZKRMStateRoot/AMRMTokenSecretManagerRoot",
+        "ZKRMStateRoot/ProxyCARoot/caPrivateKey",
+        "ZKRMStateRoot/RMAppRoot/*/**",
+        "ZKRMStateRoot/RMDTSecretManagerRoot/*/*/**",
+    ],
+    fix: "It belongs to YARN's resource manager, which recovers its applications from it. Use `yarn resourcemanager \
+           -remove-application-from-state-store`.",
+    recipes: &[
+        ("ZKRMStateRoot/RM_ZK_FENCING_LOCK", &YARN_FENCING_LOCK),
+        ("yarn-leader-election/*", &YARN_LATCH),
+    ],
+    ..KnownApplication::DEFAULT
+};
+
+/// The fencing lock of YARN's `ZKRMStateStore`, which is visible only if something went wrong.
+const YARN_FENCING_LOCK: Recipe = Recipe {
+    names: &["yarn.ZKRMStateStore"],
+    structure: Structure::Lock(
+        LockKind::Mutex,
+        HolderRule::Znode {
+            mode: LockMode::Exclusive,
+        },
+    ),
+    layout: "`ZKRMStateRoot/RM_ZK_FENCING_LOCK`, created and deleted in the transaction of each change.",
+    protection: Some(
+        "YARN's resource manager creates and deletes this znode in one transaction. While it exists, no state is stored. Look at the resource \
+         manager's log first.",
+    ),
+    ..Recipe::DEFAULT
+};
+
+/// The elector of `yarn.resourcemanager.ha.curator-leader-elector.enabled`. The default elector is Hadoop's. Observed with 3.4.2: after
+/// the leader's znode was deleted, both resource managers were active.
+const YARN_LATCH: Recipe = Recipe {
+    names: &["yarn.CuratorBasedElectorService", "curator.LeaderLatch"],
+    structure: Structure::election(MemberKind::CuratorLatch),
+    layout: "`yarn-leader-election/<cluster>/_c_<uuid>-latch-<seq>` ephemeral: the lowest number is active.",
+    protection: Some(
+        "It elects YARN's active resource manager, which does not notice that its znode is deleted: two would be active. Restart the \
+         active one instead.",
+    ),
+    ..Recipe::DEFAULT
+};

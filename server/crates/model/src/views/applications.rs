@@ -1,0 +1,303 @@
+//! The views of the applications that use a cluster.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::view::{
+    Application, ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery, Process,
+    Usage,
+};
+use zooscope_protocol::{Finding, LockKind, SessionId, Timestamp, ZnodePath};
+
+use super::Query;
+use super::locks::lock;
+use super::processes::process_name;
+use super::queues::{all_queues, queue};
+use crate::applications::{Applications, DetectedApplication};
+use crate::members::address_in;
+use crate::revision::Revision;
+use crate::saturating_u32;
+
+/// What a revision has in one application.
+#[derive(Default)]
+struct Contents<'a> {
+    /// Each with the creation of its oldest znode here.
+    sessions: BTreeMap<SessionId, Timestamp>,
+    elections: Vec<&'a ZnodePath>,
+    groups: Vec<&'a ZnodePath>,
+    locks: Vec<&'a ZnodePath>,
+    queues: Vec<&'a ZnodePath>,
+    /// The worst first.
+    problems: Vec<Finding>,
+    changes_per_second: f64,
+}
+
+impl Query for ApplicationsQuery<'_> {
+    type Answer = ApplicationList;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        let applications = Applications::of(revision);
+        let mut contents = contents(revision, &applications);
+
+        let row = |(key, application): (&String, _)| {
+            let contents = contents.remove(key.as_str()).unwrap_or_default();
+            summary(revision, key, application, &contents)
+        };
+        let mut items: Vec<Application> = applications.all.iter().map(row).collect();
+        items.sort_by_cached_key(|application| {
+            (application.name.is_none(), application.key.to_lowercase())
+        });
+
+        let usages = || items.iter().map(|application| application.usage);
+        let usage = Usage {
+            znodes: usages().map(|usage| usage.znodes).sum(),
+            bytes: usages().map(|usage| usage.bytes).sum(),
+            changes_per_second: usages().map(|usage| usage.changes_per_second).sum(),
+        };
+
+        let text = self.text.to_lowercase();
+        items.retain(|application| mentions(application, &text));
+        let total = saturating_u32(items.len());
+        items.truncate(self.limit);
+
+        ApplicationList {
+            total,
+            usage,
+            items,
+        }
+    }
+}
+
+impl Query for ApplicationQuery<'_> {
+    type Answer = Option<ApplicationDetail>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        const MAX_MEMBERS: usize = 3;
+
+        let applications = Applications::of(revision);
+        let application = applications.all.get(self.0)?;
+        let contents = contents(revision, &applications)
+            .remove(self.0)
+            .unwrap_or_default();
+
+        let mut members = members(revision, application, &contents);
+        members.sort_by_cached_key(Process::label);
+        members.truncate(ApplicationDetail::MAX_ROWS);
+
+        let locks = |paths| {
+            first_rows(revision, paths)
+                .filter_map(|path| lock(revision, path, MAX_MEMBERS))
+                .collect()
+        };
+        let queues =
+            first_rows(revision, &contents.queues).filter_map(|path| queue(revision, path));
+
+        Some(ApplicationDetail {
+            application: summary(revision, self.0, application, &contents),
+            protection: application.known.map(|known| known.protection().into()),
+            problems: contents
+                .problems
+                .iter()
+                .take(ApplicationDetail::MAX_ROWS)
+                .cloned()
+                .collect(),
+            members,
+            elections: locks(&contents.elections),
+            groups: locks(&contents.groups),
+            locks: locks(&contents.locks),
+            queues: queues.collect(),
+        })
+    }
+}
+
+/// By the key of each application that has any.
+fn contents<'a>(
+    revision: &'a Revision,
+    applications: &'a Applications,
+) -> BTreeMap<&'a str, Contents<'a>> {
+    const MAX_ZNODES_PER_SESSION: usize = 200;
+
+    let mut all: BTreeMap<&str, Contents<'_>> = BTreeMap::new();
+    let mut add = |path: &ZnodePath, change: &dyn Fn(&mut Contents<'a>)| {
+        if let Some(key) = applications.owner(path) {
+            change(all.entry(key).or_default());
+        }
+    };
+
+    for session in revision.catalog.ephemerals.sessions() {
+        for (created, path) in revision.ephemerals(session).take(MAX_ZNODES_PER_SESSION) {
+            add(path, &|contents| {
+                contents.sessions.entry(session).or_insert(created);
+            });
+        }
+    }
+
+    for (path, lock) in revision.locks() {
+        add(path, &|contents| match revision.kind_of(path, lock).0 {
+            LockKind::Election => contents.elections.push(path),
+            LockKind::Group => contents.groups.push(path),
+            _ => contents.locks.push(path),
+        });
+    }
+    for path in all_queues(revision) {
+        add(path, &|contents| contents.queues.push(path));
+    }
+
+    for group in &revision.causes().groups {
+        let cause = &revision.findings().all[group.cause];
+
+        // A root may be shared by several applications, so the evidence decides first.
+        let mut paths = cause.members.iter().chain(cause.paths());
+        if let Some(path) = paths.find(|path| applications.owner(path).is_some()) {
+            add(path, &|contents| {
+                contents.problems.push(Finding {
+                    severity: group.severity,
+                    ..cause.clone()
+                });
+            });
+        }
+    }
+
+    let counts = revision.observations.change_counts.iter();
+    for (path, rate) in counts.flat_map(|counts| counts.rates(revision.at)) {
+        add(path, &|contents| contents.changes_per_second += rate);
+    }
+    all
+}
+
+fn summary(
+    revision: &Revision,
+    key: &str,
+    application: &DetectedApplication,
+    contents: &Contents<'_>,
+) -> Application {
+    let has_rate = revision.observations.change_counts.is_some();
+    let rate = (contents.changes_per_second * 100.0).round() / 100.0;
+
+    let member_count = match application.name {
+        Some(_) => members(revision, application, contents).len(),
+        None => contents.sessions.len(),
+    };
+
+    Application {
+        key: key.to_owned(),
+        name: application.name.map(str::to_owned),
+        leader: leader(revision, application, contents),
+        members: saturating_u32(member_count),
+        elections: saturating_u32(contents.elections.len()),
+        locks: saturating_u32(contents.locks.len()),
+        queues: saturating_u32(contents.queues.len()),
+        usage: Usage {
+            znodes: application.znodes,
+            bytes: application.bytes,
+            changes_per_second: has_rate.then_some(rate),
+        },
+        problems: saturating_u32(contents.problems.len()),
+        severity: contents.problems.iter().map(|cause| cause.severity).max(),
+        root: application.root(),
+    }
+}
+
+/// A process of a known application may have several sessions. A provider of Dubbo has one for each registry, and a Nimbus of Storm has
+/// one that tells only its host name.
+fn members(
+    revision: &Revision,
+    application: &DetectedApplication,
+    contents: &Contents<'_>,
+) -> Vec<Process> {
+    let sessions = contents.sessions.iter();
+    let mut members: Vec<Process> = sessions
+        .map(|(session, since)| process(revision, *session, *since))
+        .collect();
+    if application.name.is_none() {
+        return members;
+    }
+
+    let mut addresses = BTreeSet::new();
+    members.retain(|process| {
+        let address = process
+            .name
+            .as_ref()
+            .and_then(|name| address_in(name.as_bytes()));
+        address.is_none_or(|address| addresses.insert(address.to_owned()))
+    });
+
+    // Applications without a name write their IP address, so that one may stand for several processes.
+    let hosts = addresses
+        .iter()
+        .filter_map(|address| Some(address.rsplit_once(':')?.0));
+    let hosts: BTreeSet<&str> = hosts
+        .filter(|host| host.parse::<IpAddr>().is_err())
+        .collect();
+    members.retain(|process| {
+        process
+            .name
+            .as_deref()
+            .is_none_or(|name| !hosts.contains(name))
+    });
+    members
+}
+
+fn leader(
+    revision: &Revision,
+    application: &DetectedApplication,
+    contents: &Contents<'_>,
+) -> Option<Process> {
+    let root = application
+        .roots
+        .first()
+        .filter(|_| application.roots.len() == 1);
+    let of_role = application
+        .known
+        .zip(root)
+        .and_then(|(known, root)| known.leader_znodes(&revision.tree, root));
+
+    let znode = match (of_role, contents.elections.as_slice()) {
+        (Some(znodes), _) => znodes.into_iter().next()?,
+        (None, [only]) => (*only).clone(),
+        (None, _) => return None,
+    };
+
+    let election = revision.lock(&znode).map(|_| znode.clone());
+    let election = election.or_else(|| Some(revision.lock_of(&znode)?.0));
+    let znode = match election {
+        Some(election) => lock(revision, &election, 1)?.holders.pop()?.path,
+        None => znode,
+    };
+
+    let stat = revision.tree.get(&znode)?.stat();
+    Some(process(revision, stat.owner()?, stat.ctime))
+}
+
+fn process(revision: &Revision, session: SessionId, since: Timestamp) -> Process {
+    Process {
+        session,
+        name: process_name(revision, session),
+        client: revision
+            .session_report
+            .client_address(session)
+            .map(str::to_owned),
+        since,
+    }
+}
+
+fn first_rows<'a>(
+    revision: &Revision,
+    paths: &[&'a ZnodePath],
+) -> impl Iterator<Item = &'a ZnodePath> + use<'a> {
+    let mut paths = paths.to_vec();
+    paths.sort_by_cached_key(|path| (Reverse(revision.causes().level(path)), *path));
+    paths.into_iter().take(ApplicationDetail::MAX_ROWS)
+}
+
+/// `text` is in lower case.
+fn mentions(application: &Application, text: &str) -> bool {
+    let leader = application.leader.as_ref().map(Process::label);
+    let texts = [application.title(), application.root.as_str()];
+    texts
+        .into_iter()
+        .chain(leader.as_deref())
+        .any(|own| own.to_lowercase().contains(text))
+}

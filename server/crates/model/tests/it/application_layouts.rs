@@ -1,0 +1,350 @@
+//! The applications without a recording in `tests/applications`, below a root with an unrelated name: recognition, protection and findings.
+
+use zooscope_model::{Revision, check_change, new_children, views};
+use zooscope_protocol::{Action, ChildRange, FindingCode, Severity, Timestamp};
+
+use crate::layout_tree::LayoutTree;
+use crate::support::{
+    all_locks, all_queues, assert_contains, at, codes, expect_finding, findings, lock_at, target,
+    try_plan, with_tree,
+};
+use crate::test_tree::TestTree;
+
+const ROOT: &str = "/team/blue";
+
+/// A healthy application. The paths are relative to its root.
+struct Specimen {
+    name: &'static str,
+    /// In the format of [`LayoutTree`]. The first znode is an ordinary one that the application owns.
+    znodes: &'static str,
+    /// The number of its locks and queues.
+    recipes: usize,
+    /// The znodes without which it has no leader, one for each role.
+    leaders: &'static [&'static str],
+}
+
+const SPECIMENS: &[Specimen] = &[
+    Specimen {
+        name: "Druid",
+        recipes: 2,
+        leaders: &[
+            "coordinator/_COORDINATOR/_c_{a}-latch-0000000000",
+            "overlord/_OVERLORD/_c_{b}-latch-0000000000",
+        ],
+        znodes: "loadQueue/h:8083
+         announcements/h:8083 @3
+         indexer/announcements/h:8091 @4
+         coordinator/_COORDINATOR/_c_{a}-latch-0000000000 @1
+         overlord/_OVERLORD/_c_{b}-latch-0000000000 @2",
+    },
+    Specimen {
+        name: "Hadoop",
+        recipes: 1,
+        leaders: &[],
+        znodes: "ActiveBreadCrumb
+         ActiveStandbyElectorLock @1",
+    },
+    Specimen {
+        name: "Hive",
+        recipes: 1,
+        leaders: &[],
+        znodes: "LOCK-SHARED-0000000000 @1",
+    },
+    Specimen {
+        name: "Mesos",
+        recipes: 1,
+        leaders: &["json.info_0000000001"],
+        znodes: "log_replicas/0000000000 @1
+         json.info_0000000001 @1 = master@192.0.2.1:5050",
+    },
+    Specimen {
+        name: "NiFi",
+        recipes: 2,
+        leaders: &["leaders/Cluster Coordinator/_c_{a}-lock-0000000000"],
+        znodes: "components/7
+         leaders/Cluster Coordinator/_c_{a}-lock-0000000000 @1
+         leaders/Primary Node/_c_{b}-lock-0000000000 @2",
+    },
+    Specimen {
+        name: "Nodepool",
+        recipes: 1,
+        leaders: &[],
+        znodes: "images/debian
+         requests
+         requests-lock
+         nodes/0000000000/lock/{A}__lock__0000000000 @1",
+    },
+    Specimen {
+        name: "Oozie",
+        recipes: 1,
+        leaders: &[],
+        znodes: r#"services/servers/h @1 = {"payload":{"OOZIE_ID":"h"}}
+           locks/job-1/_c_{a}-__WRIT__0000000000 @1"#,
+    },
+    Specimen {
+        name: "Patroni",
+        recipes: 2,
+        leaders: &["leader"],
+        znodes: "history
+         initialize = 7
+         members/db0 @1
+         leader @1 = db0",
+    },
+    Specimen {
+        name: "Spark",
+        recipes: 1,
+        leaders: &[],
+        znodes: "master_status/app_1
+         leader_election/_c_{a}-latch-0000000000 @1
+         leader_election/_c_{b}-latch-0000000001 @2",
+    },
+    Specimen {
+        name: "Zuul",
+        recipes: 2,
+        leaders: &[],
+        znodes: r#"layout/acme
+           components/fingergw
+           components/scheduler/ci-master-10000000000 @1 = {"hostname": "ci-master-1", "model_api": 38}
+           locks/pipeline/acme/gate/{A}__lock__0000000000 @1"#,
+    },
+];
+
+fn below(root: &str, znodes: &str) -> Revision {
+    let lines: Vec<String> = znodes
+        .lines()
+        .map(|line| format!("{root}/{}", line.trim()))
+        .collect();
+    LayoutTree::parse(&format!("{}\n/other/setting", lines.join("\n"))).0
+}
+
+fn specimen(name: &str) -> &'static Specimen {
+    SPECIMENS
+        .iter()
+        .find(|specimen| specimen.name == name)
+        .unwrap()
+}
+
+/// The revision after a tick now and one some seconds later.
+pub(crate) fn later(revision: &Revision, seconds: i64) -> Revision {
+    let times = [revision.at, Timestamp(revision.at.0 + seconds * 1_000)];
+    times
+        .into_iter()
+        .fold(with_tree(revision, revision.tree.clone()), |now, time| {
+            now.tick(time).unwrap_or(now)
+        })
+}
+
+fn without(revision: &Revision, path: &str) -> Revision {
+    let path = LayoutTree::parse(path).0.tree.walk().last().unwrap().0;
+    let mut tree = revision.tree.clone();
+    assert!(tree.remove(&path), "{path}");
+    with_tree(revision, tree)
+}
+
+fn application_at(revision: &Revision, path: &str) -> Option<String> {
+    views::node(revision, &at(path)).unwrap().application
+}
+
+fn is_deletion_protected(revision: &Revision, path: &str) -> bool {
+    let plan = try_plan(revision, &Action::DeleteTree(target(revision, path)));
+    codes(&plan.unwrap().warnings).contains(&"protection")
+}
+
+#[test]
+fn applications_are_recognised_and_protected_at_any_root() {
+    for Specimen {
+        name,
+        znodes,
+        recipes,
+        ..
+    } in SPECIMENS
+    {
+        for root in [ROOT, ""] {
+            let revision = below(root, znodes);
+            let locks = all_locks(&revision)
+                .into_iter()
+                .map(|lock| (lock.application, lock.protection));
+            let queues = all_queues(&revision)
+                .into_iter()
+                .map(|queue| (queue.application, queue.protection));
+
+            let found: Vec<_> = locks.chain(queues).collect();
+            assert_eq!(found.len(), *recipes, "{name}");
+            for (application, protection) in found {
+                assert_eq!(application.as_deref(), Some(*name));
+                assert!(protection.is_some(), "{name}");
+            }
+
+            let ordinary = format!("{root}/{}", znodes.split_whitespace().next().unwrap());
+            assert_eq!(application_at(&revision, &ordinary).as_deref(), Some(*name));
+            assert!(is_deletion_protected(&revision, &ordinary), "{name}");
+            assert_eq!(check_change(&revision, &at(&ordinary)).unwrap().len(), 1);
+            assert!(new_children(&revision, &at(&ordinary)).protection.is_some());
+
+            assert_eq!(application_at(&revision, "/other/setting"), None, "{name}");
+            assert!(!is_deletion_protected(&revision, "/other"), "{name}");
+        }
+
+        assert!(
+            is_deletion_protected(&below(ROOT, znodes), "/team"),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn healthy_applications_have_no_findings() {
+    for Specimen { name, znodes, .. } in SPECIMENS {
+        assert_eq!(findings(&later(&below(ROOT, znodes), 3_600)), [], "{name}");
+    }
+}
+
+#[test]
+fn missing_leader_is_reported_until_one_is_elected() {
+    for Specimen {
+        name,
+        znodes,
+        leaders,
+        ..
+    } in SPECIMENS
+    {
+        for leader in *leaders {
+            let healthy = below(ROOT, znodes);
+            let broken = without(&healthy, &format!("{ROOT}/{leader}"));
+            assert_eq!(findings(&later(&broken, 20)), [], "{name} still elects");
+
+            let broken = later(&broken, 180);
+            let finding = expect_finding(&broken, FindingCode::NoLeader);
+            assert_eq!(finding.severity, Severity::Critical);
+            assert_contains(&finding.statement.to_string(), name);
+
+            let repaired = with_tree(&broken, healthy.tree.clone());
+            assert_eq!(findings(&later(&repaired, 1)), [], "{name}");
+        }
+    }
+}
+
+#[test]
+fn missing_leader_can_be_normal() {
+    for znodes in [
+        "initialize\nmembers",
+        "initialize\nmembers/db0 @1\nconfig = {\"pause\":true}",
+        "leader/election\ninstances/a @1\nservers/192.0.2.1 = DISABLED",
+        // Solr waits for votes.
+        "collections/c/leader_elect/s1/election/1-core_node1-n_0000000000 @1",
+    ] {
+        assert_eq!(findings(&later(&below(ROOT, znodes), 170)), [], "{znodes}");
+    }
+}
+
+#[test]
+fn word_in_the_path_is_no_application() {
+    for lock in [
+        "spark/leader_election/_c_{a}-latch-",
+        "flink/default/latch/_c_{a}-latch-",
+        "nifi/leaders/x/_c_{a}-lock-",
+        "oozie/locks/x/_c_{a}-lock-",
+        "mesos/info_",
+    ] {
+        let revision = below(ROOT, &format!("{lock}0000000000 @1"));
+        let [found] = all_locks(&revision).try_into().unwrap();
+        assert_eq!(
+            (found.application, found.protection),
+            (None, None),
+            "{lock}"
+        );
+    }
+}
+
+#[test]
+fn locks_follow_the_marks_of_their_application() {
+    let znodes = format!(
+        "{}\nextra/{{A}}__lock__0000000000 @3",
+        specimen("Spark").znodes
+    );
+    let spark = below(ROOT, &znodes);
+    let plain = without(&spark, "/team/blue/master_status");
+    let again = with_tree(&plain, spark.tree.clone());
+
+    for (revision, is_spark) in [(&spark, true), (&plain, false), (&again, true)] {
+        for path in ["/team/blue/leader_election", "/team/blue/extra"] {
+            let lock = lock_at(revision, path);
+            let release = Action::Release((&lock.holders[0]).into());
+            assert_eq!(lock.application.is_some(), is_spark, "{path}");
+            assert_eq!(try_plan(revision, &release).is_err(), is_spark, "{path}");
+        }
+    }
+}
+
+#[test]
+fn tree_names_an_application_at_the_top_of_its_subtree() {
+    let revision = below(ROOT, specimen("Spark").znodes);
+    let first_child = |path| {
+        let range = ChildRange::first(at(path), 1);
+        views::children(&revision, &range)
+            .rows
+            .remove(0)
+            .application
+    };
+
+    assert_eq!(first_child("/team").as_deref(), Some("Spark"));
+    assert_eq!(first_child(ROOT), None);
+}
+
+#[test]
+fn host_that_blocks_ddl_is_named() {
+    const QUERY: &[u8] = b"version: 1\nquery: TRUNCATE TABLE t\nhosts: ['a:9000','b:9000']\n";
+
+    let mut zk = TestTree::default();
+    let queries = [0, 1, 2].map(|number| format!("{ROOT}/query-{number:010}"));
+    for query in &queries {
+        zk.create(query, 0, QUERY);
+        zk.dir(&format!("{query}/finished/a:9000"));
+    }
+
+    let sentence = |revision: &Revision| {
+        let finding = expect_finding(&later(revision, 300), FindingCode::BlockedQueue);
+        finding.statement.to_string()
+    };
+    assert_contains(
+        &sentence(&zk.revision()),
+        "b:9000 has not started query-0000000000",
+    );
+
+    zk.ephemeral(&format!("{}/active/b:9000", queries[0]), 1);
+    assert_eq!(findings(&later(&zk.revision(), 290)), []);
+    assert_contains(
+        &sentence(&zk.revision()),
+        "b:9000 has been running query-0000000000",
+    );
+
+    for query in &queries {
+        zk.dir(&format!("{query}/finished/b:9000"));
+    }
+    assert_eq!(findings(&later(&zk.revision(), 3_600)), []);
+}
+
+#[test]
+fn registrations_without_a_session_are_reported() {
+    for (healthy, member) in [
+        (
+            "providers/dubbo%3A%2F%2F192.0.2.1%3A20880 @1",
+            "providers/dubbo%3A%2F%2F192.0.2.9%3A20880",
+        ),
+        ("controller @1\nbrokers/ids/7 @1", "brokers/ids/9"),
+    ] {
+        let revision = below(ROOT, &format!("{healthy}\n{member}"));
+        let finding = expect_finding(&later(&revision, 1), FindingCode::PersistentRegistration);
+        assert_eq!(finding.members, [at(&format!("{ROOT}/{member}"))]);
+    }
+
+    let table = below(
+        ROOT,
+        "block_numbers\nreplicas/r1/host\nreplicas/r1/is_active @1",
+    );
+    let stopped = without(&table, "/team/blue/replicas/r1/is_active");
+    assert_eq!(findings(&later(&stopped, 590)), []);
+
+    let finding = expect_finding(&later(&stopped, 600), FindingCode::InactiveMember);
+    assert_contains(&finding.statement.to_string(), "SYSTEM DROP REPLICA");
+}

@@ -1,0 +1,498 @@
+//! Single trees that real applications have left, in `fixtures/applications`, with the default thresholds. Each file has its scenario, and what
+//! the application said of itself. Whole runs are in `tests/applications` at the top of the repository.
+
+use std::path::PathBuf;
+
+use serde_json::Value;
+use zooscope_model::views::Query as _;
+use zooscope_model::{Record, Revision, Tree, check_change, views};
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::ApplicationsQuery;
+use zooscope_protocol::{Action, FindingCode, Lock, Member, Severity, Timestamp};
+
+use crate::application_layouts::later;
+use crate::fixture::record;
+use crate::support::{
+    all_locks, assert_contains, at, codes, findings, live_revision, lock_at, target, try_plan,
+    with_tree,
+};
+use crate::test_tree::{TestTree, hex};
+
+struct Recording {
+    nodes: Vec<(String, Record)>,
+    at: Timestamp,
+}
+
+impl Recording {
+    fn load(name: &str) -> Self {
+        // Shown if the test fails.
+        println!("recording {name}");
+        let file = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+            .join(format!("tests/fixtures/applications/{name}.json"));
+        let json: Value = serde_json::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
+
+        let nodes = json["nodes"].as_array().unwrap().iter();
+        Self {
+            nodes: nodes
+                .map(|node| (node["path"].as_str().unwrap().to_owned(), record(node)))
+                .collect(),
+            at: Timestamp(json["captured_ms"].as_i64().unwrap()),
+        }
+    }
+
+    /// Keeps the znodes below `from`, and moves them below `to`. The empty text stands for `/`.
+    fn moved(mut self, from: &str, to: &str) -> Self {
+        let moved = |(path, record): (String, Record)| {
+            let below = path.strip_prefix(from)?.strip_prefix('/')?;
+            Some((format!("{to}/{below}"), record))
+        };
+        self.nodes = self.nodes.into_iter().filter_map(moved).collect();
+        self
+    }
+
+    fn without_sessions(mut self) -> Self {
+        self.nodes
+            .retain(|(_, record)| record.stat.owner().is_none());
+        self
+    }
+
+    fn revision(&self) -> Revision {
+        let mut tree = Tree::default();
+        for (path, record) in &self.nodes {
+            tree.put_with_ancestors(&at(path), record.clone());
+        }
+        live_revision(tree, self.at)
+    }
+}
+
+fn revision(name: &str) -> Revision {
+    Recording::load(name).revision()
+}
+
+fn names(members: &[Member]) -> Vec<String> {
+    let name = |member: &Member| {
+        member
+            .identity
+            .clone()
+            .unwrap_or_else(|| member.name.clone())
+    };
+    let mut names: Vec<String> = members.iter().map(name).collect();
+    names.sort();
+    names
+}
+
+fn lock_ending_with(revision: &Revision, end: &str) -> Lock {
+    let mut locks = all_locks(revision).into_iter();
+    locks
+        .find(|lock| lock.path.as_str().ends_with(end))
+        .unwrap_or_else(|| panic!("no lock at {end}"))
+}
+
+/// The codes and sentences of the findings that are more than information.
+fn alarms(revision: &Revision) -> Vec<String> {
+    let alarms = findings(revision)
+        .into_iter()
+        .filter(|finding| finding.severity > Severity::Info);
+    alarms
+        .map(|finding| format!("{}: {}", finding.code(), finding.statement))
+        .collect()
+}
+
+#[test]
+fn all_children_are_protected_at_the_top_and_after_a_stop() {
+    for (name, root) in [
+        ("accumulo", "/accumulo"),
+        ("accumulo", "/accumulo/92570733-bedc-48fc-af7c-6884d46216de"),
+        ("bookkeeper", "/journal-store"),
+        ("clickhouse", "/maps/kv"),
+        ("clickhouse", "/olap/databases/rep"),
+        ("clickhouse", "/olap/tables/01/events"),
+        ("elasticjob", "/teams/billing/jobs/invoices"),
+        ("flink", "/streams/ha/prod"),
+        ("hbase", "/wide-store"),
+        ("helix", "/shop"),
+        ("kafka", "/prod/events"),
+        ("pulsar", ""),
+        ("pulsar-stopped", ""),
+        ("kafka-stopped", "/prod/events"),
+        ("solr", "/prod/search"),
+        ("vitess", "/db/vt/global"),
+        ("yarn", "/rmstore"),
+        ("yarn-curator-elector", ""),
+    ] {
+        for new_root in ["", "/team/blue"] {
+            let load = || Recording::load(name).moved(root, new_root);
+
+            for revision in [load().revision(), load().without_sessions().revision()] {
+                let top = revision
+                    .tree
+                    .get(&at(&format!("/{}", new_root.trim_start_matches('/'))))
+                    .unwrap();
+                for (child, _) in top.children() {
+                    let path = format!("{new_root}/{child}");
+                    let warnings = check_change(&revision, &at(&path)).unwrap();
+                    assert!(
+                        matches!(warnings[..], [Warning::Protection { .. }]),
+                        "{name} {path}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn unknown_znode_beside_an_application_gets_a_warning() {
+    // Storm repeats the name of its root for one child, so no list can have it.
+    let storm = Recording::load("storm").moved("/streams", "").revision();
+    let [warning] = check_change(&storm, &at("/streams/leader-info"))
+        .unwrap()
+        .try_into()
+        .unwrap();
+    assert!(
+        matches!(warning, Warning::BesideApplication { application } if application == Verbatim::new("Storm"))
+    );
+
+    let mut elsewhere = Recording::load("storm");
+    elsewhere.nodes.extend(Recording::load("shedlock").nodes);
+    assert_eq!(
+        check_change(&elsewhere.revision(), &at("/shedlock")).unwrap(),
+        []
+    );
+}
+
+#[test]
+fn members_are_named_by_host_and_port() {
+    let cases: [(&str, &str, &[&str]); 18] = [
+        (
+            "accumulo",
+            "/tservers/localhost:24383",
+            &["localhost:24383"],
+        ),
+        ("bookkeeper", "/auditorelection", &["127.0.0.1:24331"]),
+        (
+            "bookkeeper",
+            "/available",
+            &["127.0.0.1:24331", "127.0.0.1:24332", "127.0.0.1:24333"],
+        ),
+        (
+            "dubbo",
+            "/providers",
+            &["orders (h1:25301)", "orders (h1:25302)"],
+        ),
+        ("dubbo", "/consumers", &["shop (192.0.2.2, process 21727)"]),
+        ("dubbo", "/services/orders", &["h1:25301", "h1:25302"]),
+        (
+            "elasticjob",
+            "/instances",
+            &["192.0.2.2@-@15571", "192.0.2.2@-@15636"],
+        ),
+        ("hbase", "/master", &["localhost:24321"]),
+        ("hbase", "/backup-masters", &["localhost:24322"]),
+        ("hbase", "/rs", &["localhost:24323"]),
+        ("helix", "/LOCK/CLUSTER/shop", &["worker-a"]),
+        (
+            "kafka",
+            "/brokers/ids",
+            &["1 (127.0.0.1:24311)", "2 (127.0.0.1:24312)"],
+        ),
+        ("pulsar", "/loadbalance/leader", &["127.0.0.1:24351"]),
+        (
+            "pulsar",
+            "/loadbalance/brokers",
+            &["127.0.0.1:24351", "127.0.0.1:24352"],
+        ),
+        (
+            "solr",
+            "/live_nodes",
+            &["127.0.0.1:24301_solr", "127.0.0.1:24302_solr"],
+        ),
+        (
+            "spring-cloud",
+            "/services/orders",
+            &["192.0.2.2:25341", "192.0.2.2:25342"],
+        ),
+        ("storm", "/supervisors", &["127.0.0.1"]),
+        (
+            "vitess",
+            "/-80/locks",
+            &["app1@h1: PlannedReparentShard by a"],
+        ),
+    ];
+
+    for (name, end, expected) in cases {
+        let lock = lock_ending_with(&revision(name), end);
+        assert_eq!(names(&lock.holders), expected, "{end}");
+        assert!(lock.protection.is_some(), "{end}");
+    }
+}
+
+#[test]
+fn holder_gets_only_the_address_of_its_own_registration() {
+    for (other, expected) in [
+        ("/app/workers/web-3:8080", Some("web-3:8080")),
+        ("/app/claims/order:12345", None),
+        ("/app/migrating/db-7:5432", None),
+    ] {
+        let mut zk = TestTree::default();
+        zk.create(&format!("/l/{}__lock__0000000000", hex(1)), 1, b"");
+        zk.ephemeral(other, 1);
+
+        let lock = lock_at(&zk.revision(), "/l");
+        assert_eq!(lock.holders[0].identity.as_deref(), expected);
+    }
+}
+
+#[test]
+fn changes_count_for_their_application_and_fade() {
+    let rates = |revision: &Revision| {
+        let list = ApplicationsQuery {
+            text: "",
+            limit: 10,
+        }
+        .answer(revision, &Unrestricted);
+        let rows = list.items.iter();
+        rows.map(|row| row.usage.changes_per_second.unwrap())
+            .collect::<Vec<_>>()
+    };
+
+    let mut zk = TestTree::default();
+    zk.dir("/app/jobs");
+    let before = zk.revision();
+
+    zk.advance(5);
+    for number in 0..10 {
+        zk.dir(&format!("/app/jobs/{number}"));
+    }
+    zk.delete("/app/jobs/0");
+    zk.ephemeral("/top", 1);
+
+    let after = zk.after(&before);
+    assert_eq!(before.at.millis_until(after.at), 17_000);
+    assert_eq!(rates(&after), [0.65, 0.06]);
+    assert_eq!(rates(&later(&later(&after, 10), 10)), [0.0, 0.0]);
+}
+
+#[test]
+fn start_time_of_hbase_is_no_sequence_number() {
+    let mut hbase = Recording::load("hbase");
+    for (path, _) in &mut hbase.nodes {
+        *path = path.replace("1798310723516", "1800000723516");
+    }
+
+    let servers = lock_at(&hbase.revision(), "/wide-store/rs");
+    assert_eq!(names(&servers.holders), ["localhost:24323"]);
+}
+
+#[test]
+fn election_of_yarn_with_curator_is_not_released() {
+    let revision = revision("yarn-curator-elector");
+    let election = lock_at(&revision, "/yarn-leader-election/batch");
+
+    assert_eq!(election.application.as_deref(), Some("YARN"));
+    assert!(try_plan(&revision, &Action::Release((&election.holders[0]).into())).is_err());
+}
+
+#[test]
+fn shedlock_shows_its_end_and_can_be_released() {
+    let revision = revision("shedlock");
+    let [held, free] =
+        ["report", "mail"].map(|task| lock_at(&revision, &format!("/shedlock/{task}")));
+    assert_eq!((held.held_by, free.held_by), (1, 0));
+    assert_contains(
+        &held.findings[0].statement.to_string(),
+        "2026-12-26 19:36:12",
+    );
+    assert_eq!(held.holders[0].identity, None);
+
+    assert_eq!(free.holders, []);
+
+    let release = |task: &str| {
+        try_plan(
+            &revision,
+            &Action::Release(target(&revision, &format!("/shedlock/{task}"))),
+        )
+    };
+    assert!(codes(&release("report").unwrap().effects).contains(&"late_release"));
+    assert!(release("mail").is_err());
+
+    // No znode changes when it ends.
+    assert_eq!(
+        lock_at(&later(&revision, 3_600), "/shedlock/report").held_by,
+        0
+    );
+}
+
+#[test]
+fn healthy_twins_have_no_problem() {
+    for name in [
+        "dubbo-instances",
+        "elasticjob-resharded",
+        "hbase-replicating",
+        "helix-transition-done",
+        "kafka-recovered",
+        "kafka-stopped",
+        "pulsar-stopped",
+        "solr-deleted-shard",
+        "solr-split-shard",
+    ] {
+        assert_eq!(findings(&later(&revision(name), 3_600)), []);
+    }
+}
+
+#[test]
+fn stopped_work_is_reported_once_it_has_lasted() {
+    let cases: [(&str, i64, &[&str]); 9] = [
+        (
+            "bookkeeper-underreplicated",
+            300,
+            &["backlog: BookKeeper has a backlog of 3 ledgers"],
+        ),
+        (
+            "dubbo-no-provider",
+            30,
+            &["no_provider: com.example.Orders has 1 consumer"],
+        ),
+        ("elasticjob-blocked", 300, &["@-@21930 still runs shard 0"]),
+        (
+            "elasticjob-dead-instance",
+            30,
+            &["dead_member_has_work: Shard 1 is assigned to"],
+        ),
+        (
+            "hbase-disabled-peer",
+            300,
+            &["backlog: HBase has a backlog of 5 logs"],
+        ),
+        (
+            "helix-hung-transition",
+            300,
+            &["backlog: Helix has a backlog of 1 message"],
+        ),
+        (
+            "kafka-offline",
+            30,
+            &["Kafka has had 1 partition without a leader"],
+        ),
+        (
+            "kafka-offline",
+            300,
+            &[
+                "backlog: Kafka has a backlog of 1 topic",
+                "such as single-0",
+            ],
+        ),
+        (
+            "solr-dead-shard",
+            30,
+            &["Solr has had 1 shard without a leader"],
+        ),
+    ];
+
+    for (name, seconds, expected) in cases {
+        let revision = revision(name);
+        let early = alarms(&later(&revision, seconds - 1));
+        assert!(early.len() < expected.len(), "{early:?}");
+
+        let mut found = alarms(&later(&revision, seconds));
+        found.sort();
+        assert_eq!(found.len(), expected.len(), "{found:?}");
+        for (found, expected) in found.iter().zip(expected) {
+            assert_contains(found, expected);
+        }
+    }
+}
+
+#[test]
+fn backlog_that_shrinks_is_only_information() {
+    let mut bookkeeper = Recording::load("bookkeeper-underreplicated");
+    let before = later(&bookkeeper.revision(), 290);
+
+    let is_mark =
+        |path: &String| path.contains("/underreplication/ledgers/") && path.contains("/urL");
+    let newest = bookkeeper.nodes.iter().rposition(|(path, _)| is_mark(path));
+    bookkeeper.nodes.remove(newest.unwrap());
+
+    let shrunk = later(&with_tree(&before, bookkeeper.revision().tree.clone()), 1);
+    assert_eq!(alarms(&later(&shrunk, 200)), Vec::<String>::new());
+    assert_eq!(alarms(&later(&shrunk, 300)).len(), 1);
+}
+
+#[test]
+fn healthy_peer_does_not_hide_the_backlog_of_another() {
+    let mut hbase = Recording::load("hbase-disabled-peer");
+    let disabled = hbase.revision().tree.clone();
+
+    let of_peer = hbase
+        .nodes
+        .iter()
+        .filter(|(path, _)| path.contains("/backup/"));
+    let of_other = of_peer.map(|(path, record)| {
+        let mut record = record.clone();
+        record.stat.czxid.0 += 1_000_000;
+        (path.replace("/backup/", "/healthy/"), record)
+    });
+    hbase.nodes.extend(of_other.collect::<Vec<_>>());
+
+    let before = later(&hbase.revision(), 290);
+    let shipped = later(&with_tree(&before, disabled), 10);
+    assert_contains(&alarms(&shipped)[0], "5 logs for backup");
+}
+
+#[test]
+fn services_of_one_dead_application_are_one_problem() {
+    let mut dubbo = Recording::load("dubbo-no-provider");
+    let of_service = dubbo
+        .nodes
+        .iter()
+        .filter(|(path, _)| path.contains("/com.example.Orders"));
+    let of_other =
+        of_service.map(|(path, record)| (path.replace(".Orders", ".Refunds"), record.clone()));
+    dubbo.nodes.extend(of_other.collect::<Vec<_>>());
+
+    let [cause] = views::causes(&later(&dubbo.revision(), 30))
+        .try_into()
+        .unwrap();
+    assert_eq!(cause.symptoms.len(), 1);
+    assert_contains(&cause.finding.statement.to_string(), "by orders");
+}
+
+#[test]
+fn long_run_of_a_daily_job_blocks_nothing() {
+    let mut job = Recording::load("elasticjob-blocked");
+    let (_, config) = job
+        .nodes
+        .iter_mut()
+        .find(|(path, _)| path.ends_with("/config"))
+        .unwrap();
+    config.data = String::from_utf8_lossy(&config.data)
+        .replace("0/5 * * * * ?", "0 0 3 * * ? ")
+        .as_bytes()
+        .into();
+    config.stat.data_length = config.data.len().try_into().unwrap();
+
+    assert_eq!(findings(&later(&job.revision(), 3_600)), []);
+}
+
+#[test]
+fn blocked_table_lock_of_accumulo_names_its_transaction() {
+    let revision = revision("accumulo-blocked-table-lock");
+    let lock = lock_ending_with(&revision, "/table_locks/1");
+    assert_contains(&names(&lock.holders)[0], "4dc072d801b37d4");
+    assert_contains(&names(&lock.waiters)[0], "7dab3598d9473c12");
+
+    // Both transactions only read the namespace.
+    assert_eq!(
+        lock_ending_with(&revision, "/table_locks/+default").held_by,
+        2
+    );
+
+    let [cause] = views::causes(&later(&revision, 600)).try_into().unwrap();
+    assert_eq!(cause.finding.code(), FindingCode::HeldLong);
+    assert_eq!(
+        cause.fix, None,
+        "the console never releases the lock of an application"
+    );
+}

@@ -1,0 +1,106 @@
+//! Masks for the keys and passwords that known applications keep in ZooKeeper. They follow the roots that the mirrors recognise.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use zooscope_cluster::Mirror;
+use zooscope_model::{ClusterState, Revision};
+use zooscope_protocol::{ClusterStatus, PathPattern, Role};
+
+use super::policy::Mask;
+
+/// More masks of applications that are gone would slow down each request.
+const MAX_REMEMBERED: usize = 200;
+
+#[derive(Debug, Default)]
+pub(super) struct ApplicationSecrets(Mutex<BTreeMap<String, ClusterSecrets>>);
+
+#[derive(Debug, Default)]
+struct ClusterSecrets {
+    /// `None` after the cluster was removed.
+    mirror: Option<Mirror>,
+    /// The oldest first. Also those of deleted applications, whose data may still be in events and in the audit log.
+    remembered: Vec<PathPattern>,
+}
+
+impl ApplicationSecrets {
+    pub(super) fn follow(&self, cluster: &str, mirror: Mirror) {
+        self.0.lock().entry(cluster.to_owned()).or_default().mirror = Some(mirror);
+    }
+
+    pub(super) fn unfollow(&self, cluster: &str) {
+        if let Some(cluster) = self.0.lock().get_mut(cluster)
+            && let Some(mirror) = cluster.mirror.take()
+        {
+            cluster.remember(&mirror);
+        }
+    }
+
+    /// `None` for a cluster that does not run.
+    pub(super) fn revision(&self, cluster: &str) -> Option<Arc<Revision>> {
+        Some(self.0.lock().get(cluster)?.mirror.as_ref()?.current())
+    }
+
+    /// Notes the applications that exist now, in case they are deleted before the next request.
+    pub(super) fn remember(&self) {
+        for cluster in self.0.lock().values_mut() {
+            if let Some(mirror) = cluster.mirror.clone() {
+                cluster.remember(&mirror);
+            }
+        }
+    }
+
+    pub(super) fn masks(&self) -> Vec<Mask> {
+        let mut masks = Vec::new();
+        for (name, cluster) in self.0.lock().iter_mut() {
+            let paths = cluster.paths().into_iter();
+            masks.extend(paths.map(|path| Mask {
+                cluster: name.clone(),
+                path,
+                min_role: Role::Admin,
+            }));
+        }
+        masks
+    }
+}
+
+impl ClusterSecrets {
+    /// The order is stable, because callers with equal masks share their revisions.
+    fn paths(&mut self) -> Vec<PathPattern> {
+        let Some(mirror) = self.mirror.clone() else {
+            return self.remembered.clone();
+        };
+
+        // A znode can be read from ZooKeeper before the scan has found its application, and from files before they are all replayed.
+        let info = &mirror.current().info;
+        if info.status == ClusterStatus::Scanning || info.opening.is_some() {
+            return ClusterState::possible_secrets().collect();
+        }
+
+        self.remember(&mirror);
+        self.remembered.clone()
+    }
+
+    fn remember(&mut self, mirror: &Mirror) {
+        let mut current = mirror.past_secrets();
+        current.extend(mirror.current().application_secrets());
+        let mut known: HashSet<&PathPattern> = self.remembered.iter().collect();
+        let new: Vec<PathPattern> = current
+            .iter()
+            .filter(|path| known.insert(path))
+            .cloned()
+            .collect();
+        self.remembered.extend(new);
+
+        let mut surplus = self
+            .remembered
+            .len()
+            .saturating_sub(current.len() + MAX_REMEMBERED);
+        self.remembered.retain(|path| {
+            let is_dropped = surplus > 0 && !current.contains(path);
+            surplus -= usize::from(is_dropped);
+            !is_dropped
+        });
+    }
+}

@@ -1,0 +1,350 @@
+//! The recordings of all applications give the same verdicts as their runs.
+
+use harness::print_line;
+use zooscope_model::views::{self, Query as _};
+use zooscope_model::{Revision, Thresholds, Tree, check_change};
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::{ApplicationDetail, ApplicationQuery, ApplicationsQuery};
+use zooscope_protocol::{Finding, FindingCode, Severity, Timestamp, ZnodePath};
+
+use crate::recording::{Recording, Trial, live_revision};
+use crate::score::{Answer, Score};
+
+fn applications(revision: &Revision) -> Vec<ApplicationDetail> {
+    let list = ApplicationsQuery {
+        text: "",
+        limit: 100,
+    }
+    .answer(revision, &Unrestricted);
+    let details = list
+        .items
+        .iter()
+        .map(|application| ApplicationQuery(&application.key).answer(revision, &Unrestricted));
+    details.map(Option::unwrap).collect()
+}
+
+fn problems(revision: &Revision) -> Vec<Finding> {
+    views::causes(revision)
+        .into_iter()
+        .map(|cause| cause.finding)
+        .collect()
+}
+
+/// A console with default thresholds that has seen nothing but this tree for some seconds.
+fn watched(tree: Tree, since: i64, seconds: i64) -> Revision {
+    let first = live_revision(tree, Timestamp(since), Thresholds::default());
+    let times = [since, since + seconds * 1_000].map(Timestamp);
+    times.into_iter().fold(first, |revision, time| {
+        revision.tick(time).unwrap_or(revision)
+    })
+}
+
+fn at_end_of(recording: &Recording, trial: &Trial) -> Revision {
+    watched(recording.tree_after(trial), trial.to, 1)
+}
+
+/// Copies the znodes below `from` to below `to`. `session_offset` keeps the sessions of different servers apart.
+fn copy(source: &Tree, from: &ZnodePath, target: &mut Tree, to: &ZnodePath, session_offset: i64) {
+    for (path, znode) in source.subtree(from).skip(1) {
+        let mut names = path.segments().skip(from.depth());
+        let moved = names
+            .try_fold(to.clone(), |parent, name| parent.child(name))
+            .unwrap();
+
+        let mut record = znode.record().clone();
+        if record.stat.owner().is_some() {
+            record.stat.ephemeral_owner += session_offset;
+        }
+        target.put_with_ancestors(&moved, record);
+    }
+}
+
+#[test]
+fn recordings_have_a_perfect_score() {
+    let score = |recording: &Recording| {
+        let mut answers = Vec::new();
+        recording.replay(|revision| {
+            let at = revision.at.0;
+            let is_end = recording.trials.iter().any(|trial| trial.to == at);
+            answers.push(Answer {
+                at,
+                problems: problems(revision),
+                applications: if is_end {
+                    applications(revision)
+                } else {
+                    Vec::new()
+                },
+            });
+        });
+        Score::of(recording, &answers)
+    };
+
+    let scores: Vec<Score> = Recording::all().iter().map(score).collect();
+    let lines: Vec<String> = scores.iter().map(Score::to_string).collect();
+    print_line(&lines.join("\n"));
+    assert!(scores.iter().all(Score::is_perfect));
+}
+
+#[test]
+fn each_script_has_a_recording() {
+    let scripts = std::fs::read_dir(Recording::folder().with_file_name("runs")).unwrap();
+    let scripts = scripts.filter_map(|entry| {
+        Some(
+            entry
+                .ok()?
+                .file_name()
+                .to_str()?
+                .strip_suffix(".py")?
+                .to_owned(),
+        )
+    });
+    let mut scripts: Vec<String> = scripts.filter(|name| name != "lab").collect();
+    scripts.sort();
+
+    let mut recordings: Vec<String> = Recording::all()
+        .into_iter()
+        .map(|recording| recording.name)
+        .collect();
+    recordings.sort();
+    assert_eq!(scripts, recordings);
+}
+
+#[test]
+fn healthy_applications_side_by_side_have_one_row_each() {
+    let top = ZnodePath::root();
+    let mut all = Tree::default();
+    let mut roots = Vec::new();
+    let mut newest = 0;
+
+    // Nothing in the tree tells two clusters of YARN apart.
+    let recordings = Recording::all()
+        .into_iter()
+        .filter(|recording| recording.name != "yarn-curator");
+    for (number, recording) in (1..).zip(recordings) {
+        let idle = &recording.trials[0];
+        let root = top.child(&recording.name).unwrap();
+        copy(
+            &recording.tree_after(idle),
+            &top,
+            &mut all,
+            &root,
+            number << 16,
+        );
+
+        roots.push(root);
+        newest = newest.max(idle.to);
+    }
+
+    let revision = watched(all, newest, 3_600);
+    assert_eq!(problems(&revision), []);
+
+    let applications = applications(&revision);
+    let titles_below = |root: &ZnodePath| {
+        let below = applications
+            .iter()
+            .filter(|detail| detail.application.root.is_within(root));
+        below
+            .map(|detail| detail.application.title())
+            .collect::<Vec<_>>()
+            .join(" and ")
+    };
+    let rows: Vec<String> = roots.iter().map(titles_below).collect();
+    assert_eq!(
+        rows,
+        [
+            "Accumulo",
+            "BookKeeper",
+            "ClickHouse",
+            "/curator-ttl",
+            "Dubbo",
+            "ElasticJob",
+            "Flink",
+            "/go-locks",
+            "HBase",
+            "Helix",
+            "Kafka",
+            "BookKeeper and Pulsar",
+            "ShedLock",
+            "Solr",
+            "Spring Cloud",
+            "/spring-integration",
+            "Storm",
+            "Vault",
+            "Vitess",
+            "YARN",
+        ]
+    );
+}
+
+#[test]
+fn stopped_applications_are_protected_at_any_root() {
+    let top = ZnodePath::root();
+
+    for recording in Recording::all() {
+        let protected = |trial| {
+            let details = applications(&at_end_of(&recording, trial)).into_iter();
+            let protected = details.filter(|detail| detail.protection.is_some());
+            protected
+                .map(|detail| detail.application)
+                .collect::<Vec<_>>()
+        };
+
+        let stopped = recording.trials.last().unwrap();
+        let tree = recording.tree_after(stopped);
+        for application in protected(&recording.trials[0]) {
+            for root in [top.clone(), ZnodePath::parse("/team/blue").unwrap()] {
+                let mut moved = Tree::default();
+                copy(&tree, &application.root, &mut moved, &root, 0);
+
+                let revision = watched(moved, stopped.to, 1);
+                let leaves = revision
+                    .tree
+                    .walk()
+                    .filter(|(path, znode)| znode.child_count() == 0 && !path.is_root());
+
+                // The table in this directory of ClickHouse was dropped.
+                for (path, _) in leaves.filter(|(path, _)| !path.as_str().ends_with("/tables/01")) {
+                    let warnings = check_change(&revision, &path).unwrap();
+                    assert!(
+                        matches!(
+                            warnings[..],
+                            [Warning::Protection { .. } | Warning::BesideApplication { .. }]
+                        ),
+                        "{}: {path}",
+                        recording.name
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn missing_leader_is_reported_until_one_is_elected() {
+    for (name, end) in [
+        ("elasticjob", "/leader/election/instance"),
+        ("flink", "/connection_info"),
+        ("kafka", "/controller"),
+        ("pulsar", "/loadbalance/leader"),
+    ] {
+        let recording = Recording::named(name);
+        let idle = &recording.trials[0];
+        let healthy = recording.tree_after(idle);
+
+        let mut broken = healthy.clone();
+        for (path, _) in healthy
+            .walk()
+            .filter(|(path, _)| path.as_str().ends_with(end))
+        {
+            broken.remove(&path);
+        }
+        assert_eq!(
+            problems(&watched(broken.clone(), idle.to, 20)),
+            [],
+            "{name} still elects"
+        );
+
+        let broken = watched(broken, idle.to, 60);
+        let [problem] = problems(&broken).try_into().unwrap();
+        assert_eq!(
+            (problem.code(), problem.severity),
+            (FindingCode::NoLeader, Severity::Critical)
+        );
+
+        let application = applications(&broken)
+            .into_iter()
+            .find(|detail| detail.application.problems == 1);
+        assert_eq!(application.unwrap().application.leader, None, "{name}");
+
+        let repaired = broken.next(healthy, broken.info.clone(), broken.at);
+        assert_eq!(problems(&repaired.tick(broken.at).unwrap()), [], "{name}");
+    }
+}
+
+#[test]
+fn names_have_no_json_and_no_build_information() {
+    for recording in Recording::all() {
+        let revision = at_end_of(&recording, &recording.trials[0]);
+
+        for detail in applications(&revision) {
+            let locks = detail
+                .elections
+                .iter()
+                .chain(&detail.groups)
+                .chain(&detail.locks);
+            let members = locks.flat_map(|lock| lock.holders.iter().chain(&lock.waiters));
+            let names = members.filter_map(|member| member.identity.as_ref());
+
+            for name in names.chain(
+                detail
+                    .members
+                    .iter()
+                    .filter_map(|process| process.name.as_ref()),
+            ) {
+                let is_raw = ["{", "\"", "\\u", "git://", "%3A"]
+                    .iter()
+                    .any(|mark| name.contains(mark));
+                assert!(!is_raw, "{}: {name}", recording.name);
+            }
+        }
+    }
+}
+
+#[test]
+fn keys_that_a_recording_leaves_out_are_masked() {
+    for name in ["yarn", "vault"] {
+        let recording = Recording::named(name);
+        let revision = at_end_of(&recording, recording.trial("busy"));
+        let is_masked = |path: &ZnodePath| {
+            revision
+                .application_secrets()
+                .any(|pattern| pattern.covers(path))
+        };
+
+        let is_key = |path: &ZnodePath| {
+            let name = path.name();
+            [
+                "_keyring",
+                "_master",
+                "caPrivateKey",
+                "AMRMTokenSecretManagerRoot",
+            ]
+            .contains(&name)
+                || name.starts_with("DelegationKey_")
+        };
+        let (keys, others): (Vec<_>, Vec<_>) =
+            revision.tree.walk().map(|(path, _)| path).partition(is_key);
+
+        assert!(!keys.is_empty() && keys.iter().all(is_masked), "{keys:?}");
+        assert!(!others.iter().all(is_masked));
+    }
+}
+
+#[test]
+fn backlogs_are_queues_with_their_items() {
+    for name in ["bookkeeper", "hbase", "helix", "kafka"] {
+        let recording = Recording::named(name);
+        let mut trials = recording.trials.iter();
+        let trial = trials
+            .find(|trial| trial.problem.as_deref() == Some("backlog"))
+            .unwrap();
+        let revision = at_end_of(&recording, trial);
+
+        let [path] = views::queue_paths(&revision, "", QueueSort::Path)
+            .try_into()
+            .unwrap();
+        let queue = views::queue(&revision, &path).unwrap();
+        let items = views::items(&revision, &path, 0, 100).unwrap();
+        assert!(queue.protection.is_some() && queue.depth > 0, "{name}");
+        assert_eq!(
+            (items.len(), Some(items[0].created)),
+            (queue.depth as usize, queue.oldest),
+            "{name}"
+        );
+
+        let rest = views::items_after(&revision, &path, Some(&items[0].name), 100).unwrap();
+        assert_eq!(rest, items[1..], "{name}");
+    }
+}

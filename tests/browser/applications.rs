@@ -1,0 +1,87 @@
+//! The page Applications, and the overview of a ZooKeeper that only applications use.
+
+use harness::Fixture;
+use harness::browser::Browser;
+use harness::zookeeper::{self, EPHEMERAL, options};
+
+use crate::appearance::check_appearance;
+use crate::helpers::{open_screen, row_selector, wait_for_rows};
+
+const PAGE: &str = "[data-testid=application-page]";
+
+#[tokio::test]
+async fn application_shows_its_leader_members_and_backlog() {
+    let fixture = Fixture::start_with(options(), "[thresholds]\nqueue_s = 1\n").await;
+    let console = &fixture.console;
+    let browser = Browser::start().await;
+    let [first, second] = [fixture.client().await, fixture.client().await];
+
+    for path in [
+        "/events/controller_epoch",
+        "/events/brokers/ids",
+        "/settings/limits",
+    ] {
+        zookeeper::put(&first, path, b"1").await;
+    }
+    for (client, path, data) in [
+        (
+            &first,
+            "/events/brokers/ids/1",
+            r#"{"host":"kafka-1","port":9092}"#,
+        ),
+        (&first, "/events/controller", r#"{"brokerid":1}"#),
+        (
+            &second,
+            "/events/brokers/ids/2",
+            r#"{"host":"kafka-2","port":9092}"#,
+        ),
+    ] {
+        client
+            .create(path, data.as_bytes(), &EPHEMERAL)
+            .await
+            .unwrap();
+    }
+
+    open_screen(&browser, console, "overview").await;
+    browser
+        .wait_for_texts(
+            "[data-testid=overview-application]",
+            &["Kafka", "kafka-1:9092"],
+        )
+        .await;
+    check_appearance(&browser, "overview-applications").await;
+
+    open_screen(&browser, console, "locks").await;
+    wait_for_rows(&browser, "lock", &["/events/controller"]).await;
+
+    open_screen(&browser, console, "applications").await;
+    wait_for_rows(&browser, "application", &["Kafka/events", "/settings"]).await;
+    check_appearance(&browser, "applications").await;
+
+    browser
+        .click_selector(&row_selector("application", "Kafka/events"))
+        .await;
+    browser
+        .wait_for_texts(PAGE, &["Elections", "2 (kafka-2:9092)", "kafka-topics"])
+        .await;
+
+    zookeeper::put(&first, "/events/admin/delete_topics/orders", b"").await;
+    browser.wait_for_text(PAGE, "backlog of 1 topic").await;
+    browser
+        .wait_for_text("[data-testid=application-problems]", "1")
+        .await;
+    check_appearance(&browser, "application").await;
+
+    browser.click_selector("table[aria-label=Queues] a").await;
+    browser.wait_for_text("main", "orders").await;
+
+    open_screen(&browser, console, "lock?path=/events/brokers/ids").await;
+    let group = browser
+        .wait_for_text("[data-testid=lock-page]", "2 members")
+        .await
+        .to_lowercase();
+    for word in ["release", "held", "lease"] {
+        assert!(!group.contains(word), "{word}: {group}");
+    }
+    browser.close().await;
+}
