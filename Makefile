@@ -1,13 +1,13 @@
 # Each target first installs what is missing on this machine (.ci/install).
 # Cargo commands select targets instead of packages, so that features stay the same and no dependency is built twice.
-# Build the site before the server: the server's build script looks for its folder.
+# Build the frontend before the server: the server's build script looks for its folder.
 
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: demo check check-dependencies check-advisories check-workflow site dist soak bench sbom
+.PHONY: demo check check-dependencies check-advisories check-workflow frontend dist soak bench sbom
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .NOTPARALLEL:
 
@@ -52,9 +52,9 @@ test-actions test-problems test-servers test-applications test-campaigns test-pa
 
 test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
 
-# Formatting and lints, for the site also with the WebAssembly target. `--all-targets` omits the other tiers of tests.
+# Formatting and lints, for the frontend also with the WebAssembly target. `--all-targets` omits the other tiers of tests.
 check:
-	.ci/install site
+	.ci/install frontend
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
 	cargo clippy --locked --workspace --test '*' -- --deny warnings
@@ -75,9 +75,9 @@ check-workflow:
 	.ci/install linters
 	$(TOOLS) actionlint
 
-# Builds only the site, into target/site.
-site:
-	.ci/install site
+# Builds only the frontend, into target/frontend.
+frontend:
+	.ci/install frontend
 	cargo bundle --release
 
 # The tar ball, the Debian package and the container image, in target/dist.
@@ -127,14 +127,14 @@ bench:
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo bench --locked --bench scale -- $(BENCH)
 
-# Software bills of materials (CycloneDX 1.5): target/sbom/server.json and site.json.
+# Software bills of materials (CycloneDX 1.5): target/sbom/server.json and frontend.json.
 SBOM := $(CARGO_TARGET_DIR)/tools/bin/cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --override-filename part.sbom
 sbom:
-	.ci/install site
+	.ci/install frontend
 	cargo install --locked --quiet --root $(CARGO_TARGET_DIR)/tools cargo-cyclonedx@0.5.9
 	mkdir -p $(CARGO_TARGET_DIR)/sbom
 	$(SBOM) --manifest-path server/Cargo.toml
 	sed 's|file://$(CURDIR)|file://.|g' server/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/server.json
 	$(SBOM) --manifest-path frontend/Cargo.toml --target wasm32-unknown-unknown
-	sed 's|file://$(CURDIR)|file://.|g' frontend/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/site.json
+	sed 's|file://$(CURDIR)|file://.|g' frontend/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/frontend.json
 	rm -f server/part.sbom.json server/crates/*/part.sbom.json frontend/part.sbom.json frontend/*/part.sbom.json tests/part.sbom.json

@@ -1,18 +1,18 @@
-//! Finds the commit. Also makes the site's folder, because the server resolves its path when it is compiled.
+//! Finds the commit. Also makes the frontend's folder, because the server resolves its path when it is compiled.
 
 use std::path::Path;
 use std::process::Command;
 
 fn main() {
-    let site = "../target/site";
-    // If this fails, the server has no site, and says so.
-    let _ = std::fs::create_dir_all(site);
+    let frontend = "../target/frontend";
+    // If this fails, the server has no frontend, and says so.
+    let _ = std::fs::create_dir_all(frontend);
 
-    // Debug builds read the site from disk while they run, so only release builds depend on its files.
+    // Debug builds read the frontend from disk while they run, so only release builds depend on its files.
     let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
     println!(
         "cargo::rerun-if-changed={}",
-        if is_release { site } else { "build.rs" }
+        if is_release { frontend } else { "build.rs" }
     );
 
     let commit = git(&["rev-parse", "--short=12", "HEAD"]);

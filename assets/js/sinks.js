@@ -8,7 +8,7 @@
     "|text-anchor|preserveAspectRatio|aria-[a-z]+|data-[a-z-]+";
   const piece = new RegExp(`</?(?:${elements})(?:\\s+(?:${attributes})="[^"<>&]*")*\\s*/?>|&(?:amp|lt|gt|quot|#39|#x27);`, "g");
   const createHTML = (markup) => {
-    if (/[<>&]/.test(markup.replace(piece, ""))) throw new TypeError("markup that this site does not write");
+    if (/[<>&]/.test(markup.replace(piece, ""))) throw new TypeError("markup that the frontend does not write");
     return markup;
   };
   if (window.trustedTypes) window.trustedTypes.createPolicy("default", { createHTML });

@@ -26,7 +26,7 @@ use zooscope_protocol::request::{
 };
 use zooscope_protocol::{ClusterStatus, Declaration, RefusalCode, ZnodePath};
 
-use crate::router::{encode_segment, redirect_to_sign_in, site_url};
+use crate::router::{console_url, encode_segment, redirect_to_sign_in};
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
@@ -40,7 +40,7 @@ const JSON_ANSWERS: &str = "application/json, application/problem+json";
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ApiError {
     Refused(Box<ErrorResponse>),
-    /// An error with a code that this version of the site does not know.
+    /// An error with a code that this version of the frontend does not know.
     UnknownRefusal(String),
     /// The server did not answer, or the response was not understood.
     Unreachable(String),
@@ -128,18 +128,18 @@ pub(crate) async fn read_part<T: DeserializeOwned>(
 /// The whole URL of a request, for other programs.
 pub(crate) fn absolute_url(cluster: &str, request: &impl Request) -> String {
     let origin = leptos::prelude::window().location().origin();
-    let path = site_url(&format!("{API}{}", request.url(cluster)));
+    let path = console_url(&format!("{API}{}", request.url(cluster)));
     origin.unwrap_or_default() + &path
 }
 
 /// The `href` of a download.
 pub(crate) fn link(cluster: &str, request: &impl Request<Answer = Download>) -> String {
-    site_url(&format!("{API}{}", request.url(cluster)))
+    console_url(&format!("{API}{}", request.url(cluster)))
 }
 
 /// The `href` of all entries that match. The request needs a format.
 pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
-    site_url(&format!("{API}{}", request.export_url()))
+    console_url(&format!("{API}{}", request.export_url()))
 }
 
 /// A download whose request does not fit into a URL.
@@ -492,7 +492,7 @@ async fn fetch(
 
     options.set_headers(&headers);
 
-    let request = web_sys::Request::new_with_str_and_init(&site_url(url), &options)?;
+    let request = web_sys::Request::new_with_str_and_init(&console_url(url), &options)?;
     let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;
     response.dyn_into()
 }

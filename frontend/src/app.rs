@@ -33,7 +33,7 @@ use crate::components::{
     skeleton, when,
 };
 use crate::format::Level;
-use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, site_url};
+use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, console_url};
 use crate::state::{
     Clock, ClusterState, ConnectionState, CurrentUser, Fetch, OpenProblems, Operations,
     Permissions, Reviews, Rewind, Stream, Toasts, capabilities, show_job_toasts, shows_files,
@@ -61,10 +61,9 @@ pub fn start() {
 }
 
 fn is_at(path: &str) -> bool {
-    window()
-        .location()
-        .pathname()
-        .is_ok_and(|current| current.trim_end_matches('/') == site_url(path).trim_end_matches('/'))
+    window().location().pathname().is_ok_and(|current| {
+        current.trim_end_matches('/') == console_url(path).trim_end_matches('/')
+    })
 }
 
 /// After a panic nothing is updated any more. Tell the user, because the page still looks alive.
@@ -265,7 +264,7 @@ fn main_content(
 fn cluster_not_found(message: String) -> AnyView {
     view! {
         {error_state("Cluster not found", message)}
-        <p class="cluster-exit"><a class="button" href=site_url("/")>"Open another cluster"</a></p>
+        <p class="cluster-exit"><a class="button" href=console_url("/")>"Open another cluster"</a></p>
     }
     .into_any()
 }

@@ -1,4 +1,4 @@
-//! The entry point of the site. `cargo bundle` builds it.
+//! The entry point of the frontend. `cargo bundle` builds it.
 
 #[cfg(target_arch = "wasm32")]
 fn main() {

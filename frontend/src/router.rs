@@ -209,7 +209,7 @@ impl Route {
 
     /// `None` if there is no such page.
     pub fn parse(path: &str, query: &str) -> Option<Self> {
-        let path = path.strip_prefix(&site_url("/"))?;
+        let path = path.strip_prefix(&console_url("/"))?;
         let mut segments = path.trim_matches('/').split('/');
         if segments.next()? != "c" {
             return None;
@@ -251,7 +251,7 @@ impl Route {
 
     pub fn href(&self) -> String {
         let cluster = encode_segment(&self.cluster);
-        let mut text = site_url(&format!("/c/{cluster}/{}", self.page.segment()));
+        let mut text = console_url(&format!("/c/{cluster}/{}", self.page.segment()));
 
         let selection = self.page.parameter().into_iter();
         let filters = self
@@ -338,7 +338,7 @@ impl Route {
 pub(crate) static BASE_PATH: OnceLock<String> = OnceLock::new();
 
 /// Prefixes a path of the console with the base path.
-pub fn site_url(path: &str) -> String {
+pub fn console_url(path: &str) -> String {
     format!("{}{path}", BASE_PATH.get().map_or("", String::as_str))
 }
 
@@ -385,8 +385,8 @@ fn decode(text: &str) -> String {
 /// The sign-in page returns to the page `back`.
 pub fn sign_in_url(back: Option<&str>) -> String {
     match back.filter(|back| back.len() <= MAX_BACK_LENGTH) {
-        Some(back) => format!("{}?back={}", site_url(SIGN_IN_PATH), encode_value(back)),
-        None => site_url(SIGN_IN_PATH),
+        Some(back) => format!("{}?back={}", console_url(SIGN_IN_PATH), encode_value(back)),
+        None => console_url(SIGN_IN_PATH),
     }
 }
 
@@ -396,7 +396,7 @@ pub fn return_url(query: &str) -> String {
         let (path, query) = back.split_once('?').unwrap_or((&back, ""));
         Route::parse(path, query)
     });
-    route.map_or_else(|| site_url("/"), |route| route.href())
+    route.map_or_else(|| console_url("/"), |route| route.href())
 }
 
 /// The error of the identity provider's redirect.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the licences of everything in the binary: the crates of the server and the site, the fonts, and the C library."""
+"""Prints the licences of everything in the binary: the crates of the server and the frontend, the fonts, and the C library."""
 
 import json
 import re

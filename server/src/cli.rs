@@ -1,4 +1,4 @@
-//! The commands for scripts and terminals. They use the HTTP API, like the site.
+//! The commands for scripts and terminals. They use the HTTP API, like the frontend.
 
 mod actions;
 pub(crate) mod audit;

@@ -1,4 +1,4 @@
-//! The HTTP API and the site.
+//! The HTTP API and the frontend.
 
 mod assets;
 mod audit_export;

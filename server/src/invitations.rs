@@ -26,7 +26,7 @@ pub async fn create(
     let page = match app.authenticator.mode {
         // Previews of links in a chat don't use it up, because the page has a button.
         AuthMode::Static => format!("{url}/login{KEY_FRAGMENT}"),
-        // Without a key, this mode does not even serve the site.
+        // Without a key, this mode does not even serve the frontend.
         AuthMode::Key => format!("{url}/?key="),
         mode => return Err(SignInRefusal::InvitationsDisabled { mode }.into()),
     };

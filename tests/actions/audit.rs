@@ -420,7 +420,7 @@ async fn export_matches_audit_page() {
         let policy = header("content-security-policy");
         assert!(
             policy.contains("sandbox") && !policy.contains("'self'"),
-            "the site's own policy does not apply: {policy}"
+            "the frontend's own policy does not apply: {policy}"
         );
         reply.text
     };

@@ -25,7 +25,7 @@ async fn download(user: &ApiClient, query: &str) -> Vec<u8> {
 
 async fn upload(user: &ApiClient, file: &[u8]) -> Result<Upload, (RefusalCode, String)> {
     let request = user.request("POST", "/clusters/test/uploads");
-    let request = request.headers(user.site_headers()).body(file.to_vec());
+    let request = request.headers(user.frontend_headers()).body(file.to_vec());
 
     let result = user.send(request).await.result();
     result.map_err(|problem| (problem.code, problem.detail))

@@ -34,7 +34,7 @@ fn selected(plan: &JobPlan) -> Vec<&str> {
 async fn export(user: &ApiClient, trees: &[&str]) -> Vec<u8> {
     let request = user.request("POST", "/clusters/test/export");
     let request = request
-        .headers(user.site_headers())
+        .headers(user.frontend_headers())
         .json(&json!({"trees": trees}));
     let response = request.send().await.unwrap().error_for_status().unwrap();
     response.bytes().await.unwrap().to_vec()

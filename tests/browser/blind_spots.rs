@@ -1,4 +1,4 @@
-//! The site and the commands say what the console cannot see: private znodes, changes between scans, and lost transactions.
+//! The frontend and the commands say what the console cannot see: private znodes, changes between scans, and lost transactions.
 
 use harness::browser::Browser;
 use harness::console::run_command;

@@ -1,4 +1,4 @@
-//! The site for a user with a one-time key.
+//! The frontend for a user with a one-time key.
 
 use harness::browser::Browser;
 use harness::console::run_with_config;

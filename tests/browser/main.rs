@@ -1,4 +1,4 @@
-//! Tests of the site in Chromium.
+//! Tests of the frontend in Chromium.
 
 use harness::SharedFixture;
 

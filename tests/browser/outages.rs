@@ -28,7 +28,7 @@ const CLAIMS: [(&str, &str); 13] = [
     ("events?q=path:/x", "No results"),
 ];
 
-/// Navigates without loading the site again, which is impossible while the console is down.
+/// Navigates without loading the frontend again, which is impossible while the console is down.
 async fn navigate(browser: &Browser, console: &Console, screen: &str) {
     let url = console.url(&format!("/c/{CLUSTER}/{screen}"));
     browser

@@ -277,7 +277,7 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
     let other = fixture
         .console
         .request("POST", "/login")
-        .headers(fixture.console.site_headers());
+        .headers(fixture.console.frontend_headers());
     let other = other
         .header("user-agent", "<b data-evil>x</b>")
         .json(&json!({"user": "bob", "password": harness::user::PASSWORD}));
@@ -445,7 +445,7 @@ async fn injected_script_does_not_run() {
         "{violations}"
     );
 
-    // The site's own markup is allowed.
+    // The frontend's own markup is allowed.
     let plain =
         "const box = document.createElement('template'); box.innerHTML = '<span class=\"spring\"></span>';
         return box.content.firstChild.className";

@@ -87,7 +87,11 @@ impl Campaign {
             None => self.api.request("GET", path),
         };
 
-        let response = request.headers(self.api.site_headers()).send().await.ok()?;
+        let response = request
+            .headers(self.api.frontend_headers())
+            .send()
+            .await
+            .ok()?;
         Some((response.status().as_u16(), response.json().await.ok()?))
     }
 

@@ -136,7 +136,7 @@ impl Site {
             .text()
             .await
             .unwrap();
-        assert!(page.contains("\"/zooscope/assets/site-"));
+        assert!(page.contains("\"/zooscope/assets/frontend-"));
 
         let freeze = self.post(
             "/zooscope/api/v1/freeze",

@@ -175,7 +175,7 @@ impl ApiClient {
     pub async fn post(&self, path: &str, body: &impl Serialize) -> Reply {
         let request = self
             .request("POST", path)
-            .headers(self.site_headers())
+            .headers(self.frontend_headers())
             .json(body);
         self.send(request).await
     }
@@ -183,19 +183,22 @@ impl ApiClient {
     pub async fn put(&self, path: &str, body: &impl Serialize) -> Reply {
         self.send(
             self.request("PUT", path)
-                .headers(self.site_headers())
+                .headers(self.frontend_headers())
                 .json(body),
         )
         .await
     }
 
     pub async fn delete(&self, path: &str) -> Reply {
-        self.send(self.request("DELETE", path).headers(self.site_headers()))
-            .await
+        self.send(
+            self.request("DELETE", path)
+                .headers(self.frontend_headers()),
+        )
+        .await
     }
 
-    /// The headers that the site sends with requests that change something.
-    pub fn site_headers(&self) -> HeaderMap {
+    /// The headers that the frontend sends with requests that change something.
+    pub fn frontend_headers(&self) -> HeaderMap {
         let origin = HeaderValue::from_str(
             self.url("")
                 .trim_end_matches(crate::reverse_proxy::base_path()),
@@ -385,7 +388,7 @@ impl ApiClient {
     ) -> reqwest::RequestBuilder {
         let path = format!("/clusters/{CLUSTER}/plans/{digest}/execute");
         self.request("POST", &path)
-            .headers(self.site_headers())
+            .headers(self.frontend_headers())
             .json(body)
     }
 

@@ -206,7 +206,7 @@ impl ApiClient {
 
     fn long_post(&self, route: &str) -> reqwest::RequestBuilder {
         self.request("POST", &format!("/clusters/{CLUSTER}/{route}"))
-            .headers(self.site_headers())
+            .headers(self.frontend_headers())
             .timeout(LARGE_TREE_TIMEOUT)
     }
 }

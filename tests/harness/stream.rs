@@ -1,4 +1,4 @@
-//! A client of the console's stream. It uses the site's replica.
+//! A client of the console's stream. It uses the frontend's replica.
 
 use std::time::{Duration, Instant};
 
@@ -73,7 +73,7 @@ impl ApiClient {
 }
 
 impl StreamClient {
-    /// Uses the same codec as the site.
+    /// Uses the same codec as the frontend.
     pub async fn open(client: &ApiClient) -> Self {
         client.stream(Codec::Postcard).await
     }

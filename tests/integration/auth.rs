@@ -158,7 +158,7 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
         .unwrap();
     let request = elsewhere
         .post(console.url("/api/v1/login"))
-        .headers(console.site_headers());
+        .headers(console.frontend_headers());
     let reply = request
         .json(&json!({"user": "vic", "password": PASSWORD}))
         .send()

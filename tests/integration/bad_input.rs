@@ -222,7 +222,7 @@ async fn invalid_bodies_are_refused_with_codes() {
     let send = async |body: Vec<u8>, kind: &str| {
         let request = console
             .request("POST", plans)
-            .headers(console.site_headers());
+            .headers(console.frontend_headers());
         console
             .send(request.header("content-type", kind).body(body))
             .await
@@ -296,7 +296,7 @@ async fn invalid_bodies_are_refused_with_codes() {
         .send(
             console
                 .request("PUT", plans)
-                .headers(console.site_headers()),
+                .headers(console.frontend_headers()),
         )
         .await;
     assert_eq!(

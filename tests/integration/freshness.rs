@@ -26,7 +26,7 @@ async fn expect_status_everywhere(console: &Console, status: &str) -> Vec<Option
         let request = if method == "GET" {
             request
         } else {
-            request.headers(console.site_headers()).json(&json!({}))
+            request.headers(console.frontend_headers()).json(&json!({}))
         };
         let headers = console.send(request).await.headers;
         assert_eq!(

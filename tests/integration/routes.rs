@@ -235,7 +235,7 @@ async fn request(
     let headers = if method == "GET" || method == "HEAD" {
         HeaderMap::new()
     } else {
-        user.site_headers()
+        user.frontend_headers()
     };
     let request = user
         .root_request(method, &example_url(path))
@@ -423,7 +423,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
 
         let request = console.root_request(method, &example_url(path));
         let reply = console
-            .send(request.headers(console.site_headers()).json(&body))
+            .send(request.headers(console.frontend_headers()).json(&body))
             .await;
         let refused = reply.status >= 400 && reply.status != 500;
 

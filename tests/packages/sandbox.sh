@@ -71,8 +71,8 @@ shows_locks() {
   curl -fsS --cookie-jar cookies "$("$@" 2>&1 | grep -o 'http://.*key=.*' | tail -n 1)"
   within 5 prints '"status":"live"' curl -s --cookie cookies localhost:9180/api/v1/clusters
   within 5 prints billing-worker curl -s --cookie cookies "localhost:9180/api/v1/clusters/${cluster:-default}/locks"
-  # A debug build reads the site from disk.
-  [ -n "$libraries" ] || prints '/assets/site-' curl -s --cookie cookies localhost:9180/
+  # A debug build reads the frontend from disk.
+  [ -n "$libraries" ] || prints '/assets/frontend-' curl -s --cookie cookies localhost:9180/
 }
 
 trap 'echo "failed in line $LINENO: $BASH_COMMAND" >&2' ERR

@@ -112,24 +112,25 @@ mod tests {
 
     fn assets() -> Assets {
         let mut assets = Assets::new(PathBuf::from("unused"));
-        assets
-            .urls
-            .insert("site.css".to_owned(), "/assets/site-1.css".to_owned());
+        assets.urls.insert(
+            "frontend.css".to_owned(),
+            "/assets/frontend-1.css".to_owned(),
+        );
         assets
     }
 
     #[test]
     fn placeholders_become_urls() {
         let filled = assets()
-            .fill_placeholders("a {{site.css}} b {{site.css}}")
+            .fill_placeholders("a {{frontend.css}} b {{frontend.css}}")
             .expect("known");
-        assert_eq!(filled, "a /assets/site-1.css b /assets/site-1.css");
+        assert_eq!(filled, "a /assets/frontend-1.css b /assets/frontend-1.css");
     }
 
     #[test]
     fn invalid_placeholder_is_an_error() {
-        assert!(assets().fill_placeholders("{{site.js}}").is_err());
-        assert!(assets().fill_placeholders("{{site.css").is_err());
+        assert!(assets().fill_placeholders("{{frontend.js}}").is_err());
+        assert!(assets().fill_placeholders("{{frontend.css").is_err());
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub(crate) fn remove_directory(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Hashes everything the site depends on: the compiled program, the assets, the profile and this bundler.
+/// Hashes everything the frontend depends on: the compiled program, the assets, the profile and this bundler.
 pub(crate) fn hash_inputs(program: &Path, sources: &Path, release: bool) -> Result<String> {
     let mut hasher = Sha256::new();
     hasher.update([u8::from(release)]);
@@ -77,7 +77,7 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The size of the site in bytes, raw and with brotli.
+/// The size of the frontend in bytes, raw and with brotli.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sizes {
     pub(crate) plain: usize,

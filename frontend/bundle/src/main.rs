@@ -1,7 +1,7 @@
-//! `cargo bundle [--release]` builds the site that the server embeds.
+//! `cargo bundle [--release]` builds the frontend that the server embeds.
 //!
 //! It compiles `zooscope-frontend` to WebAssembly, generates its JavaScript bindings, adds a content hash to the name of
-//! each asset and writes compressed copies. The site is built in a temporary directory and moved into place at the end.
+//! each asset and writes compressed copies. The frontend is built in a temporary directory and moved into place at the end.
 //! Nothing happens if no input has changed.
 
 mod assets;
@@ -25,39 +25,39 @@ fn main() -> Result<()> {
     let started = Instant::now();
     let workspace = wasm::locate_workspace()?;
     let sources = workspace.root.join("assets");
-    let site = workspace.target.join("site");
-    let stamp = workspace.target.join("site.inputs");
+    let frontend = workspace.target.join("frontend");
+    let stamp = workspace.target.join("frontend.inputs");
 
     let program = wasm::compile(&workspace, release)?;
     let inputs = files::hash_inputs(&program, &sources, release)?;
-    if site.join("index.html").is_file()
+    if frontend.join("index.html").is_file()
         && fs::read_to_string(&stamp).is_ok_and(|old| old == inputs)
     {
-        println!("{} is up to date", site.display());
+        println!("{} is up to date", frontend.display());
         return Ok(());
     }
 
-    // Without this file the site is rebuilt, so an interrupted run cannot leave a broken one behind.
+    // Without this file the frontend is rebuilt, so an interrupted run cannot leave a broken one behind.
     let _ = fs::remove_file(&stamp);
 
-    let next = workspace.target.join("site.next");
+    let next = workspace.target.join("frontend.next");
     files::remove_directory(&next)?;
-    write_site(
+    write_frontend(
         &program,
         &sources,
         &next,
-        &workspace.target.join("site.bindings"),
+        &workspace.target.join("frontend.bindings"),
     )?;
 
     let sizes = files::write_compressed_copies(&next, release)?;
-    files::remove_directory(&site)?;
-    fs::rename(&next, &site)
-        .with_context(|| format!("cannot move the site to {}", site.display()))?;
+    files::remove_directory(&frontend)?;
+    fs::rename(&next, &frontend)
+        .with_context(|| format!("cannot move the frontend to {}", frontend.display()))?;
     fs::write(&stamp, inputs).with_context(|| format!("cannot write {}", stamp.display()))?;
 
     println!(
         "{}: {} kB, {} kB with brotli, in {:.1} s",
-        site.display(),
+        frontend.display(),
         sizes.plain / 1000,
         sizes.brotli / 1000,
         started.elapsed().as_secs_f32()
@@ -66,22 +66,25 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Writes all files of the site. A file must be written before those that mention its name.
-fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> Result<()> {
-    let mut assets = Assets::new(site.join("assets"));
+/// Writes all files of the frontend. A file must be written before those that mention its name.
+fn write_frontend(program: &Path, sources: &Path, frontend: &Path, bindings: &Path) -> Result<()> {
+    let mut assets = Assets::new(frontend.join("assets"));
     for path in files::list_files(&sources.join("fonts"))? {
         assets.add(&files::relative_name(sources, &path)?, &files::read(&path)?)?;
     }
 
     assets.add("favicon.svg", &files::read(&sources.join("favicon.svg"))?)?;
     assets.add(
-        "site.css",
+        "frontend.css",
         assets.join_style_sheets(&sources.join("css"))?.as_bytes(),
     )?;
 
     wasm::generate_bindings(program, bindings)?;
-    assets.add("site.wasm", &files::read(&bindings.join("site_bg.wasm"))?)?;
-    assets.add("site.js", &files::read(&bindings.join("site.js"))?)?;
+    assets.add(
+        "frontend.wasm",
+        &files::read(&bindings.join("frontend_bg.wasm"))?,
+    )?;
+    assets.add("frontend.js", &files::read(&bindings.join("frontend.js"))?)?;
 
     for path in files::list_files(&bindings.join("snippets"))? {
         // No hash, because the generated script already contains the name.
@@ -100,5 +103,5 @@ fn write_site(program: &Path, sources: &Path, site: &Path, bindings: &Path) -> R
             "assets/index.html contains inline styles, which the content security policy forbids"
         );
     }
-    fs::write(site.join("index.html"), index).context("cannot write index.html")
+    fs::write(frontend.join("index.html"), index).context("cannot write index.html")
 }

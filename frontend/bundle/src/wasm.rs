@@ -1,4 +1,4 @@
-//! Compiles the site and generates its JavaScript bindings.
+//! Compiles the frontend and generates its JavaScript bindings.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -64,7 +64,7 @@ pub(crate) fn locate_workspace() -> Result<Workspace> {
     })
 }
 
-/// Compiles the site and returns the path of the program.
+/// Compiles the frontend and returns the path of the program.
 pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
     let (profile, directory) = if release {
         ("small", "small")
@@ -88,7 +88,7 @@ pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
         .status()
         .context("cannot start cargo rustc")?;
     if !status.success() {
-        bail!("the site does not compile");
+        bail!("the frontend does not compile");
     }
 
     Ok(workspace
@@ -98,13 +98,13 @@ pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
         .join(format!("{PACKAGE}.wasm")))
 }
 
-/// Writes `site.js`, `site_bg.wasm` and the scripts of dependencies (`snippets/`) to a directory.
+/// Writes `frontend.js`, `frontend_bg.wasm` and the scripts of dependencies (`snippets/`) to a directory.
 pub(crate) fn generate_bindings(program: &Path, directory: &Path) -> Result<()> {
     files::remove_directory(directory)?;
     let mut bindgen = Bindgen::new();
     bindgen
         .input_path(program)
-        .out_name("site")
+        .out_name("frontend")
         .typescript(false);
     bindgen
         .remove_name_section(true)

@@ -9,7 +9,7 @@ use zooscope_protocol::api::StepUpRequest;
 use crate::api::ApiError;
 use crate::browser::{set_focus, use_effect};
 use crate::components::{button, dynamic, error_message};
-use crate::router::site_url;
+use crate::router::console_url;
 use crate::state::CurrentUser;
 use crate::{api, text};
 
@@ -133,7 +133,7 @@ fn provider_form(done: impl Fn() + Copy + 'static) -> AnyView {
         <div class="step-up" data-testid="prove">
             <p class="soft">{text::STEP_UP_PROVIDER_BODY}</p>
             <div class="sheet-actions">
-                <a class="button solid" href=site_url(PROVIDER_URL) target="_blank" rel="noopener">
+                <a class="button solid" href=console_url(PROVIDER_URL) target="_blank" rel="noopener">
                     "Open identity provider"
                 </a>
                 {button("prove-execute", "Continue", done)}

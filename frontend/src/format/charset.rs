@@ -1,4 +1,4 @@
-//! Text in other character sets. The browser has their tables, so the site need not carry them, but it can only decode.
+//! Text in other character sets. The browser has their tables, so the frontend need not carry them, but it can only decode.
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use wasm_bindgen::{JsCast, JsValue};
 
 use crate::browser::closest_target;
-use crate::router::{Page, Route, SIGN_IN_PATH, sign_in_url, site_url};
+use crate::router::{Page, Route, SIGN_IN_PATH, console_url, sign_in_url};
 use crate::text;
 
 /// One choice for a query parameter.
@@ -45,7 +45,7 @@ impl Router {
         router
     }
 
-    /// The current route; `None` if the URL is not a page of this site. Reactive.
+    /// The current route; `None` if the URL is not a page of the console. Reactive.
     pub(crate) fn route(self) -> Option<Route> {
         self.route.get()
     }
@@ -170,7 +170,7 @@ impl Router {
         is_confirmed.unwrap_or(true)
     }
 
-    /// Handles plain clicks on links to pages of this site. The browser handles all others.
+    /// Handles plain clicks on links to pages of the console. The browser handles all others.
     fn handle_click(self, event: &web_sys::MouseEvent) {
         let has_modifier =
             event.meta_key() || event.ctrl_key() || event.shift_key() || event.alt_key();
@@ -221,7 +221,7 @@ pub(crate) fn redirect_to_sign_in() {
         return;
     };
 
-    if path != site_url(SIGN_IN_PATH) {
+    if path != console_url(SIGN_IN_PATH) {
         let back = current_route().map(|route| route.href());
         let _ = location.replace(&sign_in_url(back.as_deref()));
     }

@@ -30,7 +30,7 @@ use zooscope_protocol::{
 use crate::api;
 use crate::browser::use_effect;
 use crate::connection_status::reconnect_delay_ms;
-use crate::router::{Router, site_url};
+use crate::router::{Router, console_url};
 use crate::state::{Clock, browser_time_ms};
 
 const SUBPROTOCOL: &str = "zooscope.v1";
@@ -144,7 +144,7 @@ impl Stream {
         };
 
         let host = location.host().unwrap_or_default();
-        let path = site_url(&api::cluster_url(cluster));
+        let path = console_url(&api::cluster_url(cluster));
         let url = format!("{scheme}://{host}{path}/stream");
 
         let is_first_call = self

@@ -62,7 +62,7 @@ pub(super) fn check(
     list.incomplete.then(|| Failure::runtime(message))
 }
 
-/// The word that the site uses.
+/// The word that the frontend uses.
 fn severity(severity: Severity) -> &'static str {
     match severity {
         Severity::Info => "info",

@@ -1,4 +1,4 @@
-//! The files of the site, which are embedded in the binary. Browsers cache them forever, because their names contain a hash of their
+//! The files of the frontend, which are embedded in the binary. Browsers cache them forever, because their names contain a hash of their
 //! content. Only the page itself is requested each time.
 
 use std::borrow::Cow;
@@ -10,17 +10,17 @@ use rust_embed::RustEmbed;
 
 use crate::app::App;
 
-/// The output of `make site`.
+/// The output of `make frontend`.
 #[derive(RustEmbed)]
-#[folder = "../target/site"]
+#[folder = "../target/frontend"]
 #[allow_missing = true]
-struct Site;
+struct Frontend;
 
 const PAGE: &str = "index.html";
-const NO_SITE: &str = "<!doctype html><title>Zooscope</title><p>This build does not contain the site. Run <code>make site</code>, then build \
+const NO_FRONTEND: &str = "<!doctype html><title>Zooscope</title><p>This build does not contain the frontend. Run <code>make frontend</code>, then build \
      the server again. The API works: <a href=\"/api/v1/clusters\">/api/v1/clusters</a>.";
 
-/// Serves a file of the site, or `index.html` for the paths of the site's router.
+/// Serves a file of the frontend, or `index.html` for the paths of the frontend's router.
 pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) -> Response {
     let path = uri.path().trim_start_matches('/');
     let is_page = path.is_empty() || path == PAGE || path == "login" || path.starts_with("c/");
@@ -37,8 +37,8 @@ pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) 
 
 /// The other files refer to each other by relative URLs.
 fn page(base_path: &str) -> String {
-    let Some(page) = Site::get(PAGE) else {
-        return NO_SITE.to_owned();
+    let Some(page) = Frontend::get(PAGE) else {
+        return NO_FRONTEND.to_owned();
     };
     String::from_utf8_lossy(&page.data).replace("%BASE_PATH%", base_path)
 }
@@ -48,7 +48,7 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
         return None;
     }
 
-    let original = Site::get(path)?;
+    let original = Frontend::get(path)?;
     let etag = format!(
         "\"{}\"",
         hex::encode(&original.metadata.sha256_hash()[..16])
@@ -94,6 +94,7 @@ fn compressed(path: &str, accepted: &str) -> Option<(&'static str, Cow<'static, 
     let mut encodings = [("br", "br"), ("gzip", "gz")]
         .into_iter()
         .filter(|(name, _)| accepts(name));
-    encodings
-        .find_map(|(name, extension)| Some((name, Site::get(&format!("{path}.{extension}"))?.data)))
+    encodings.find_map(|(name, extension)| {
+        Some((name, Frontend::get(&format!("{path}.{extension}"))?.data))
+    })
 }

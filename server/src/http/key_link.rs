@@ -36,7 +36,7 @@ pub(super) async fn check_key(
         (Ok(_), None) => return next.run(request).await,
         (Ok(_), Some(_)) => Some(to_start()),
         (Err(_), Some(key)) => login::sign_in_with_key(&app, headers, key, identity.address).await,
-        // The API refuses the caller, and the site explains how to get a link.
+        // The API refuses the caller, and the frontend explains how to get a link.
         (Err(_), None) if mode == AuthMode::None => return next.run(request).await,
         (Err(_), None) => None,
     };

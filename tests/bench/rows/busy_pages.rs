@@ -1,4 +1,4 @@
-//! Pages of the site while locks change hands all the time.
+//! Pages of the frontend while locks change hands all the time.
 
 use std::error::Error;
 use std::path::Path;
@@ -62,7 +62,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
         )
         .lowered_from(
             "none",
-            "The browser shares two cores with the load. The same site had 0 to 12 from run to run.",
+            "The browser shares two cores with the load. The same frontend had 0 to 12 from run to run.",
         ),
         detail_row(
             "memory of the list, before and after",
@@ -78,7 +78,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
         )
         .lowered_from(
             "1 s",
-            "It follows the speed of the machine. The same site took 0.5 to 1.3 s from run to run.",
+            "It follows the speed of the machine. The same frontend took 0.5 to 1.3 s from run to run.",
         ),
     ])
 }

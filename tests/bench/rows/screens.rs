@@ -70,7 +70,7 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
     let console = seeded_zookeeper::console(&connect, Budget::Default).await;
     memory::wait_for_znodes(&console, 2 * count as u64 + 5, TIMEOUT).await;
 
-    let size = browser_speed::site_size(&console).await;
+    let size = browser_speed::frontend_size(&console).await;
     // A new browser each time, so that nothing is cached.
     let mut cold_loads = Vec::new();
     for _ in 0..COLD_LOADS {
@@ -85,7 +85,7 @@ async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
 
     Ok(vec![
         Row::new(
-            "size of the site: markup, scripts, styles and program, with brotli",
+            "size of the frontend: markup, scripts, styles and program, with brotli",
             format!("{} kB", size / 1_000),
             "under 1,100 kB",
             size < 1_100_000,

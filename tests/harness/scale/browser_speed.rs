@@ -1,4 +1,4 @@
-//! Measures the site with large directories and many locks.
+//! Measures the frontend with large directories and many locks.
 
 use std::time::Duration;
 
@@ -105,7 +105,7 @@ pub(super) async fn open_screen(browser: &Browser, console: &Console, screen: &s
 }
 
 /// Compressed with brotli, without fonts and images.
-pub async fn site_size(console: &Console) -> u64 {
+pub async fn frontend_size(console: &Console) -> u64 {
     let compressed_size = async |path: &str| {
         let reply = HTTP
             .get(console.url(path))

@@ -1,4 +1,4 @@
-//! Measures pages of the site while 200 locks change hands, with 1,000 changes a second. It uses only the browser, so
+//! Measures pages of the frontend while 200 locks change hands, with 1,000 changes a second. It uses only the browser, so
 //! that other versions of the console can be measured, too.
 
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The encoding of frames: postcard for the site, JSON for other programs and `websocat`.
+//! The encoding of frames: postcard for the frontend, JSON for other programs and `websocat`.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

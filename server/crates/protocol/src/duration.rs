@@ -1,4 +1,4 @@
-//! Formats durations for the site and the command line.
+//! Formats durations for the frontend and the command line.
 
 /// `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
 pub fn format_duration(millis: u64) -> String {

@@ -1,4 +1,4 @@
-//! Reads a moment that a user has typed, for the site's time field and for `--at`.
+//! Reads a moment that a user has typed, for the frontend's time field and for `--at`.
 
 use crate::Timestamp;
 

@@ -1,4 +1,4 @@
-//! The sentences about limits of a mirror, for the site and the command line.
+//! The sentences about limits of a mirror, for the frontend and the command line.
 
 use crate::{FallbackCause, Rollback};
 

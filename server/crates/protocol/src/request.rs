@@ -1,4 +1,4 @@
-//! The reads of the HTTP API, one file for each topic. The server, the site, the command line and the OpenAPI document use these types.
+//! The reads of the HTTP API, one file for each topic. The server, the frontend, the command line and the OpenAPI document use these types.
 
 mod applications;
 mod audit;

@@ -1,4 +1,4 @@
-//! Formats sizes for the site and the command line.
+//! Formats sizes for the frontend and the command line.
 
 /// `512 B`, `1.5 kB`, `2.0 MB` or `38.4 GB`.
 pub fn format_size(bytes: u64) -> String {

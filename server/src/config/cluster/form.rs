@@ -1,4 +1,4 @@
-//! Turns the form of the site into the settings of a cluster, with the checks and the defaults of `[[cluster]]`. It reads no file.
+//! Turns the form of the frontend into the settings of a cluster, with the checks and the defaults of `[[cluster]]`. It reads no file.
 
 use zooscope_cluster::zookeeper::{ConnectString, Credentials, Pem, TlsOptions};
 use zooscope_host::secret::Secret;

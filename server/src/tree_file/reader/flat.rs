@@ -2,7 +2,7 @@
 //!
 //! - zkui writes a line `PARENT=NAME=VALUE` for each leaf, with `\n` for a line break (`Export.java`, `ZooKeeperUtil.importData`).
 //! - zk-shell 1.3.4 writes one JSON object, from paths to `{"content": BASE64, "acls": […]}` (`JSONProxy` in `copy_util.py`). The
-//!   site and the command line send a folder of files in this form.
+//!   frontend and the command line send a folder of files in this form.
 
 use std::cell::Cell;
 use std::collections::HashMap;

@@ -142,7 +142,7 @@ reason_groups!(
 
 /// Why a request or an action was refused. Nothing was changed. `Display` gives the reason and what to do.
 ///
-/// In JSON it is `{"code": …, "detail": …, "fact": …}`. Like a [`Statement`], it loses its fact in postcard and in the site.
+/// In JSON it is `{"code": …, "detail": …, "fact": …}`. Like a [`Statement`], it loses its fact in postcard and in the frontend.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Refusal {
     pub code: RefusalCode,
@@ -155,7 +155,7 @@ impl Refusal {
         Self { code, statement }
     }
 
-    /// `None` in the site, and after postcard.
+    /// `None` in the frontend, and after postcard.
     pub fn reason(&self) -> Option<&Reason> {
         self.statement.fact()
     }
@@ -240,7 +240,7 @@ impl schemars::JsonSchema for Refusal {
     }
 }
 
-/// For a field `fact`. It takes no bytes in postcard, so the site can decode the same frames without the field.
+/// For a field `fact`. It takes no bytes in postcard, so the frontend can decode the same frames without the field.
 #[cfg(feature = "facts")]
 pub(crate) mod json_only {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

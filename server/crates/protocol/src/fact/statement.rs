@@ -18,7 +18,7 @@ pub(crate) const OMITTED: &str =
 /// A fact with its code. Its sentence is made when it is displayed or serialized, from the fields that redaction has left.
 ///
 /// In JSON it is `{"code": …, "sentence": …, "fact": …}`. Postcard has only code and sentence. Without the feature `facts`, the fact
-/// is ignored, so that the site contains neither the decoders of facts nor their wording.
+/// is ignored, so that the frontend contains neither the decoders of facts nor their wording.
 #[derive(Debug, Clone)]
 pub struct Statement<F: Fact> {
     code: F::Code,
@@ -160,7 +160,7 @@ impl<'de, F: Fact> Deserialize<'de> for Statement<F> {
     }
 }
 
-/// Inside a flattened or untagged type, serde would also match each code as bytes. That adds 40 kB to the site's program.
+/// Inside a flattened or untagged type, serde would also match each code as bytes. That adds 40 kB to the frontend's program.
 pub(crate) fn deserialize_code<'de, C: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<C, D::Error> {

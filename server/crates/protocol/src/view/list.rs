@@ -90,7 +90,7 @@ pub struct SortedList<T, S> {
 }
 
 impl<T, S> SortedList<T, S> {
-    /// The first page as the content of a frame. The site needs the order to apply deltas.
+    /// The first page as the content of a frame. The frontend needs the order to apply deltas.
     pub fn new(page: ListPage<T>, sort: S) -> Self {
         Self {
             sort,

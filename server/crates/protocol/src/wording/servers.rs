@@ -1,4 +1,4 @@
-//! The summary of an ensemble and the table of its servers, for the site and the command line.
+//! The summary of an ensemble and the table of its servers, for the frontend and the command line.
 
 use super::counted;
 use super::session::failed_queries;

@@ -1,4 +1,4 @@
-//! The risks of plans. The site emphasises the first sentence of each.
+//! The risks of plans. The frontend emphasises the first sentence of each.
 
 use super::{Wording, counted};
 use crate::LockKind;

@@ -68,7 +68,7 @@ fn is_note(text: &str) -> bool {
         && !text.chars().any(char::is_control)
 }
 
-/// The URL becomes a link in the site, in Slack and in Markdown, so it must neither run a script nor end the link.
+/// The URL becomes a link in the frontend, in Slack and in Markdown, so it must neither run a script nor end the link.
 fn is_web_url(url: &str) -> bool {
     let rest = url
         .strip_prefix("https://")

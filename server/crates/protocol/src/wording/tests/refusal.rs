@@ -19,7 +19,7 @@ where
         let from_json: Refusal = serde_json::from_value(json).unwrap();
         assert_eq!(from_json.reason(), refusal.reason());
 
-        // The site decodes these bytes without a field for the fact.
+        // The frontend decodes these bytes without a field for the fact.
         let bytes = postcard::to_stdvec(&refusal).unwrap();
         assert_eq!(
             bytes,
