@@ -57,7 +57,7 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
         .await;
     browser.click("cluster-test").await;
     browser
-        .wait_for_texts(RESULT, &["Signed in as shop", "travels unencrypted"])
+        .wait_for_texts(RESULT, &["Authenticated as shop", "travels unencrypted"])
         .await;
     check_appearance(&browser, "connect").await;
 

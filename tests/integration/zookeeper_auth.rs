@@ -19,7 +19,7 @@ use zooscope_protocol::{ClusterStatus, Outcome, Role};
 pub(crate) const MIRROR_PASSWORD: &str = "mirror-canary-7af3";
 const ACTOR_PASSWORD: &str = "actor-canary-91be";
 
-/// The mirror signs in as `mirror`, and actions as `actor`.
+/// The mirror authenticates as `mirror`, and actions as `actor`.
 fn cluster_config(connect: &str, scheme: &str, mirror_password: &str, folder: &Path) -> String {
     let identity = |table: &str, user: &str, password: &str| {
         let file = write_private_file(folder, user, password);

@@ -43,13 +43,13 @@ pub struct Cluster {
 /// The credentials for the ensemble of `--zookeeper`. No flag takes a password, because other users can read the arguments of a process.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct LoginFlags {
-    /// Sign in to the ensemble of --zookeeper as this user.
+    /// Authenticate to the ensemble of --zookeeper as this user.
     #[arg(long, value_name = "NAME", requires = "password_file")]
     user: Option<String>,
     /// A file with the password of --user, in one line (chmod 600).
     #[arg(long, value_name = "FILE", requires = "user")]
     password_file: Option<PathBuf>,
-    /// How --user signs in. Default: digest.
+    /// How --user authenticates. Default: digest.
     #[arg(long, requires = "user")]
     scheme: Option<Scheme>,
     /// Send the password to another machine without TLS.

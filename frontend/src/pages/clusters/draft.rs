@@ -16,7 +16,7 @@ pub(super) const ENVIRONMENTS: [(Colour, &str, &str); 5] = [
 ];
 
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(super) enum SignIn {
+pub(super) enum Authentication {
     #[default]
     None,
     Password(PasswordScheme),
@@ -32,7 +32,7 @@ pub(super) struct Draft {
     pub(super) chroot: RwSignal<String>,
     pub(super) colour: RwSignal<Colour>,
     pub(super) read_only: RwSignal<bool>,
-    pub(super) sign_in: RwSignal<SignIn>,
+    pub(super) authentication: RwSignal<Authentication>,
     pub(super) user: RwSignal<String>,
     pub(super) password: RwSignal<String>,
     pub(super) allows_unencrypted: RwSignal<bool>,
@@ -59,13 +59,15 @@ impl Draft {
             draft.tls.set(true);
             draft.ca.set(tls.ca);
             if let Some(certificate) = tls.certificate {
-                draft.sign_in.set(SignIn::Certificate);
+                draft.authentication.set(Authentication::Certificate);
                 draft.certificate.set(certificate);
             }
         }
 
         if let Some(login) = saved.login {
-            draft.sign_in.set(SignIn::Password(login.scheme));
+            draft
+                .authentication
+                .set(Authentication::Password(login.scheme));
             draft.user.set(login.user);
         }
         draft
@@ -76,16 +78,16 @@ impl Draft {
     }
 
     pub(super) fn has_password(self) -> bool {
-        matches!(self.sign_in.get(), SignIn::Password(_))
+        matches!(self.authentication.get(), Authentication::Password(_))
     }
 
     pub(super) fn has_tls(self) -> bool {
-        self.tls.get() || self.sign_in.get() == SignIn::Certificate
+        self.tls.get() || self.authentication.get() == Authentication::Certificate
     }
 
     /// Servers may ask for a certificate in addition to a password.
     pub(super) fn offers_certificate(self) -> bool {
-        self.has_tls() && self.sign_in.get() != SignIn::None
+        self.has_tls() && self.authentication.get() != Authentication::None
     }
 
     pub(super) fn keeps_secrets(self) -> bool {
@@ -116,17 +118,17 @@ impl Draft {
         let trimmed = |field: RwSignal<String>| field.read().trim().to_owned();
         let filled = |text: String| (!text.is_empty()).then_some(text);
 
-        let login = match self.sign_in.get() {
-            SignIn::Password(scheme) => Some(Login {
+        let login = match self.authentication.get() {
+            Authentication::Password(scheme) => Some(Login {
                 scheme,
                 user: trimmed(self.user),
             }),
-            SignIn::None | SignIn::Certificate => None,
+            Authentication::None | Authentication::Certificate => None,
         };
-        let certificate = match self.sign_in.get() {
-            SignIn::None => None,
-            SignIn::Password(_) => filled(self.certificate.get()),
-            SignIn::Certificate => Some(self.certificate.get()),
+        let certificate = match self.authentication.get() {
+            Authentication::None => None,
+            Authentication::Password(_) => filled(self.certificate.get()),
+            Authentication::Certificate => Some(self.certificate.get()),
         };
 
         let settings = ClusterSettings {

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::cluster_settings::{ClusterForm, ClusterSettings, PasswordScheme};
 
 use super::Clusters;
-use super::draft::{Draft, ENVIRONMENTS, SignIn};
+use super::draft::{Authentication, Draft, ENVIRONMENTS};
 use super::test_result::test_result;
 use crate::api;
 use crate::browser::{find_element, set_focus, use_effect};
@@ -13,11 +13,11 @@ use crate::pages::recipe_form::{checkbox, select_field};
 use crate::router::{Page, Route, Router};
 use crate::state::Toasts;
 
-const SIGN_INS: [(SignIn, &str); 4] = [
-    (SignIn::None, "None"),
-    (SignIn::Password(PasswordScheme::Digest), "Digest"),
-    (SignIn::Password(PasswordScheme::Sasl), "SASL"),
-    (SignIn::Certificate, "Certificate"),
+const AUTHENTICATIONS: [(Authentication, &str); 4] = [
+    (Authentication::None, "None"),
+    (Authentication::Password(PasswordScheme::Digest), "Digest"),
+    (Authentication::Password(PasswordScheme::Sasl), "SASL"),
+    (Authentication::Certificate, "Certificate"),
 ];
 const CERTIFICATE_HINT: &str = "-----BEGIN CERTIFICATE-----";
 
@@ -72,7 +72,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
             <div class="cluster-fields">
                 <h2 class="wide">{title}</h2>
                 {address_fields(draft)}
-                {sign_in_fields(draft)}
+                {authentication_fields(draft)}
                 {tls_fields(draft)}
                 {checkbox("Read-only", Some("Disables all actions in this cluster."), draft.read_only)}
             </div>
@@ -154,12 +154,12 @@ fn address_fields(draft: Draft) -> AnyView {
     .into_any()
 }
 
-fn sign_in_fields(draft: Draft) -> AnyView {
+fn authentication_fields(draft: Draft) -> AnyView {
     let choice = segmented_control(
-        "Sign-in",
-        SIGN_INS.to_vec(),
-        move || draft.sign_in.get(),
-        move |chosen| draft.sign_in.set(chosen),
+        "Authentication",
+        AUTHENTICATIONS.to_vec(),
+        move || draft.authentication.get(),
+        move |chosen| draft.authentication.set(chosen),
     );
 
     let password = move || {
@@ -179,7 +179,7 @@ fn sign_in_fields(draft: Draft) -> AnyView {
     };
 
     view! {
-        <div class="form-field wide"><span>"Sign-in"</span> <div>{choice}</div></div>
+        <div class="form-field wide"><span>"Authentication"</span> <div>{choice}</div></div>
         {when(move || draft.has_password(), password)}
     }
     .into_any()
@@ -219,7 +219,7 @@ fn tls_fields(draft: Draft) -> AnyView {
     };
 
     view! {
-        {when(move || draft.sign_in.get() != SignIn::Certificate, switch)}
+        {when(move || draft.authentication.get() != Authentication::Certificate, switch)}
         {when(move || draft.has_password() && !draft.has_tls(), consent)}
         {when(move || draft.has_tls(), ca)}
         {when(move || draft.offers_certificate(), certificate)}

@@ -26,7 +26,7 @@ pub struct ClusterSettings {
     pub allow_unencrypted_password: bool,
 }
 
-/// A sign-in with a password.
+/// Authentication with a password.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -55,7 +55,7 @@ pub struct Tls {
     pub certificate: Option<String>,
 }
 
-/// The body that adds, changes or tests a cluster. A missing secret stands for the saved one, as long as address, chroot, sign-in and
+/// The body that adds, changes or tests a cluster. A missing secret stands for the saved one, as long as address, chroot, authentication and
 /// TLS are unchanged.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -82,7 +82,7 @@ pub struct ClusterList {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ListedCluster {
     pub origin: ClusterOrigin,
-    /// Sign-in and TLS are set only for a saved cluster.
+    /// Authentication and TLS are set only for a saved cluster.
     pub settings: ClusterSettings,
     /// Why a saved cluster is not used. `None` for a cluster that runs.
     pub unused: Option<Refusal>,
