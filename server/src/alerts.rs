@@ -45,8 +45,8 @@ pub struct Receiver {
     /// The host of the URL, for logs.
     pub host: String,
     pub format: Format,
-    /// The codes of findings. Empty for all.
-    pub codes: BTreeSet<FindingCode>,
+    /// The types of problems. Empty for all.
+    pub types: BTreeSet<FindingCode>,
     pub min_severity: Severity,
     pub path: Option<PathPattern>,
     /// Alerts are redacted for this role.
@@ -262,7 +262,7 @@ impl Receiver {
             |pattern: &PathPattern| finding.paths().any(|path| pattern.matches(path));
 
         severity >= self.min_severity
-            && (self.codes.is_empty() || self.codes.contains(&finding.code()))
+            && (self.types.is_empty() || self.types.contains(&finding.code()))
             && self.path.as_ref().is_none_or(matches_path)
     }
 
@@ -326,7 +326,7 @@ mod tests {
             url: Secret::new("https://example.com/token".to_owned()),
             host: "example.com".to_owned(),
             format: Format::Json,
-            codes: BTreeSet::new(),
+            types: BTreeSet::new(),
             min_severity: Severity::Warn,
             path: None,
             role: Role::Viewer,
@@ -384,10 +384,10 @@ mod tests {
     }
 
     #[test]
-    fn receiver_filters_by_code_and_path() {
+    fn receiver_filters_by_type_and_path() {
         let incident = incident(Severity::Warn, true);
         let pattern = |path: &str| Some(PathPattern::parse(path).unwrap());
-        for (codes, path, expected) in [
+        for (types, path, expected) in [
             (vec![], pattern("/locks/**"), true),
             (vec![], pattern("/jobs/**"), false),
             (
@@ -397,9 +397,9 @@ mod tests {
             ),
             (vec![FindingCode::Deadlock], None, false),
         ] {
-            let codes = codes.into_iter().collect();
+            let types = types.into_iter().collect();
             let receiver = Receiver {
-                codes,
+                types,
                 path,
                 ..receiver()
             };

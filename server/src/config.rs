@@ -429,8 +429,8 @@ mod tests {
             ("[[alert]]\nurl = 'ftp://h/canary'", "alert.url"),
             ("[[alert]]\nurl_file = '/nowhere'", "alert.url_file"),
             (
-                "[[alert]]\nurl = 'http://h'\ncodes = ['held long']",
-                "alert.codes",
+                "[[alert]]\nurl = 'http://h'\ntypes = ['held long']",
+                "alert.types",
             ),
             ("[[alert]]\nurl = 'http://h'\npath = 'locks'", "alert.path"),
             ("[[metric]]\npath = 'locks'", "metric.path"),

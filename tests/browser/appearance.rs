@@ -95,7 +95,7 @@ async fn every_screen_fits_and_is_accessible() {
         ),
         ("session?id=0x1", "session-none", "Session not found"),
         ("problems", "problems", "Deadlock"),
-        ("problems?code=herd", "problems-none", "No results"),
+        ("problems?type=herd", "problems-none", "No results"),
     ] {
         open_screen(&browser, &fixture.console, screen).await;
         browser.wait_for_text("main", text).await;

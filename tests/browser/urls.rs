@@ -72,7 +72,7 @@ async fn url_restores_its_screen() {
         (&format!("waits?session={session}"), "session-page"),
         (&format!("sessions?q={session}"), session.as_str()),
         (&format!("session?id={session}&q={session}"), "session-page"),
-        ("problems?code=herd&state=open", "problems-page"),
+        ("problems?type=herd&state=open", "problems-page"),
         ("recipes", "recipes-page"),
     ] {
         let url = fixture.console.url(&format!("/c/test/{screen}"));

@@ -43,7 +43,7 @@ async fn busy_metrics() -> String {
     let console = &fixture.console;
     eventually("the wait is a finding", TIMEOUT, async || {
         let text = console.metrics().await;
-        if text.contains("code=\"waiting_long\"") {
+        if text.contains("type=\"waiting_long\"") {
             Ok(text)
         } else {
             Err(text)
@@ -157,7 +157,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let managed_port = unused_port();
     let managed = AlertReceiver::start(managed_port).await;
     let config = format!(
-        "[[metric]]\npath = '/**'\n[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ncodes = ['deadlock']"
+        "[[metric]]\npath = '/**'\n[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ntypes = ['deadlock']"
     );
     let Fixture { console, zookeeper } = Fixture::start_with(options(), &config).await;
     let port = unused_port();

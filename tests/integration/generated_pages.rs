@@ -42,7 +42,7 @@ fn configuration_keys_are_current() {
 }
 
 #[test]
-fn findings_are_current() {
+fn problem_types_are_current() {
     let section = |code: FindingCode| {
         let (name, _) = code.names();
         let (initial, rest) = name.split_at(1);
@@ -53,7 +53,7 @@ fn findings_are_current() {
     };
 
     let sections: String = FindingCode::iter().map(section).collect();
-    assert_current("findings.md", &sections);
+    assert_current("problem-types.md", &sections);
 }
 
 #[test]

@@ -97,7 +97,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
 
     let link = console.url("/c/test/problem?key=lock%3A%2Flocks%2Fpay");
     assert_eq!(opened["url"], link);
-    let code: FindingCode = opened["code"].as_str().unwrap().parse().unwrap();
+    let code: FindingCode = opened["type"].as_str().unwrap().parse().unwrap();
     assert_eq!(opened["explanation"], json!(code.explanation()));
     assert_eq!(opened["clients"][0]["name"], "/locks/pay#holder");
 

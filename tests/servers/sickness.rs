@@ -173,7 +173,7 @@ async fn host_at_its_limit_is_named() {
         console
             .metrics()
             .await
-            .contains("code=\"connection_limit\"")
+            .contains("type=\"connection_limit\"")
     );
 
     sessions.clear();

@@ -66,13 +66,13 @@ fn list_page() -> AnyView {
     };
 
     let code_filter = move || {
-        let code: FindingCode = router.query("code").parse().ok()?;
+        let code: FindingCode = router.query("type").parse().ok()?;
         let (_, plural) = code.names();
 
         Some(view! {
             <p class="footnote">
                 {format!("Only {plural}. ")}
-                <button type="button" class="link" data-testid="clear-filter" on:click=move |_| router.set_query("code", "")>
+                <button type="button" class="link" data-testid="clear-filter" on:click=move |_| router.set_query("type", "")>
                     "Show all types"
                 </button>
             </p>
@@ -97,7 +97,7 @@ fn list_page() -> AnyView {
 fn url_filter(router: Router, limit: u32) -> ProblemFilter {
     ProblemFilter {
         open: router.option("state", &STATES).then_some(true),
-        code: router.query("code").parse().ok(),
+        code: router.query("type").parse().ok(),
         query: router.query("q"),
         ..ProblemFilter::first(limit)
     }

@@ -42,7 +42,7 @@ const SORTS: [UrlOption<QueueSort>; 4] = [
 const RATE_HINT: &str = "The average of the last minute";
 
 const COLUMNS: &[Column<Row<Queue>>] = &[
-    Column::untitled("c-sev", "Findings", |queue| {
+    Column::untitled("c-sev", "Problems", |queue| {
         let level = Memo::new(move |_| {
             queue
                 .read()

@@ -27,14 +27,14 @@ tests:
       - eval_time: 10m
         alertname: ZooscopeDown
         exp_alerts: []
-  - name: long waits, stuck queues and other findings are separate alerts
+  - name: long waits, stuck queues and other problems are separate alerts
     interval: 15s
     input_series:
       - series: zooscope_lock_longest_wait_seconds{cluster="prod"}
         values: 0+15x40
-      - series: zooscope_findings{cluster="prod", code="waiting_long", severity="critical"}
+      - series: zooscope_problems{cluster="prod", type="waiting_long", severity="critical"}
         values: 1x40
-      - series: zooscope_findings{cluster="prod", code="no_consumer", severity="warn"}
+      - series: zooscope_problems{cluster="prod", type="no_consumer", severity="warn"}
         values: 2x40
     alert_rule_test:
       - eval_time: 2m
@@ -58,7 +58,7 @@ tests:
               description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
               runbook: /usr/share/doc/zooscope/docs/runbooks/stopped-queue.md
       - eval_time: 5m
-        alertname: ZooKeeperFinding
+        alertname: ZooKeeperProblem
         exp_alerts: []
       - eval_time: 10m
         alertname: ZooscopeDown

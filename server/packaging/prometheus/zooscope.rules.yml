@@ -21,7 +21,7 @@ groups:
           description: The page Locks shows who holds it.
           runbook: /usr/share/doc/zooscope/docs/runbooks/stuck-lock.md
       - alert: ZooKeeperQueueStuck
-        expr: sum by (cluster) (zooscope_findings{code=~"no_consumer|stuck_head|blocked_queue"}) > 0
+        expr: sum by (cluster) (zooscope_problems{type=~"no_consumer|stuck_head|blocked_queue"}) > 0
         for: 1m
         labels:
           severity: warning
@@ -29,15 +29,15 @@ groups:
           summary: "{{ $value }} queues of {{ $labels.cluster }} do not move"
           description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
           runbook: /usr/share/doc/zooscope/docs/runbooks/stopped-queue.md
-      - alert: ZooKeeperFinding
-        expr: sum by (cluster, code) (zooscope_findings{severity="critical", code!~"deadlock|ensemble_down|held_long|waiting_long"}) > 0
+      - alert: ZooKeeperProblem
+        expr: sum by (cluster, type) (zooscope_problems{severity="critical", type!~"deadlock|ensemble_down|held_long|waiting_long"}) > 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Critical problem in {{ $labels.cluster }}: {{ $labels.code }}"
+          summary: "Critical problem in {{ $labels.cluster }}: {{ $labels.type }}"
           description: Open it on the page Problems, or run `zooscope problems --explain`.
-          runbook: /usr/share/doc/zooscope/docs/reference/findings.md#{{ $labels.code }}
+          runbook: /usr/share/doc/zooscope/docs/reference/problem-types.md#{{ $labels.type }}
       - alert: ZooKeeperUnreachable
         expr: zooscope_live == 0
         for: 2m

@@ -54,10 +54,11 @@ pub(super) struct Message<'a> {
     event: Event,
     cluster: &'a str,
     incident: u64,
-    /// The same for all incidents of one cause.
+    /// The same for all incidents of one problem.
     problem: Option<ProblemKey>,
     title: String,
-    /// The code of a finding, or `test`.
+    /// The type of the problem, or `test`.
+    #[serde(rename = "type")]
     code: &'static str,
     severity: Severity,
     about: Option<FindingScope>,

@@ -133,7 +133,7 @@ fn file_name(receiver: &Receiver) -> String {
     let Receiver {
         url,
         format,
-        codes,
+        types,
         min_severity,
         path,
         role,
@@ -141,7 +141,7 @@ fn file_name(receiver: &Receiver) -> String {
     } = receiver;
 
     let path = path.as_ref().map(ToString::to_string);
-    let identity = serde_json::json!([url.expose(), format, codes, min_severity, path, role]);
+    let identity = serde_json::json!([url.expose(), format, types, min_severity, path, role]);
     let hash = sha256(identity.to_string().as_bytes());
     FILES.replace('*', &hex::encode(&hash[..8]))
 }

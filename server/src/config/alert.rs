@@ -19,7 +19,7 @@ pub(super) struct AlertTable {
     #[serde(default)]
     format: Format,
     #[serde(default)]
-    codes: BTreeSet<String>,
+    types: BTreeSet<String>,
     min_severity: Option<Severity>,
     path: Option<String>,
     role: Option<Role>,
@@ -48,10 +48,10 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         return invalid("alert.url", "must be an http:// or https:// address");
     };
 
-    let parse_code = |code: &String| {
-        code.parse().map_err(|_| {
-            let problem = format!("`{code}` is not the code of a finding, such as waiting_long");
-            Error::value("alert.codes", problem)
+    let parse_type = |name: &String| {
+        name.parse().map_err(|_| {
+            let problem = format!("`{name}` is not a problem type, such as waiting_long");
+            Error::value("alert.types", problem)
         })
     };
 
@@ -59,10 +59,10 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
         url,
         host,
         format: table.format,
-        codes: table
-            .codes
+        types: table
+            .types
             .iter()
-            .map(parse_code)
+            .map(parse_type)
             .collect::<Result<_, _>>()?,
         min_severity: table.min_severity.unwrap_or(Severity::Warn),
         path: table

@@ -381,9 +381,9 @@ impl ClusterGauges<'_> {
 
         for ((code, severity), count) in counts {
             self.add_with(
-                &[("code", code.into()), ("severity", &severity.to_string())],
-                "findings",
-                "Problems of locks, queues, sessions and servers",
+                &[("type", code.into()), ("severity", &severity.to_string())],
+                "problems",
+                "Open problems and their symptoms, by type",
                 f64::from(count),
             );
         }

@@ -1,4 +1,4 @@
-//! The meaning and the fix of each finding. Problems, reports, alerts and `docs/reference/findings.md` show them.
+//! The meaning and the fix of each finding. Problems, reports, alerts and `docs/reference/problem-types.md` show them.
 
 use crate::finding::{Explanation, FindingCode};
 
