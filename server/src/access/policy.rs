@@ -186,8 +186,8 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none. `application_top` is set if
-    /// the path belongs to a known application: a rule that also covers the parent of that was written for other znodes.
+    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none. `application_top` is
+    /// set if the path belongs to a known application: a rule that also covers the parent of that was written for other znodes.
     pub fn allows_by_name(
         &self,
         role: Role,

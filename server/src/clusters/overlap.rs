@@ -1,5 +1,5 @@
-//! Finds saved clusters that show znodes of another cluster. Rules, masks and `production` belong to a name, and an application is recognised
-//! by its root, so a second name or a chroot would escape them.
+//! Finds saved clusters that show znodes of another cluster. Rules, masks and `production` belong to a name, and an application is
+//! recognised by its root, so a second name or a chroot would escape them.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Divides the tree among the applications that use it. Each znode belongs to the nearest subtree of a known application, or else to its ancestor
-//! below `/`.
+//! Divides the tree among the applications that use it. Each znode belongs to the nearest subtree of a known application, or else to its
+//! ancestor below `/`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;

@@ -123,7 +123,7 @@ static SHAPES: &[&Recipe] = &[
 struct Recipe {
     /// The libraries and classes that create this layout.
     names: &'static [&'static str],
-    /// The application that it shows, if that is no application.
+    /// The application that it reveals, for one that has no [`KnownApplication`] of its own.
     used_by: Option<&'static str>,
     structure: Structure,
     /// `Likely` if other applications may create the same layout. Actions are then disabled.
@@ -301,7 +301,7 @@ impl Structure {
     }
 }
 
-/// All recipes, those of applications first, each with its application.
+/// All recipes, those of known applications first, each with its application.
 fn all_recipes() -> impl Iterator<Item = (Option<&'static KnownApplication>, &'static Recipe)> {
     let of_applications = applications::APPLICATIONS.iter().flat_map(|application| {
         let recipes = application.recipes.iter();

@@ -289,8 +289,8 @@ impl Tree {
     /// How many bytes of a znode's data are kept.
     pub const DATA_BYTES: usize = 4096;
 
-    /// Deeper znodes are not mirrored, so that recursion cannot overflow the stack. ZooKeeper has no such limit, but known applications nest
-    /// their znodes at most a dozen levels deep.
+    /// Deeper znodes are not mirrored, so that recursion cannot overflow the stack. ZooKeeper has no such limit, but known applications
+    /// nest their znodes at most a dozen levels deep.
     pub const MAX_DEPTH: usize = 256;
 
     pub fn get(&self, path: &ZnodePath) -> Option<&Znode> {

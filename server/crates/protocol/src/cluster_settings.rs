@@ -55,8 +55,8 @@ pub struct Tls {
     pub certificate: Option<String>,
 }
 
-/// The body that adds, changes or tests a cluster. A missing secret stands for the saved one, as long as address, chroot, authentication and
-/// TLS are unchanged.
+/// The body that adds, changes or tests a cluster. A missing secret stands for the saved one, as long as address, chroot, authentication
+/// and TLS are unchanged.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -1,6 +1,7 @@
 //! Queries and their answers, one file for each topic. The model answers them.
 //!
-//! [`View`] and [`Content`] are their envelopes in the frames of the stream: a page of the frontend subscribes to a view and shows its content.
+//! [`View`] and [`Content`] are their envelopes in the frames of the stream: a page of the frontend subscribes to a view and shows its
+//! content.
 
 mod applications;
 mod findings;

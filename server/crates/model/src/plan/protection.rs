@@ -1,4 +1,5 @@
-//! Protects znodes from direct edits. Members of locks and queues have their own actions, and znodes of other applications need a policy rule.
+//! Protects znodes from direct edits. Members of locks and queues have their own actions, and znodes of other applications need a policy
+//! rule.
 
 use std::iter::successors;
 
@@ -138,8 +139,8 @@ pub(super) fn other_application(state: &ClusterState, znode: &ZnodePath) -> Opti
     }
 }
 
-/// The warning for a path in the subtree of a known application, with the application's fix, or in one whose actions are switched off. The znode
-/// need not exist.
+/// The warning for a path in the subtree of a known application, with the application's fix, or in one whose actions are switched off. The
+/// znode need not exist.
 pub fn application_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
     let of_application = state
         .catalog

@@ -1,5 +1,5 @@
-//! Applications: applications that own a subtree, such as Kafka or Solr. The root of an application is a setting, so it is recognised by the znodes
-//! below it, never by its own path.
+//! Describes the known applications that own a subtree, such as Kafka or Solr. The root of each is a setting, so it is recognised by the
+//! znodes below it, never by its own path.
 //!
 //! All paths in a description are [patterns](pattern) relative to the root. The README explains how to add an application.
 

@@ -27,9 +27,9 @@ pub(super) const GO_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// zookeeper-client (Rust), 0.11.2, with `LockPrefix::new_shared` or `new_custom`. The application chooses the prefix: its documentation uses
-/// `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. A waiter watches
-/// its predecessor.
+/// zookeeper-client (Rust), 0.11.2, with `LockPrefix::new_shared` or `new_custom`. The application chooses the prefix: its documentation
+/// uses `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. A
+/// waiter watches its predecessor.
 pub(super) const RUST_LOCK: Recipe = Recipe {
     names: &["zookeeper-client.Lock", "php-zookeeper-recipes.Lock"],
     structure: Structure::mutex(MemberKind::ClientLock),

@@ -1,5 +1,5 @@
-//! Single trees that real applications have left, in `fixtures/applications`, with the default thresholds. Each file has its scenario, and what
-//! the application said of itself. Whole runs are in `tests/applications` at the top of the repository.
+//! Single trees that real applications have left, in `fixtures/applications`, with the default thresholds. Each file has its scenario, and
+//! what the application said of itself. Whole runs are in `tests/applications` at the top of the repository.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! Patterns for the znodes of an application: relative paths in which a segment that ends with `*` matches all longer names with that prefix.
-//! The empty pattern is the znode itself.
+//! Patterns for the znodes of an application: relative paths in which a segment that ends with `*` matches all longer names with that
+//! prefix. The empty pattern is the znode itself.
 
 use zooscope_protocol::ZnodePath;
 
