@@ -127,7 +127,7 @@ async fn transaction_limit_is_exact() {
             create("/large", Some(&vec![1; size])),
         ]
     };
-    let overhead: usize = writes(0).iter().map(|write| limit.bytes_of(write)).sum();
+    let overhead: usize = writes(0).iter().map(|write| write.size(limit)).sum();
     let ceiling = limit.max_bytes - overhead;
 
     // A request of the console may have 16 MiB, and one to a default server 1,048,575 bytes.

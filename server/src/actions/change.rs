@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
-use zooscope_cluster::zookeeper::RequestLimit;
+use zooscope_model::RequestLimit;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::{AclEntry, Permission, Refusal, Stat, Step, ZnodePath};

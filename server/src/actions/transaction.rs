@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use zooscope_cluster::zookeeper::{Error, Reaction, RequestLimit, SessionHandle, Write};
+use zooscope_cluster::zookeeper::{Error, Reaction, SessionHandle, Write};
 use zooscope_host::error_chain;
 use zooscope_host::secret::sha256_hex;
+use zooscope_model::RequestLimit;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
 use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
 use zooscope_protocol::audit::{AuditDetail, AuditEntry};
@@ -492,7 +493,7 @@ impl Transaction {
     }
 
     fn check_size(&self, limit: RequestLimit) -> Result<(), Failure> {
-        let size: usize = self.writes.iter().map(|write| limit.bytes_of(write)).sum();
+        let size: usize = self.writes.iter().map(|write| write.size(limit)).sum();
         if size <= limit.max_bytes {
             return Ok(());
         }

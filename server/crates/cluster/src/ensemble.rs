@@ -38,7 +38,7 @@ use crate::servers::{DetailsRequest, Sampler};
 use crate::zookeeper::{Error, SessionHandle};
 
 pub(crate) use checks::has_no_evidence;
-pub use quotas::{HardQuota, hard_quotas};
+pub use quotas::hard_quotas;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);

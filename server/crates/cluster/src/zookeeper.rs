@@ -13,7 +13,6 @@ mod write;
 pub use connect::{ConnectOptions, ConnectString, Credentials, Pem, TlsOptions};
 pub use error::{Error, Reaction};
 pub use kerberos::KerberosLogin;
-pub use limit::RequestLimit;
 pub use server::Server;
 pub use session::{CommitError, SessionHandle};
 pub use write::Write;

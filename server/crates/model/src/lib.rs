@@ -6,6 +6,7 @@ mod compare;
 mod directory_findings;
 mod findings;
 mod holders;
+mod limits;
 mod lock_candidates;
 mod members;
 mod observations;
@@ -28,6 +29,7 @@ mod watch_analysis;
 pub use catalog::Catalog;
 pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
 pub use findings::left_over_locks;
+pub use limits::{HardQuota, RequestLimit};
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,

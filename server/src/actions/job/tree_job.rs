@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest as _, Sha256};
-use zooscope_cluster::zookeeper::RequestLimit;
+use zooscope_model::RequestLimit;
 use zooscope_protocol::action::Transaction;
 use zooscope_protocol::{Action, Permission, Plan, ZnodePath};
 

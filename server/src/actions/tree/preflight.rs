@@ -8,9 +8,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
-use zooscope_cluster::zookeeper::{
-    CommitError, Credentials, Error, RequestLimit, SessionHandle, Write,
-};
+use zooscope_cluster::zookeeper::{CommitError, Credentials, Error, SessionHandle, Write};
+use zooscope_model::RequestLimit;
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
 

@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 
+use zooscope_cluster::hard_quotas;
 use zooscope_cluster::zookeeper::Error;
-use zooscope_cluster::{HardQuota, hard_quotas};
-use zooscope_model::{ClusterState, Revision};
+use zooscope_model::{ClusterState, HardQuota, Revision};
 use zooscope_protocol::action::{Effect, EffectCode, IrreversibleChange, SavedContent, Warning};
 use zooscope_protocol::fact::{FactPath, Statement};
 use zooscope_protocol::finding::QuotaUnit;

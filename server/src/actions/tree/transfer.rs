@@ -3,9 +3,8 @@
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
-use zooscope_cluster::HardQuota;
 use zooscope_model::{
-    CheckedTree, ClusterState, Revision, Tree, TreeLimit, Znode, application_warning,
+    CheckedTree, ClusterState, HardQuota, Revision, Tree, TreeLimit, Znode, application_warning,
     check_reserved, deletable_tree, enclosing_lock, item_claim, movable_tree, recipe_directory,
     target,
 };

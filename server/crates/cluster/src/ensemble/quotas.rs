@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 
+use zooscope_model::HardQuota;
 use zooscope_protocol::finding::QuotaUnit;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, ZnodePath};
 
@@ -36,16 +37,6 @@ struct Quota {
     /// The data of `zookeeper_limits` and of `zookeeper_stats`.
     limits: String,
     usage: String,
-}
-
-/// A limit above which ZooKeeper refuses writes, if its servers have `enforceQuota`. Clients cannot see that setting.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HardQuota {
-    /// The top of the subtree that it counts, or the requested scope if it begins above that.
-    pub path: ZnodePath,
-    pub unit: QuotaUnit,
-    pub limit: u64,
-    pub used: u64,
 }
 
 /// The hard quotas that count znodes at or below `scope`. Unreadable ones are skipped.

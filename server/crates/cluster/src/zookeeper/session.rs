@@ -8,14 +8,16 @@ use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::timeout;
 use zookeeper_client as zk;
+use zooscope_model::RequestLimit;
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::connect::{ConnectOptions, Credentials};
+use super::limit::request_limit;
 use super::relay::{NULL_DATA, Relay, RelayState};
 use super::srvr::{ask, count_requests, identify};
-use super::{Error, Reaction, RequestLimit, Server, ServerKind, ServerSoftware, Write};
+use super::{Error, Reaction, Server, ServerKind, ServerSoftware, Write};
 
 /// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -519,7 +521,7 @@ impl SessionHandle {
 
     /// Depends on the version of the server and on the chroot.
     pub fn limit(&self) -> RequestLimit {
-        RequestLimit::new(self.software.kind, self.options.connect.chroot())
+        request_limit(self.software.kind, self.options.connect.chroot())
     }
 
     /// The data of `/zookeeper/config`, also with a chroot. It is [`Error::NoNode`] before 3.5, and empty for a standalone server.
@@ -649,7 +651,7 @@ impl SessionHandle {
     /// [`CommitError::Refused`] names the first write that ZooKeeper refused. [`Error::TooLarge`] above [`Self::limit`].
     pub async fn commit(&self, writes: &[Write]) -> Result<Vec<ZnodePath>, CommitError> {
         let limit = self.limit();
-        self.check_size(writes.iter().map(|write| limit.bytes_of(write)).sum())
+        self.check_size(writes.iter().map(|write| write.size(limit)).sum())
             .map_err(CommitError::Failed)?;
 
         let transaction = || async {

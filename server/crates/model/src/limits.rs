@@ -1,0 +1,70 @@
+//! ZooKeeper's limits on the size of a request, by the formats of `zookeeper.jute`, and on the size of a subtree.
+
+use zooscope_protocol::finding::QuotaUnit;
+use zooscope_protocol::{AclEntry, ZnodePath};
+
+/// The default of `jute.maxbuffer`. Clients cannot ask for the real value.
+const DEFAULT_REQUEST_BYTES: usize = 1024 * 1024 - 1;
+
+/// The xid and the operation.
+const REQUEST_HEADER_BYTES: usize = 8;
+/// It precedes each part of a transaction, and ends the transaction.
+const MULTI_HEADER_BYTES: usize = 9;
+/// A length, a version, flags or permissions.
+const INT_BYTES: usize = 4;
+
+/// How much fits into one transaction of a session. ZooKeeper closes the connection if a request is too large.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestLimit {
+    /// The largest sum of the sizes of a transaction's writes: the limit of a request, less the frame of a transaction.
+    pub max_bytes: usize,
+    /// Like `max_bytes`, for a server with the default `jute.maxbuffer`.
+    pub default_bytes: usize,
+    chroot_bytes: usize,
+}
+
+/// A limit above which ZooKeeper refuses writes, if its servers have `enforceQuota`. Clients cannot see that setting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HardQuota {
+    /// The top of the subtree that it counts, or the requested scope if it begins above that.
+    pub path: ZnodePath,
+    pub unit: QuotaUnit,
+    pub limit: u64,
+    pub used: u64,
+}
+
+impl RequestLimit {
+    /// `request_bytes` is the size of the largest request that is sent to the server.
+    pub fn new(request_bytes: usize, chroot: &ZnodePath) -> Self {
+        let chroot_bytes = if chroot.is_root() {
+            0
+        } else {
+            chroot.as_str().len()
+        };
+
+        let frame_bytes = REQUEST_HEADER_BYTES + MULTI_HEADER_BYTES;
+        let max_bytes = request_bytes.saturating_sub(frame_bytes);
+        Self {
+            max_bytes,
+            default_bytes: max_bytes.min(DEFAULT_REQUEST_BYTES - frame_bytes),
+            chroot_bytes,
+        }
+    }
+
+    /// The exact size of creating a znode without a TTL. Checking, deleting or changing it takes 4 to 8 bytes less, without the ACL.
+    pub fn write_bytes(&self, path: &ZnodePath, data_len: usize, acl: &[AclEntry]) -> usize {
+        let entry_bytes = |entry: &AclEntry| 3 * INT_BYTES + entry.scheme.len() + entry.id.len();
+        let acl_bytes: usize = acl.iter().map(entry_bytes).sum();
+        self.set_data_bytes(path, data_len) + INT_BYTES + acl_bytes
+    }
+
+    /// The exact size of replacing the data of a znode.
+    pub fn set_data_bytes(&self, path: &ZnodePath, data_len: usize) -> usize {
+        self.path_bytes(path) + INT_BYTES + data_len
+    }
+
+    /// The size of a part that has only a path and a number. A read takes 3 bytes less.
+    pub fn path_bytes(&self, path: &ZnodePath) -> usize {
+        MULTI_HEADER_BYTES + INT_BYTES + self.chroot_bytes + path.as_str().len() + INT_BYTES
+    }
+}
