@@ -8,7 +8,6 @@
 
 mod acl;
 mod approvals;
-mod change;
 mod commit_marker;
 mod confirmation;
 mod digest_key;
@@ -57,7 +56,7 @@ use executor::Execution;
 use operation::{Operation, ReviewedPlan};
 use state::{Report, Request, State};
 use store::{Admission, Attempt, Caller, Store};
-use tree::PlannedUndo;
+use tree::{PlannedUndo, needs_job, plan_subtree, plan_transfer, plan_undo};
 
 /// The operations of all users in all clusters.
 #[derive(Debug)]
@@ -228,13 +227,12 @@ impl ActionContext {
 
         let job = match &action {
             Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => {
-                self.plan_transfer(&action, transfer).await
+                plan_transfer(self, &action, transfer).await
             }
-            Action::DeleteTree(target) if self.needs_job(&revision, &target.path) => {
-                self.plan_subtree(&revision, target, JobAction::Delete {})
-                    .await
+            Action::DeleteTree(target) if needs_job(self, &revision, &target.path) => {
+                plan_subtree(self, &revision, target, JobAction::Delete {}).await
             }
-            Action::Restore(restore) => match self.plan_undo(restore).await {
+            Action::Restore(restore) => match plan_undo(self, restore).await {
                 Ok(PlannedUndo::Transaction(plan, _)) => {
                     return self.with_requirements(*plan).await;
                 }
@@ -533,6 +531,21 @@ impl ActionContext {
         if self.principal.role < Role::Admin {
             plan.work.remove_password_hashes();
         }
+    }
+
+    /// The same caller in another cluster.
+    fn in_cluster(&self, cluster: &str) -> Result<Self, Refusal> {
+        let context = self.actions.context(cluster, self.principal.clone());
+        context.ok_or_else(|| {
+            let cluster = Verbatim::new(cluster);
+            ReadRefusal::NoSuchCluster { cluster }.into()
+        })
+    }
+
+    /// Saved data of such a znode leaves the audit log only as the download of an administrator, which is audited.
+    fn is_masked_in_audit(&self, path: &ZnodePath) -> bool {
+        let masks = &self.app.config.audit.masks;
+        masks.iter().any(|mask| mask.covers(path))
     }
 
     fn name(&self) -> &str {

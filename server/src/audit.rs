@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
+use zooscope_changes::ZnodeSnapshot;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
@@ -36,7 +37,6 @@ use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, Timestamp, Zno
 
 pub use entry::{ALL_CLUSTERS, Author, new_action};
 pub use filter::{Filter, OutcomeFilter};
-pub use snapshot::{SavedChange, ZnodeSnapshot};
 pub use store::recovery::{is_set_aside_pending, request_set_aside, was_damage_reported};
 pub(crate) use store::{FILE, SCHEMA};
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};

@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
+use zooscope_changes::LockMembers;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{AclEntry, Timestamp, ZnodePath, Zxid};
@@ -42,12 +43,6 @@ pub struct TreeFile {
     acls: Vec<Option<Arc<[AclEntry]>>>,
     /// Its share of the memory for uploads, which stays in use while a plan refers to the file.
     pub(crate) memory: Option<OwnedSemaphorePermit>,
-}
-
-#[derive(Debug, Clone)]
-pub struct LockMembers {
-    pub count: u32,
-    pub first_lock: ZnodePath,
 }
 
 impl TreeFile {

@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use sha1::{Digest as _, Sha1};
+use zooscope_changes::{SavedChange, ZnodeSnapshot, acl_hash};
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_protocol::action::ExpectedZnode;
@@ -12,9 +13,7 @@ use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
 
 use super::ActionContext;
-use super::change::acl_hash;
 use super::transaction::{Commit, Failure, Verdict, pipelined};
-use crate::audit::{SavedChange, ZnodeSnapshot};
 use zooscope_host::failpoint::reach;
 
 #[derive(Debug)]

@@ -7,6 +7,7 @@
 //! If an ACL or a hard quota prevents markers, the console can only check whether the deleted znodes are gone, which is not certain.
 
 use sha2::{Digest as _, Sha256};
+use zooscope_changes::marker_directory;
 use zooscope_cluster::zookeeper::{Error, SessionHandle, Write};
 use zooscope_model::Revision;
 use zooscope_protocol::ZnodePath;
@@ -32,7 +33,7 @@ pub(super) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
 
 /// Creates the parent of the markers. Returns `false` if an ACL or a quota prevents that.
 pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error> {
-    create_directory(session, parent()).await
+    create_directory(session, marker_directory()).await
 }
 
 /// Like [`create_parent`], for any child of `/zooscope`.
@@ -60,7 +61,7 @@ pub(super) async fn create_directory(
 
 /// Announces [`create_parent`] in a plan, unless the parent exists. The revision must not be redacted.
 pub(super) fn parent_effect(revision: &Revision) -> Option<Effect> {
-    let is_missing = revision.tree.get(&parent()).is_none();
+    let is_missing = revision.tree.get(&marker_directory()).is_none();
     is_missing.then_some(Effect::CreatesMarkerDirectory)
 }
 
@@ -76,7 +77,7 @@ pub(super) fn create_marker(id: &str) -> Write {
 
 /// Deletes some old markers. It starts after the marker `id`, so that later calls check other markers.
 pub(super) async fn prune(session: &SessionHandle, id: &str) {
-    let Ok(mut names) = session.children(&parent()).await else {
+    let Ok(mut names) = session.children(&marker_directory()).await else {
         return;
     };
 
@@ -108,13 +109,11 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
     }
 }
 
-pub(super) fn parent() -> ZnodePath {
-    ZnodePath::parse("/zooscope/ops").unwrap_or_else(|_| ZnodePath::root())
-}
-
 fn path(id: &str) -> ZnodePath {
     // IDs are hexadecimal, so the path is always valid.
-    parent().child(id).unwrap_or_else(|_| parent())
+    marker_directory()
+        .child(id)
+        .unwrap_or_else(|_| marker_directory())
 }
 
 /// Whether a transaction was committed. If not, it never will be.

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use zooscope_changes::{Payloads, Saving};
 use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{CommitError, Error, Reaction, SessionHandle};
 use zooscope_host::error_chain;
@@ -17,7 +18,6 @@ use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId,
 
 use super::ActionContext;
 use super::acl::{AclChange, replace_acls, resolve_acls};
-use super::change::{Payloads, Saving};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::digest_key::without_undo;
 use super::snapshots::snapshots;

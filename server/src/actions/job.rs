@@ -4,12 +4,12 @@
 
 mod region;
 mod results;
-mod tree_job;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use zooscope_changes::{TreeJob, to_u32};
 use zooscope_protocol::action::ExcludedZnode;
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::job::JobPlan;
@@ -18,7 +18,6 @@ use zooscope_protocol::{Action, Permission, Role, ZnodePath};
 
 pub(super) use self::region::Region;
 pub(super) use self::results::{JobResults, ResultSelection};
-pub(super) use self::tree_job::{Part, TreeJob};
 
 use crate::access::policy::{Policy, Requirements};
 use crate::access::{Need, Principal, Visibility};
@@ -168,20 +167,6 @@ fn shows_excluded(znode: &ExcludedZnode, visibility: &Visibility) -> bool {
     let is_difference = || znode.refusal == TreeRefusal::TargetDiffers { path: path.into() }.into();
 
     visibility.can_see_data(path) || visibility.can_see(path) && !is_difference()
-}
-
-pub(super) fn common_ancestor(scope: Option<ZnodePath>, other: &ZnodePath) -> ZnodePath {
-    let Some(mut scope) = scope else {
-        return other.clone();
-    };
-    while !other.is_within(&scope) {
-        scope = scope.parent().unwrap_or_else(ZnodePath::root);
-    }
-    scope
-}
-
-pub(super) fn to_u32(count: usize) -> u32 {
-    u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use zooscope_changes::Payloads;
 use zooscope_cluster::{Reread, WATCHES_INTERVAL};
 use zooscope_model::{Revision, is_item_away, plan_following, unchecked_locks, views};
 use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
@@ -10,8 +11,7 @@ use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, SetAcl, Se
 use zooscope_protocol::{Action, Plan, QueueKind, Refusal, Step, Timestamp, ZnodePath};
 
 use super::acl::{acl_changed, hash_passwords};
-use super::change::Payloads;
-use super::tree::PlannedUndo;
+use super::tree::{PlannedUndo, add_promise, plan_undo};
 use super::{ActionContext, check_live};
 use crate::clock;
 
@@ -123,7 +123,7 @@ impl ActionContext {
         action: &Action,
     ) -> Result<(Plan, Payloads), Refusal> {
         if let Action::Restore(restore) = action {
-            return match self.plan_undo(restore).await? {
+            return match plan_undo(self, restore).await? {
                 PlannedUndo::Transaction(plan, payloads) => Ok((*plan, payloads)),
                 PlannedUndo::Job(_) => Err(OperationRefusal::PlanMissing.into()),
             };
@@ -140,7 +140,7 @@ impl ActionContext {
         }
 
         plan.work.preview = self.preview(revision, &plan).await;
-        self.add_promise(revision, &mut plan).await?;
+        add_promise(self, revision, &mut plan).await?;
 
         // ACLs are replaced without a transaction, and so without a marker.
         if !matches!(plan.work.action, Action::SetAcl(_)) {

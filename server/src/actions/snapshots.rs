@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::TryStreamExt as _;
+use zooscope_changes::{
+    Acl, Payloads, SavedChange, Saving, ZnodeSnapshot, data_hash, marker_directory,
+};
 use zooscope_cluster::Landmark;
 use zooscope_cluster::zookeeper::{SessionHandle, Write};
 use zooscope_model::check_reserved;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::{Plan, Stat, Step, ZnodePath, Zxid};
 
-use super::change::{Acl, Payloads, Saving, data_hash};
+use super::ActionContext;
 use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
 };
-use super::{ActionContext, commit_marker};
-use crate::audit::{SavedChange, ZnodeSnapshot};
 
 /// In the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are only named.
 pub(super) async fn snapshots(
@@ -101,7 +102,7 @@ impl ActionContext {
         let mut landmarks = self.mirror.landmarks();
 
         // The first action has just created it.
-        let path = commit_marker::parent().parent().unwrap_or_default();
+        let path = marker_directory().parent().unwrap_or_default();
         if !landmarks.iter().any(|landmark| landmark.path == path)
             && let Ok(Some(stat)) = session.stat(&path).await
         {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use zooscope_changes::{Payloads, is_complete};
 use zooscope_cluster::zookeeper::{Error, Reaction, SessionHandle, Write};
 use zooscope_host::error_chain;
 use zooscope_host::secret::sha256_hex;
@@ -14,8 +15,6 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
 };
-
-use super::change::Payloads;
 
 /// The mirror keeps more data of each znode than this, so it always has the complete origin.
 const MAX_ORIGIN_BYTES: usize = 4_000;
@@ -546,12 +545,6 @@ pub(super) async fn read_acl(
         .acl(path)
         .await
         .map_err(|error| Failure::from(error).with_path(path))
-}
-
-/// ZooKeeper shows `x` instead of password hashes to clients without ADMIN permission (`FinalRequestProcessor`). A new znode with
-/// such an ACL would be inaccessible.
-pub(super) fn is_complete(acl: &[AclEntry]) -> bool {
-    !acl.is_empty() && !acl.iter().any(AclEntry::lacks_password_hash)
 }
 
 fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure> {

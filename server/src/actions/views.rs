@@ -4,12 +4,13 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use zooscope_changes::TreeJob;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::job::{ChangeContent, JobProgress, PlannedChanges};
 use zooscope_protocol::operation::{self as api, OperationBody, OperationState};
 
-use super::job::{PlannedJob, ResultSelection, TreeJob};
+use super::job::{PlannedJob, ResultSelection};
 use super::operation::{Operation, ReviewedPlan};
 use super::state::State;
 use super::{ActionContext, Actions};

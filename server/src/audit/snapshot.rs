@@ -2,12 +2,11 @@
 //!
 //! An action may save 100,000 znodes, so rows avoid JSON: the stat is binary, and an empty `acl` repeats that of the row before.
 
-use std::sync::Arc;
-
 use rusqlite::types::{FromSqlError, ToSqlOutput, ValueRef};
 use rusqlite::{Connection, Row, Transaction};
 use sha2::{Digest as _, Sha256};
-use zooscope_protocol::{AclEntry, Stat, Timestamp, ZnodePath, Zxid};
+use zooscope_changes::{SavedChange, ZnodeSnapshot};
+use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
 use super::entry::{Hash, hash_value};
 
@@ -17,93 +16,29 @@ const COLUMNS: [&str; 8] = [
 ];
 const HASH_PREFIX: &[u8] = b"zooscope images 1\n";
 
-/// A znode as it was right before an action changed or deleted it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ZnodeSnapshot {
-    pub path: ZnodePath,
-    /// `None` for `null`.
-    pub data: Option<Vec<u8>>,
-    pub acl: Arc<[AclEntry]>,
-    pub stat: Stat,
-    pub change: SavedChange,
-}
-
-/// What an action did to a saved znode. `written` is a hash of what it wrote. It could reveal masked data, so it never leaves the server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SavedChange {
-    Deleted,
-    /// It is only counted, and has neither data nor an ACL.
-    DeletedEphemeral,
-    /// The action did nothing to it. It shows on which ensemble the action ran. `chroot` is a hash.
-    Landmark {
-        chroot: [u8; 32],
-    },
-    /// The znode lost its last child. ZooKeeper then deletes it if it is a container or has a TTL.
-    EmptiedParent,
-    Created {
-        written: [u8; 32],
-    },
-    DataReplaced {
-        written: [u8; 32],
-    },
-    AclReplaced {
-        written: [u8; 32],
-    },
-}
-
-impl ZnodeSnapshot {
-    /// A row without data and without an ACL.
-    pub fn bare(path: ZnodePath, stat: Stat, change: SavedChange) -> Self {
-        Self {
-            path,
-            data: None,
-            acl: Arc::default(),
-            stat,
-            change,
-        }
-    }
-
-    /// The data, which is empty for `null`.
-    pub fn bytes(&self) -> &[u8] {
-        self.data.as_deref().unwrap_or_default()
-    }
-
-    /// Whether the action itself deleted or replaced something of this znode. The other rows only serve the undo.
-    pub fn is_listed(&self) -> bool {
-        matches!(
-            self.change,
-            SavedChange::Deleted
-                | SavedChange::DataReplaced { .. }
-                | SavedChange::AclReplaced { .. }
-        )
+fn change_columns(change: &SavedChange) -> (&'static str, Option<&[u8; 32]>) {
+    match change {
+        SavedChange::Deleted => ("deleted", None),
+        SavedChange::DeletedEphemeral => ("deleted_ephemeral", None),
+        SavedChange::Landmark { chroot } => ("landmark", Some(chroot)),
+        SavedChange::EmptiedParent => ("emptied_parent", None),
+        SavedChange::Created { written } => ("created", Some(written)),
+        SavedChange::DataReplaced { written } => ("data_replaced", Some(written)),
+        SavedChange::AclReplaced { written } => ("acl_replaced", Some(written)),
     }
 }
 
-impl SavedChange {
-    fn as_columns(&self) -> (&'static str, Option<&[u8; 32]>) {
-        match self {
-            Self::Deleted => ("deleted", None),
-            Self::DeletedEphemeral => ("deleted_ephemeral", None),
-            Self::Landmark { chroot } => ("landmark", Some(chroot)),
-            Self::EmptiedParent => ("emptied_parent", None),
-            Self::Created { written } => ("created", Some(written)),
-            Self::DataReplaced { written } => ("data_replaced", Some(written)),
-            Self::AclReplaced { written } => ("acl_replaced", Some(written)),
-        }
-    }
-
-    fn from_columns(change: &str, written: Option<[u8; 32]>) -> Option<Self> {
-        Some(match change {
-            "deleted" => Self::Deleted,
-            "deleted_ephemeral" => Self::DeletedEphemeral,
-            "landmark" => Self::Landmark { chroot: written? },
-            "emptied_parent" => Self::EmptiedParent,
-            "created" => Self::Created { written: written? },
-            "data_replaced" => Self::DataReplaced { written: written? },
-            "acl_replaced" => Self::AclReplaced { written: written? },
-            _ => return None,
-        })
-    }
+fn change_from_columns(change: &str, written: Option<[u8; 32]>) -> Option<SavedChange> {
+    Some(match change {
+        "deleted" => SavedChange::Deleted,
+        "deleted_ephemeral" => SavedChange::DeletedEphemeral,
+        "landmark" => SavedChange::Landmark { chroot: written? },
+        "emptied_parent" => SavedChange::EmptiedParent,
+        "created" => SavedChange::Created { written: written? },
+        "data_replaced" => SavedChange::DataReplaced { written: written? },
+        "acl_replaced" => SavedChange::AclReplaced { written: written? },
+        _ => return None,
+    })
 }
 
 /// Returns the hash of the rows.
@@ -129,7 +64,7 @@ pub(super) fn insert_snapshots(
             serde_json::to_string(&snapshot.acl).unwrap_or_default()
         };
         let stat = encode_stat(&snapshot.stat);
-        let (change, written) = snapshot.change.as_columns();
+        let (change, written) = change_columns(&snapshot.change);
 
         let values = [
             ValueRef::Integer(place),
@@ -199,7 +134,7 @@ fn snapshot_from_row(
     };
     let stat = decode_stat(row.get_ref(3)?.as_blob()?).ok_or(FromSqlError::InvalidType)?;
 
-    let change = SavedChange::from_columns(row.get_ref(5)?.as_str()?, row.get(6)?);
+    let change = change_from_columns(row.get_ref(5)?.as_str()?, row.get(6)?);
     let change = change.ok_or(FromSqlError::InvalidType)?;
 
     Ok(ZnodeSnapshot {

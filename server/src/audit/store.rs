@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior};
 use tokio::sync::Semaphore;
+use zooscope_changes::ZnodeSnapshot;
 use zooscope_host::error_chain;
 use zooscope_host::schema::DatabaseSchema;
 use zooscope_host::storage::{
@@ -24,7 +25,7 @@ use zooscope_protocol::audit::AuditEntry;
 
 use super::AuditError;
 use super::entry::{Link, entry_from_row, insert_entry, last_entry, parse_link};
-use super::snapshot::{ZnodeSnapshot, insert_snapshots};
+use super::snapshot::insert_snapshots;
 use crate::access::AuditDamage;
 
 pub(crate) const FILE: &str = "audit.db";

@@ -1,3 +1,4 @@
+use zooscope_changes::SavedChange;
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::audit::AuditIdentity;

@@ -5,6 +5,7 @@ use std::io;
 
 use axum::http::HeaderMap;
 use axum::response::Response;
+use zooscope_changes::{SavedChange, ZnodeSnapshot};
 use zooscope_protocol::action::refusal::FileRefusal;
 use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::request::SavedZnodesRequest;
@@ -16,7 +17,6 @@ use super::extractors::Query;
 use crate::access::Visibility;
 use crate::app::ClusterContext;
 use crate::app::read::audit::read_error;
-use crate::audit::{SavedChange, ZnodeSnapshot};
 use crate::tree_file::{FileWriter, Header, Omission, ZnodeLine};
 
 /// Each znode as it was before the first transaction that changed it.

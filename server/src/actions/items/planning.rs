@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_changes::{common_ancestor, to_u32};
 use zooscope_cluster::Reread;
 use zooscope_host::secret::sha256_hex;
 use zooscope_model::{Revision, plan, views};
@@ -21,10 +22,11 @@ use crate::access::{Need, Permission, Visibility, permission};
 use crate::actions::ActionContext;
 use crate::actions::acl::hash_passwords;
 use crate::actions::commit_marker::parent_effect;
-use crate::actions::job::{
-    JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob, Region, common_ancestor, to_u32,
-};
+use crate::actions::job::{JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob, Region};
 use crate::actions::planner::resolve_due;
+use crate::actions::tree::{
+    plan_job_undo, plan_left_over, plan_selected_trees, plan_subtree, promise_steps,
+};
 
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
@@ -61,13 +63,13 @@ impl ActionContext {
             (Selection::Job(SelectedJob { job }), None)
                 if request.action == (JobAction::Restore {}) =>
             {
-                return self.plan_job_undo(job).await;
+                return plan_job_undo(self, job).await;
             }
             (Selection::Trees(SelectedTrees { trees }), Some(Action::Delete(_))) => {
-                return self.plan_selected_trees(trees).await;
+                return plan_selected_trees(self, trees).await;
             }
             (Selection::LeftOver(LeftOverFilter { left_over_in }), Some(Action::Delete(_))) => {
-                return self.plan_left_over(left_over_in).await;
+                return plan_left_over(self, left_over_in).await;
             }
             (Selection::Tree(_), Some(sample @ (Action::Delete(_) | Action::SetAcl(_)))) => sample,
             (Selection::Items(_) | Selection::Queue(_), Some(sample))
@@ -96,7 +98,7 @@ impl ActionContext {
 
         let revision = self.live_revision(&sample).await?;
         if let Selection::Tree(SelectedTree { tree }) = &request.select {
-            return self.plan_subtree(&revision, tree, request.action).await;
+            return plan_subtree(self, &revision, tree, request.action).await;
         }
 
         let context = self.clone();
@@ -108,7 +110,7 @@ impl ActionContext {
         })?;
 
         if draft.action == (JobAction::Delete {}) {
-            let promise = self.promise_steps(&revision, &draft.steps, SavedContent::Znodes);
+            let promise = promise_steps(self, &revision, &draft.steps, SavedContent::Znodes);
             let (warnings, effects) = promise.await?;
             draft.warnings.splice(0..0, Statement::all(warnings));
             draft.effects.extend(effects);
@@ -139,7 +141,7 @@ impl ActionContext {
                 Ok((action, plan, required)) => {
                     affected_paths.extend(permission::affected_paths(&plan));
                     requirements.merge(&required);
-                    scope = Some(common_ancestor(scope, &plan.scope));
+                    scope = common_ancestor(scope.iter().chain([&plan.scope]));
                     steps.extend(plan.work.steps);
                     merge_warnings(&mut warnings, plan.warnings);
                     items.push(JobItem {

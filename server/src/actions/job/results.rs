@@ -3,12 +3,13 @@
 use std::collections::HashMap;
 
 use parking_lot::Mutex;
+use zooscope_changes::to_u32;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::job::{JobOutcome, JobProgress, JobResult, JobState, StopReason};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::redact::Redact as _;
 
-use super::{PlannedJob, shows_excluded, to_u32};
+use super::{PlannedJob, shows_excluded};
 use crate::access::Visibility;
 use crate::actions::state::{Report, State};
 

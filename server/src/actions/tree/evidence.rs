@@ -3,11 +3,11 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use zooscope_changes::{Change, ChangeKind, Data, MovedTo, Source, Steps};
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
 use zooscope_protocol::{Refusal, Stat, Step, ZnodePath};
 
-use crate::actions::change::{Change, ChangeKind, Data, MovedTo, Source, Steps};
 use crate::actions::transaction::{COUNTER_CHILD, ZnodeRead, read_in_chunks};
 
 /// The znodes on the other side of a transfer, as they are now.

@@ -7,6 +7,7 @@
 use std::iter::successors;
 
 use serde::{Deserialize, Serialize};
+use zooscope_changes::TreeJob;
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_host::secret::{random_id, sha256_hex};
 use zooscope_protocol::action::refusal::TreeRefusal;
@@ -15,7 +16,6 @@ use zooscope_protocol::job::SelectedTrees;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::actions::commit_marker::create_directory;
-use crate::actions::job::TreeJob;
 use crate::actions::transaction::request_refusal;
 use crate::app::App;
 

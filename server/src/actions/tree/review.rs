@@ -1,48 +1,17 @@
 //! Shows the reviewer of a job the changes and the data that the job holds. The source may have changed since.
 
+use zooscope_changes::{Change, ChangeKind, Data, TreeJob};
 use zooscope_cluster::zookeeper::Error;
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::compare::{ShownData, ZnodeContent};
-use zooscope_protocol::job::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
+use zooscope_protocol::job::ChangeContent;
 use zooscope_protocol::{Action, Node, Refusal, ZnodePath};
 
 use super::evidence::conflict;
 use crate::access::Visibility;
 use crate::access::visibility::redact_acl;
 use crate::actions::ActionContext;
-use crate::actions::change::{Change, ChangeKind, Data};
-use crate::actions::job::{Part, TreeJob, to_u32};
 use crate::app::read_refusal;
-
-impl TreeJob {
-    /// The reader must see all paths of the job.
-    pub(in crate::actions) fn page(&self, after: usize, limit: usize) -> PlannedChanges {
-        let planned = |(index, (part, change)): (usize, (&Part, &Change))| PlannedChange {
-            index: to_u32(index),
-            cluster: part.cluster.clone(),
-            path: change.path.clone(),
-            kind: match change.kind {
-                ChangeKind::Create { .. } | ChangeKind::RaiseCounter { .. } => WriteKind::Create,
-                ChangeKind::SetData { .. } => WriteKind::SetData,
-                ChangeKind::SetAcl { .. } => WriteKind::SetAcl,
-                ChangeKind::Delete { .. } => WriteKind::Delete,
-            },
-        };
-
-        let mut rest = self.items().enumerate().skip(after);
-        PlannedChanges {
-            items: rest.by_ref().take(limit).map(planned).collect(),
-            next: rest.next().map(|(index, _)| to_u32(index)),
-        }
-    }
-
-    fn items(&self) -> impl Iterator<Item = (&Part, &Change)> {
-        self.parts.iter().flat_map(|part| {
-            let items = part.changes.iter().filter(|change| change.is_item());
-            items.map(move |change| (part, change))
-        })
-    }
-}
 
 impl ActionContext {
     /// `visibility` has the reader's rules for all clusters of the job.

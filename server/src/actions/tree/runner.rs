@@ -5,6 +5,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
+use zooscope_changes::{Change, ChangeKind, MAX_BATCH_CHANGES, Part, TreeJob, batch_len};
 use zooscope_cluster::zookeeper::SessionHandle;
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::job::StopReason;
@@ -13,9 +14,7 @@ use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 use super::evidence::{Evidence, Skipped, all_of, refused_changes};
 use super::move_notice::{CrossMove, PostedNotice};
 use crate::actions::ActionContext;
-use crate::actions::change::{Change, ChangeKind, MAX_BATCH_CHANGES, batch_len};
 use crate::actions::executor::open_session;
-use crate::actions::job::{Part, TreeJob};
 use crate::actions::job_run::{JobRun, RunState};
 use crate::actions::transaction::{Failure, request_refusal};
 

@@ -1,9 +1,10 @@
 //! Restores what the files of other tools lack: sequence counters, and the owners of the members of locks.
 
+use zooscope_changes::LockMembers;
 use zooscope_model::{Record, Revision, Tree, lock_of_member};
 use zooscope_protocol::{ClusterInfo, Timestamp, ZnodePath};
 
-use crate::tree_file::{LockMembers, TreeFile};
+use crate::tree_file::TreeFile;
 
 const SEQUENCE_DIGITS: usize = 10;
 /// Stands for the unknown session of a member.

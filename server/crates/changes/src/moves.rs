@@ -8,11 +8,11 @@ use std::collections::{HashMap, HashSet};
 
 use zooscope_protocol::ZnodePath;
 
-use crate::actions::change::{Change, batches};
-use crate::actions::job::Part;
+use crate::change::{Change, batches};
+use crate::job::Part;
 
 /// `target` and `source` have the changes of both sides. The deletions in `source` have children before their parents.
-pub(super) fn interleave(mut target: Part, mut source: Part) -> Vec<Part> {
+pub(crate) fn interleave(mut target: Part, mut source: Part) -> Vec<Part> {
     let writes = std::mem::take(&mut target.changes);
     let (mut leaves, rest) = split_deletions(std::mem::take(&mut source.changes), &writes);
 

@@ -1,4 +1,4 @@
-//! Reads ACLs for a plan, and finds out what they allow the console.
+//! Answers the questions of the planners from ZooKeeper: it reads znodes and ACLs, and finds out what they allow the console.
 //!
 //! Only the server knows all identities of a session: its address, its certificate, a mapped Kerberos name, a super user. So if an ACL
 //! is not open, the console sends a transaction that cannot succeed, because it creates the same znode twice. The first write that
@@ -8,21 +8,20 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
+use zooscope_changes::{
+    Acl, AclAnswer, Answer, CREATE, DELETE, DataAnswer, DirectoryRights, Probe, READ, data_hash,
+    marker_directory,
+};
+use zooscope_cluster::hard_quotas;
 use zooscope_cluster::zookeeper::{CommitError, Credentials, Error, SessionHandle, Write};
-use zooscope_model::RequestLimit;
+use zooscope_model::{HardQuota, RequestLimit};
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
 
 use crate::actions::acl::digest_id;
-use crate::actions::change::Acl;
 use crate::actions::executor::open_session;
-use crate::actions::transaction::request_refusal;
-use crate::actions::{ActionContext, commit_marker};
-
-pub(super) const READ: u32 = 1;
-pub(super) const CREATE: u32 = 4;
-pub(super) const DELETE: u32 = 8;
-pub(super) const ADMIN: u32 = 16;
+use crate::actions::transaction::{ZnodeRead, read_in_chunks, request_refusal};
+use crate::config::Cluster;
 
 /// Each trial is an entry in ZooKeeper's transaction log.
 const MAX_TRIALS: usize = 2_000;
@@ -31,13 +30,13 @@ const MAX_TRIALS: usize = 2_000;
 const ACL_BURST: usize = 400;
 const TRIAL_NAME: &str = "zooscope-trial";
 
-/// The checks of one plan in one cluster, on a session with the permissions for actions.
+/// Serves one plan in one cluster, on a session with the permissions for actions. It caches its answers.
 #[derive(Debug)]
-pub(super) struct Preflight {
-    pub(super) session: SessionHandle,
+pub(super) struct ZooKeeperProbe {
+    session: SessionHandle,
     /// The id of the console's own password in the scheme `digest`.
     own_digest: Option<String>,
-    acls: HashMap<ZnodePath, Result<(Acl, Stat), Error>>,
+    acls: HashMap<ZnodePath, AclAnswer>,
     /// Most znodes share a few ACLs.
     distinct_acls: HashSet<Acl>,
     /// By the entries that have the permission.
@@ -49,43 +48,12 @@ pub(super) struct Preflight {
     trial_parent: Option<ZnodePath>,
 }
 
-/// The permissions of the console for the children of a znode.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct DirectoryRights {
-    pub(super) create: bool,
-    pub(super) delete: bool,
-}
-
-impl Preflight {
-    pub(super) async fn open(context: &ActionContext) -> Result<Self, Refusal> {
-        let config = &context.cluster.config;
-        let session = open_session(config).await.map_err(request_refusal)?;
-
-        let own_digest = match &config.action_access.credentials {
-            Some(Credentials::Digest { user, password }) => {
-                Some(digest_id(user, password.expose()))
-            }
-            _ => None,
-        };
-
-        Ok(Self {
-            session,
-            own_digest,
-            acls: HashMap::new(),
-            distinct_acls: HashSet::new(),
-            trials: HashMap::new(),
-            schemes: HashMap::new(),
-            directories: HashMap::new(),
-            trial_parent: None,
-        })
-    }
-
-    pub(super) fn limit(&self) -> RequestLimit {
+impl Probe for ZooKeeperProbe {
+    fn limit(&self) -> RequestLimit {
         self.session.limit()
     }
 
-    /// Reads the ACLs that are not known yet, several at a time.
-    pub(super) async fn read_acls(&mut self, mut paths: Vec<ZnodePath>) -> Result<(), Refusal> {
+    async fn prefetch_acls(&mut self, mut paths: Vec<ZnodePath>) -> Result<(), Refusal> {
         paths.retain(|path| !self.acls.contains_key(path));
         self.acls.reserve(paths.len());
 
@@ -96,8 +64,9 @@ impl Preflight {
 
             for (path, answer) in chunk.iter().zip(answers) {
                 let answer = match answer {
-                    Ok((acl, stat)) => Ok((self.shared(acl), stat)),
-                    Err(error @ (Error::NoNode | Error::NoAuth)) => Err(error),
+                    Ok((acl, stat)) => Answer::Found(self.shared(acl), stat),
+                    Err(Error::NoNode) => Answer::Missing,
+                    Err(Error::NoAuth) => Answer::Forbidden,
                     Err(error) => return Err(request_refusal(error)),
                 };
                 self.acls.insert(path.clone(), answer);
@@ -107,38 +76,56 @@ impl Preflight {
         Ok(())
     }
 
-    /// The inner error is `NoNode` or `NoAuth`.
-    pub(super) async fn acl(
-        &mut self,
-        path: &ZnodePath,
-    ) -> Result<Result<(Acl, Stat), Error>, Refusal> {
+    async fn acl(&mut self, path: &ZnodePath) -> Result<AclAnswer, Refusal> {
         if !self.acls.contains_key(path) {
-            self.read_acls(vec![path.clone()]).await?;
+            self.prefetch_acls(vec![path.clone()]).await?;
         }
 
-        Ok(self.acls.get(path).cloned().unwrap_or(Err(Error::NoNode)))
+        Ok(self.acls.get(path).cloned().unwrap_or(Answer::Missing))
     }
 
-    pub(super) fn shared(&mut self, acl: Vec<AclEntry>) -> Acl {
-        if let Some(known) = self.distinct_acls.get(acl.as_slice()) {
-            return known.clone();
+    async fn data_hashes(
+        &mut self,
+        znodes: &[(ZnodePath, i32)],
+    ) -> Result<HashMap<ZnodePath, DataAnswer>, Refusal> {
+        let mut answers = HashMap::new();
+        let add = |path: &ZnodePath, read: ZnodeRead| {
+            let answer = match read {
+                Ok((data, stat)) => Answer::Found(data_hash(data.as_deref()), stat),
+                Err(Error::NoNode) => Answer::Missing,
+                Err(_) => Answer::Forbidden,
+            };
+            answers.insert(path.clone(), answer);
+        };
+
+        let read = read_in_chunks(&self.session, znodes, add).await;
+        read.map_err(request_refusal)?;
+        Ok(answers)
+    }
+
+    async fn children(&mut self, path: &ZnodePath) -> Result<Vec<(ZnodePath, Stat)>, Refusal> {
+        let names = match self.session.children(path).await {
+            Err(Error::NoNode) => Vec::new(),
+            names => names.map_err(request_refusal)?,
+        };
+
+        let mut children = Vec::new();
+        for child in names.iter().filter_map(|name| path.child(name).ok()) {
+            let stat = self.session.stat(&child).await.map_err(request_refusal)?;
+            children.extend(stat.map(|stat| (child, stat)));
         }
-
-        let acl: Acl = Arc::from(acl);
-        self.distinct_acls.insert(acl.clone());
-        acl
+        Ok(children)
     }
 
-    /// The rights in an existing znode. None if it is missing.
-    pub(super) async fn directory(&mut self, path: &ZnodePath) -> Result<DirectoryRights, Refusal> {
+    async fn directory_rights(&mut self, path: &ZnodePath) -> Result<DirectoryRights, Refusal> {
         if let Some(rights) = self.directories.get(path) {
             return Ok(*rights);
         }
 
-        let acl = self.acl(path).await?.ok();
-        let is_granted = |permission| {
-            let acl = acl.as_ref();
-            acl.is_some_and(|(acl, _)| self.names_console(acl, permission))
+        let answer = self.acl(path).await?;
+        let is_granted = |permission| match &answer {
+            Answer::Found(acl, _) => self.names_console(acl, permission),
+            Answer::Missing | Answer::Forbidden => false,
         };
 
         let rights = if is_granted(CREATE) && is_granted(DELETE) {
@@ -157,12 +144,7 @@ impl Preflight {
         Ok(rights)
     }
 
-    /// Whether a znode with this ACL would grant a permission to the console. `None` if that cannot be tried.
-    pub(super) async fn grants(
-        &mut self,
-        acl: &[AclEntry],
-        permission: u32,
-    ) -> Result<Option<bool>, Refusal> {
+    async fn grants(&mut self, acl: &[AclEntry], permission: u32) -> Result<Option<bool>, Refusal> {
         if self.names_console(acl, permission) {
             return Ok(Some(true));
         }
@@ -190,11 +172,7 @@ impl Preflight {
         Ok(is_granted)
     }
 
-    /// The first scheme of an ACL that the server refuses. It knows others than its built-in ones only if they are configured.
-    pub(super) async fn unknown_scheme(
-        &mut self,
-        acl: &[AclEntry],
-    ) -> Result<Option<String>, Refusal> {
+    async fn unknown_scheme(&mut self, acl: &[AclEntry]) -> Result<Option<String>, Refusal> {
         let is_builtin = |scheme: &str| matches!(scheme, "world" | "digest" | "ip");
 
         for entry in acl.iter().filter(|entry| !is_builtin(&entry.scheme)) {
@@ -211,7 +189,46 @@ impl Preflight {
         Ok(None)
     }
 
-    /// If it cannot be tried, the execution shows it.
+    async fn hard_quotas(&mut self, scope: &ZnodePath) -> Result<Vec<HardQuota>, Refusal> {
+        let quotas = hard_quotas(&self.session, scope).await;
+        quotas.map_err(request_refusal)
+    }
+}
+
+impl ZooKeeperProbe {
+    pub(super) async fn open(config: &Cluster) -> Result<Self, Refusal> {
+        let session = open_session(config).await.map_err(request_refusal)?;
+
+        let own_digest = match &config.action_access.credentials {
+            Some(Credentials::Digest { user, password }) => {
+                Some(digest_id(user, password.expose()))
+            }
+            _ => None,
+        };
+
+        Ok(Self {
+            session,
+            own_digest,
+            acls: HashMap::new(),
+            distinct_acls: HashSet::new(),
+            trials: HashMap::new(),
+            schemes: HashMap::new(),
+            directories: HashMap::new(),
+            trial_parent: None,
+        })
+    }
+
+    fn shared(&mut self, acl: Vec<AclEntry>) -> Acl {
+        if let Some(known) = self.distinct_acls.get(acl.as_slice()) {
+            return known.clone();
+        }
+
+        let acl: Acl = Arc::from(acl);
+        self.distinct_acls.insert(acl.clone());
+        acl
+    }
+
+    /// A scheme that cannot be tried counts as known. The execution will show whether it is.
     async fn try_scheme(&mut self, entry: &AclEntry) -> Result<bool, Refusal> {
         let Some(path) = self.trial_path().await? else {
             return Ok(true);
@@ -226,9 +243,9 @@ impl Preflight {
 
     /// A znode that the console may create.
     async fn trial_path(&mut self) -> Result<Option<ZnodePath>, Refusal> {
-        for fallback in [commit_marker::parent(), ZnodePath::root()] {
+        for fallback in [marker_directory(), ZnodePath::root()] {
             if self.trial_parent.is_none() {
-                self.directory(&fallback).await?;
+                self.directory_rights(&fallback).await?;
             }
         }
 

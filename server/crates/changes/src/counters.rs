@@ -5,8 +5,10 @@ use std::collections::HashMap;
 
 use zooscope_model::{ClusterState, recipe_directory};
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::action::Warning;
+use zooscope_protocol::action::{Effect, Warning};
 use zooscope_protocol::protection::{DirectoryKind, RecipeDirectory};
+
+use crate::to_u32;
 
 /// ZooKeeper 3.9.5 needs about two seconds for this many.
 const MAX_PER_DIRECTORY: u32 = 100_000;
@@ -15,23 +17,23 @@ const MAX_NAMED: usize = 10;
 
 /// A directory whose counter would be too low.
 #[derive(Debug)]
-pub(super) struct Shortfall {
-    pub(super) path: ZnodePath,
-    pub(super) missing: u32,
+pub(crate) struct Shortfall {
+    pub(crate) path: ZnodePath,
+    pub(crate) missing: u32,
     /// Whether the console may create and delete children there.
-    pub(super) is_allowed: bool,
+    pub(crate) is_allowed: bool,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Counters {
-    pub(super) raised: HashMap<ZnodePath, u32>,
+pub(crate) struct Counters {
+    pub(crate) raised: HashMap<ZnodePath, u32>,
     /// Sorted.
-    pub(super) too_low: Vec<ZnodePath>,
+    pub(crate) too_low: Vec<ZnodePath>,
 }
 
 impl Counters {
     /// Raises as many counters as the limits allow.
-    pub(super) fn choose(mut shortfalls: Vec<Shortfall>) -> Self {
+    pub(crate) fn choose(mut shortfalls: Vec<Shortfall>) -> Self {
         shortfalls.sort_by(|a, b| (a.missing, &a.path).cmp(&(b.missing, &b.path)));
 
         let mut counters = Self::default();
@@ -49,12 +51,17 @@ impl Counters {
         counters
     }
 
+    pub(crate) fn effect(&self) -> Option<Effect> {
+        let count = to_u32(self.raised.len());
+        (count > 0).then_some(Effect::CountersRaised { count })
+    }
+
     /// Names the locks and queues that `state` knows, and then other directories.
-    pub(super) fn warning(&self, state: &ClusterState) -> Option<Warning> {
+    pub(crate) fn warning(&self, state: &ClusterState) -> Option<Warning> {
         self.warning_with(|path| recipe_directory(state, path))
     }
 
-    pub(super) fn warning_with(
+    pub(crate) fn warning_with(
         &self,
         recipe: impl Fn(&ZnodePath) -> Option<(DirectoryKind, ZnodePath)>,
     ) -> Option<Warning> {

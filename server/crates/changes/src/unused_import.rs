@@ -8,12 +8,12 @@ use std::collections::HashSet;
 use zooscope_model::{Revision, Znode, check_reserved};
 use zooscope_protocol::{ZnodePath, Zxid};
 
-use crate::actions::commit_marker;
+use crate::marker_directory;
 
 /// The revision without the znodes at or below `top` that the console has created. `None` if a client has changed one of them, or
 /// their children.
-pub(super) fn without_imports(revision: &Revision, top: &ZnodePath) -> Option<Revision> {
-    let markers = revision.tree.get(&commit_marker::parent())?.children();
+pub(crate) fn without_imports(revision: &Revision, top: &ZnodePath) -> Option<Revision> {
+    let markers = revision.tree.get(&marker_directory())?.children();
     let own: HashSet<Zxid> = markers.map(|(_, marker)| marker.stat().czxid).collect();
 
     let is_created = |znode: &Znode| own.contains(&znode.stat().czxid);

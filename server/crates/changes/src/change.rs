@@ -9,40 +9,41 @@ use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::{AclEntry, Permission, Refusal, Stat, Step, ZnodePath};
 
+use crate::acl::Acl;
+
 /// Measured with ZooKeeper 3.9.5: batches of 100 take twice as long for each znode. Larger ones gain little, and other clients
 /// wait for each batch.
-pub(super) const MAX_BATCH_CHANGES: usize = 1_000;
+pub const MAX_BATCH_CHANGES: usize = 1_000;
 /// Servers before 3.6 accept 512 KiB, including the commit marker. A larger znode gets a batch of its own.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
 /// The longest name of a commit marker or of the child that raises a counter, with the ACL of the console's own znodes.
 const OWN_ZNODE_BYTES: usize = 96;
 
-pub(super) type Acl = Arc<[AclEntry]>;
-
+/// One write of a plan, with the conditions under which it may run.
 #[derive(Debug, Clone)]
-pub(super) struct Change {
-    pub(super) path: ZnodePath,
-    pub(super) kind: ChangeKind,
+pub struct Change {
+    pub path: ZnodePath,
+    pub kind: ChangeKind,
     /// Set if it writes a copy. The change is skipped if the source has changed.
-    pub(super) source: Option<Box<Source>>,
+    pub source: Option<Box<Source>>,
     /// Set if a move or its undo destroys data here. The change is skipped unless the copy exists.
-    pub(super) copy: Option<Box<MovedTo>>,
+    pub copy: Option<Box<MovedTo>>,
     /// Set for the deletion of a left-over directory. It is skipped if a client has created a child since the plan.
-    pub(super) must_be_unused: bool,
+    pub must_be_unused: bool,
 }
 
 /// The znode from which a change has its data or its ACL, as it was when the change was planned.
 #[derive(Debug, Clone)]
-pub(super) struct Source {
-    pub(super) path: ZnodePath,
-    pub(super) stat: Stat,
+pub struct Source {
+    pub path: ZnodePath,
+    pub stat: Stat,
     /// Whether its ACL is copied.
-    pub(super) with_acl: bool,
+    pub with_acl: bool,
 }
 
 /// `expected` is the stat of the znode when the change was planned. The change is skipped if the znode has changed since.
 #[derive(Debug, Clone)]
-pub(super) enum ChangeKind {
+pub enum ChangeKind {
     Create {
         data: Data,
         acl: Acl,
@@ -67,8 +68,9 @@ pub(super) enum ChangeKind {
     },
 }
 
+/// The new data of a znode.
 #[derive(Debug, Clone)]
-pub(super) enum Data {
+pub enum Data {
     /// `None` is null.
     Known(Option<Arc<[u8]>>),
     /// The length of data of which the mirror has only the start. It is read from the source right before it is written.
@@ -77,29 +79,29 @@ pub(super) enum Data {
 
 /// The copy of a moved znode. For the undo of a move, it is the original.
 #[derive(Debug, Clone)]
-pub(super) struct MovedTo {
-    pub(super) path: ZnodePath,
+pub struct MovedTo {
+    pub path: ZnodePath,
     /// Otherwise it only has to exist.
-    pub(super) must_be_equal: bool,
+    pub must_be_equal: bool,
     /// For an item of a queue, the znode with which a consumer would claim the deleted znode. It must not exist.
-    pub(super) claim: Option<ZnodePath>,
+    pub claim: Option<ZnodePath>,
 }
 
 /// The input of a transaction that its plan does not contain.
 #[derive(Debug, Default)]
-pub(super) struct Payloads {
+pub struct Payloads {
     /// For `Recreate` and `SetData` steps. `None` is null.
-    pub(super) data: HashMap<ZnodePath, Option<Arc<[u8]>>>,
+    pub data: HashMap<ZnodePath, Option<Arc<[u8]>>>,
     /// For `Recreate` steps.
-    pub(super) new_acls: HashMap<ZnodePath, Acl>,
+    pub new_acls: HashMap<ZnodePath, Acl>,
     /// For `Delete` steps, the ACLs with which the undo was checked, and their versions.
-    pub(super) old_acls: HashMap<ZnodePath, (Acl, i32)>,
-    pub(super) saving: Saving,
+    pub old_acls: HashMap<ZnodePath, (Acl, i32)>,
+    pub saving: Saving,
 }
 
 /// The znodes that a transaction saves in the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Saving {
+pub enum Saving {
     /// The job is above the limit of the undo.
     Nothing,
     #[default]
@@ -108,20 +110,20 @@ pub(super) enum Saving {
 }
 
 impl Source {
-    pub(super) fn is_unchanged(&self, now: &Stat) -> bool {
+    pub fn is_unchanged(&self, now: &Stat) -> bool {
         (now.czxid, now.version) == (self.stat.czxid, self.stat.version)
             && (!self.with_acl || now.aversion == self.stat.aversion)
     }
 
     /// The reason to skip a change whose source no longer exists.
-    pub(super) fn deleted(&self) -> Refusal {
+    pub fn deleted(&self) -> Refusal {
         let path = (&self.path).into();
         TreeRefusal::SourceDeleted { path }.into()
     }
 }
 
 impl Change {
-    pub(super) fn new(path: ZnodePath, kind: ChangeKind) -> Self {
+    pub(crate) fn new(path: ZnodePath, kind: ChangeKind) -> Self {
         Self {
             path,
             kind,
@@ -131,7 +133,7 @@ impl Change {
         }
     }
 
-    pub(super) fn delete(path: ZnodePath, expected: Stat) -> Self {
+    pub(crate) fn delete(path: ZnodePath, expected: Stat) -> Self {
         let kind = ChangeKind::Delete {
             expected,
             acl: None,
@@ -140,11 +142,11 @@ impl Change {
     }
 
     /// Whether the progress of a job counts it.
-    pub(super) fn is_item(&self) -> bool {
+    pub fn is_item(&self) -> bool {
         !matches!(self.kind, ChangeKind::RaiseCounter { .. })
     }
 
-    pub(super) fn permission(&self) -> Permission {
+    pub fn permission(&self) -> Permission {
         match self.kind {
             ChangeKind::Create { .. } | ChangeKind::RaiseCounter { .. } => Permission::Create,
             ChangeKind::SetData { .. } => Permission::SetData,
@@ -153,7 +155,7 @@ impl Change {
         }
     }
 
-    pub(super) fn expected(&self) -> Option<&Stat> {
+    pub fn expected(&self) -> Option<&Stat> {
         match &self.kind {
             ChangeKind::Create { .. } | ChangeKind::RaiseCounter { .. } => None,
             ChangeKind::SetData { expected, .. }
@@ -162,19 +164,19 @@ impl Change {
         }
     }
 
-    pub(super) fn new_data(&self) -> Option<&Data> {
+    pub fn new_data(&self) -> Option<&Data> {
         match &self.kind {
             ChangeKind::Create { data, .. } | ChangeKind::SetData { data, .. } => Some(data),
             _ => None,
         }
     }
 
-    pub(super) fn moved_to(&self) -> Option<&MovedTo> {
+    pub fn moved_to(&self) -> Option<&MovedTo> {
         self.copy.as_deref()
     }
 
     /// The znode that must not exist, because it would mean that a consumer has this item.
-    pub(super) fn claim(&self) -> Option<&ZnodePath> {
+    pub fn claim(&self) -> Option<&ZnodePath> {
         match &self.kind {
             ChangeKind::Create { claim, .. } => claim.as_ref(),
             _ => self.moved_to()?.claim.as_ref(),
@@ -182,18 +184,18 @@ impl Change {
     }
 
     /// Whether it writes the data of this znode.
-    pub(super) fn writes(&self, path: &ZnodePath) -> bool {
+    pub fn writes(&self, path: &ZnodePath) -> bool {
         self.new_data().is_some() && self.path == *path
     }
 
     /// Whether it deletes the znode whose copy the previous change writes. Both belong to one transaction.
-    pub(super) fn is_tied_to(&self, previous: &Self) -> bool {
+    pub fn is_tied_to(&self, previous: &Self) -> bool {
         self.moved_to()
             .is_some_and(|copy| previous.writes(&copy.path))
     }
 
     /// The size of the data that the audit log saves for it.
-    pub(super) fn saved_bytes(&self) -> usize {
+    pub(crate) fn saved_bytes(&self) -> usize {
         match &self.kind {
             ChangeKind::SetData { expected, .. } | ChangeKind::Delete { expected, .. } => {
                 data_length(expected)
@@ -203,7 +205,7 @@ impl Change {
     }
 
     /// An upper bound of its size in a request.
-    pub(super) fn request_bytes(&self, limit: RequestLimit) -> usize {
+    fn request_bytes(&self, limit: RequestLimit) -> usize {
         let path = &self.path;
         let temporary = |path| 2 * limit.write_bytes(path, 0, &[]) + OWN_ZNODE_BYTES;
 
@@ -222,13 +224,13 @@ impl Change {
     }
 
     /// The size of a transaction with only this change and a commit marker.
-    pub(super) fn transaction_bytes(&self, limit: RequestLimit) -> usize {
+    pub(crate) fn transaction_bytes(&self, limit: RequestLimit) -> usize {
         let marker = limit.write_bytes(&ZnodePath::root(), OWN_ZNODE_BYTES + 16, &[]);
         self.request_bytes(limit) + marker
     }
 
     /// The changes that raise the counter of a directory. Each fits into a batch.
-    pub(super) fn raises(path: &ZnodePath, by: u32, limit: RequestLimit) -> Vec<Self> {
+    pub(crate) fn raises(path: &ZnodePath, by: u32, limit: RequestLimit) -> Vec<Self> {
         let raise = |by| Self::new(path.clone(), ChangeKind::RaiseCounter { by });
 
         let per_batch = (MAX_BATCH_BYTES / raise(1).request_bytes(limit)).max(1);
@@ -239,7 +241,7 @@ impl Change {
     }
 
     /// Covers everything that decides what is written.
-    pub(super) fn add_to_digest(&self, hash: &mut Sha256) {
+    pub(crate) fn add_to_digest(&self, hash: &mut Sha256) {
         hash_part(hash, self.path.as_str().as_bytes());
         hash.update([self.permission() as u8]);
 
@@ -274,7 +276,7 @@ impl Change {
 }
 
 impl Data {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             Self::Known(data) => data.as_ref().map_or(0, |data| data.len()),
             Self::Long(length) => *length,
@@ -283,7 +285,7 @@ impl Data {
 }
 
 /// How many of the next changes form one batch: at least one, unless there are none. Tied changes can exceed `max_changes` by one.
-pub(super) fn batch_len<'a>(
+pub fn batch_len<'a>(
     changes: impl Iterator<Item = &'a Change>,
     limit: RequestLimit,
     max_changes: usize,
@@ -309,7 +311,8 @@ pub(super) fn batch_len<'a>(
     count
 }
 
-pub(super) fn batches(
+/// Splits changes into the batches of a job.
+pub(crate) fn batches(
     mut changes: &[Change],
     limit: RequestLimit,
 ) -> impl Iterator<Item = &[Change]> {
@@ -321,15 +324,15 @@ pub(super) fn batches(
 
 /// The parts of a plan that a batch decides.
 #[derive(Debug, Default)]
-pub(super) struct Steps {
-    pub(super) steps: Vec<Step>,
-    pub(super) identities: Vec<ExpectedZnode>,
-    pub(super) payloads: Payloads,
+pub struct Steps {
+    pub steps: Vec<Step>,
+    pub identities: Vec<ExpectedZnode>,
+    pub payloads: Payloads,
 }
 
 impl Steps {
     /// `data` is the whole new data of the change, if it has any.
-    pub(super) fn add(&mut self, change: &Change, data: Option<Arc<[u8]>>) {
+    pub fn add(&mut self, change: &Change, data: Option<Arc<[u8]>>) {
         let path = change.path.clone();
         if let Some(stat) = change.expected() {
             self.identities.push(expected_znode(&path, stat));
@@ -378,7 +381,7 @@ impl Steps {
     }
 }
 
-pub(super) fn expected_znode(path: &ZnodePath, stat: &Stat) -> ExpectedZnode {
+fn expected_znode(path: &ZnodePath, stat: &Stat) -> ExpectedZnode {
     ExpectedZnode {
         path: path.clone(),
         czxid: stat.czxid,
@@ -389,17 +392,17 @@ pub(super) fn expected_znode(path: &ZnodePath, stat: &Stat) -> ExpectedZnode {
     }
 }
 
-pub(super) fn data_length(stat: &Stat) -> usize {
+pub(crate) fn data_length(stat: &Stat) -> usize {
     usize::try_from(stat.data_length).unwrap_or(0)
 }
 
 /// Shows later whether a znode still has the data that an action wrote. Null differs from empty data.
-pub(super) fn data_hash(data: Option<&[u8]>) -> [u8; 32] {
+pub fn data_hash(data: Option<&[u8]>) -> [u8; 32] {
     data.map_or([0; 32], |data| Sha256::digest(data).into())
 }
 
 /// Like [`data_hash`]. The order of the entries has no meaning, and ZooKeeper removes repeated ones.
-pub(super) fn acl_hash(acl: &[AclEntry]) -> [u8; 32] {
+pub fn acl_hash(acl: &[AclEntry]) -> [u8; 32] {
     let mut entries: Vec<&AclEntry> = acl.iter().collect();
     entries.sort_by_key(|entry| (&entry.scheme, &entry.id, entry.permissions));
     entries.dedup();
@@ -418,13 +421,13 @@ fn hash_acl<'a>(hash: &mut Sha256, entries: impl ExactSizeIterator<Item = &'a Ac
     }
 }
 
-pub(super) fn hash_part(hash: &mut Sha256, bytes: &[u8]) {
+pub(crate) fn hash_part(hash: &mut Sha256, bytes: &[u8]) {
     hash.update((bytes.len() as u64).to_be_bytes());
     hash.update(bytes);
 }
 
 /// Whether a name ends with the ten digits that ZooKeeper appends.
-pub(super) fn is_numbered(path: &ZnodePath) -> bool {
+pub(crate) fn is_numbered(path: &ZnodePath) -> bool {
     let digits = path.name().bytes().rev().take_while(u8::is_ascii_digit);
     digits.count() >= 10
 }

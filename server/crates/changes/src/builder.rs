@@ -1,0 +1,357 @@
+//! Checks the znodes that an undo or an import creates in one cluster, and raises their counters.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::OnceLock;
+
+use zooscope_model::{
+    NewChildren, Revision, check_change, check_reserved, enclosing_lock, new_children,
+};
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal, ZnodeRefusal};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::protection::Protection;
+use zooscope_protocol::{Refusal, ZnodePath};
+
+use crate::acl::{Acl, CREATE, DELETE, is_complete};
+use crate::change::{Change, ChangeKind, Data, is_numbered};
+use crate::counters::{Counters, Shortfall};
+use crate::draft::Decision;
+use crate::probe::{Answer, Probe};
+use crate::side::Side;
+use crate::unused_import::without_imports;
+
+#[derive(Debug)]
+pub(crate) struct TreeBuilder<'a, P> {
+    pub(crate) side: Side<'a, P>,
+    /// The znodes that will be created, with their ACLs.
+    created: HashMap<ZnodePath, Acl>,
+    left_out: HashSet<ZnodePath>,
+    /// How many children will be created in each directory.
+    new_children: HashMap<ZnodePath, u32>,
+    /// The existing directories that get children.
+    pub(crate) directories: HashMap<ZnodePath, NewChildren>,
+    /// The counter that each directory must reach.
+    wanted_counters: HashMap<ZnodePath, u32>,
+    /// The top of all changes.
+    scope: ZnodePath,
+    /// It is computed only if the plan meets a protected znode.
+    without_imports: OnceLock<Option<Revision>>,
+}
+
+impl<'a, P: Probe> TreeBuilder<'a, P> {
+    pub(crate) fn new(side: Side<'a, P>, scope: &ZnodePath) -> Self {
+        Self {
+            side,
+            created: HashMap::new(),
+            left_out: HashSet::new(),
+            new_children: HashMap::new(),
+            directories: HashMap::new(),
+            wanted_counters: HashMap::new(),
+            scope: scope.clone(),
+            without_imports: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn creates(&self, path: &ZnodePath) -> bool {
+        self.created.contains_key(path)
+    }
+
+    /// Checks that the data or the ACL of a znode may be replaced, and returns the warnings.
+    pub(crate) fn check_edit(&self, path: &ZnodePath) -> Result<Vec<Warning>, Refusal> {
+        let mut warnings = check_change(self.side.revision, path)?;
+        warnings.retain(|warning| self.applies(warning, path));
+        Ok(warnings)
+    }
+
+    /// `false` if the warning protects an application whose znodes were only imported, and never used.
+    pub(crate) fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
+        let Warning::Protection {
+            protection: Protection::OtherApplication { .. } | Protection::ProtectedRecipe { .. },
+        } = warning
+        else {
+            return true;
+        };
+
+        let earlier = || without_imports(self.side.revision, &self.scope);
+        let earlier = self.without_imports.get_or_init(earlier).as_ref();
+        earlier.is_none_or(|earlier| new_children(earlier, path).protection.is_some())
+    }
+
+    /// The lock of which a new znode would be a member, so that it must be left out.
+    pub(crate) fn joined_lock(&self, path: &ZnodePath) -> Option<ZnodePath> {
+        let parent = path.parent()?;
+        if !is_numbered(path) || self.directories.get(&parent)?.check(path.name()).is_ok() {
+            return None;
+        }
+
+        enclosing_lock(self.side.revision, &parent)
+    }
+
+    /// The descendants of a missing znode that is left out are left out too.
+    pub(crate) fn leave_out(&mut self, path: &ZnodePath) {
+        self.left_out.insert(path.clone());
+    }
+
+    /// `None` unless the parent is left out.
+    pub(crate) fn parent_left_out(&self, parent: &ZnodePath) -> Option<Refusal> {
+        if !self.left_out.contains(parent) {
+            return None;
+        }
+
+        let parent = parent.into();
+        Some(TreeRefusal::ParentLeftOut { parent }.into())
+    }
+
+    /// The complete ACL that a directory has or will get.
+    pub(crate) async fn acl_of(&mut self, directory: &ZnodePath) -> Result<Option<Acl>, Refusal> {
+        if let Some(acl) = self.created.get(directory) {
+            return Ok(Some(acl.clone()));
+        }
+        if self.left_out.contains(directory) {
+            return Ok(None);
+        }
+
+        Ok(match self.side.probe.acl(directory).await? {
+            Answer::Found(acl, _) if is_complete(&acl) => Some(acl),
+            _ => None,
+        })
+    }
+
+    /// Plans a znode that does not exist. Its parent must exist, or must have been passed before.
+    pub(crate) async fn create(
+        &mut self,
+        path: &ZnodePath,
+        data: Data,
+        acl: Acl,
+    ) -> Result<Decision, Refusal> {
+        let parent = path.parent().unwrap_or_default();
+        let claim = match self.parent_obstacle(&parent).await? {
+            Some(refusal) => Err(refusal),
+            None => self.check_name(&parent, path.name()),
+        };
+
+        let decision = match claim {
+            Ok(claim) => {
+                let acl = acl.clone();
+                let kind = ChangeKind::Create { data, acl, claim };
+                self.decide(Change::new(path.clone(), kind)).await?
+            }
+            Err(refusal) => Decision::LeaveOut(refusal),
+        };
+
+        match decision {
+            Decision::Write(_) => {
+                self.created.insert(path.clone(), acl);
+                *self.new_children.entry(parent).or_default() += 1;
+            }
+            Decision::LeaveOut(_) => self.leave_out(path),
+        }
+        Ok(decision)
+    }
+
+    /// Leaves out a write that fails [`Self::check_write`], or whose ACL has a scheme that the server does not know.
+    pub(crate) async fn decide(&mut self, change: Change) -> Result<Decision, Refusal> {
+        if let ChangeKind::Create { acl, .. } | ChangeKind::SetAcl { acl, .. } = &change.kind
+            && let Some(scheme) = self.side.probe.unknown_scheme(acl).await?
+        {
+            return Ok(Decision::leave_out(TreeRefusal::SchemeUnknown {
+                path: (&change.path).into(),
+                scheme: Verbatim::new(scheme),
+            }));
+        }
+
+        Ok(Decision::from_check(self.check_write(change)))
+    }
+
+    /// Refuses a write with an incomplete ACL, or one that ZooKeeper would not accept because of its size.
+    pub(crate) fn check_write(&self, change: Change) -> Result<Change, Refusal> {
+        let path = || (&change.path).into();
+        check_reserved(&change.path)?;
+
+        if let ChangeKind::Create { acl, .. } | ChangeKind::SetAcl { acl, .. } = &change.kind
+            && !is_complete(acl)
+        {
+            return Err(TreeRefusal::PasswordHashesMissing { path: path() }.into());
+        }
+
+        let limit = self.side.probe.limit();
+        if change.transaction_bytes(limit) > limit.max_bytes {
+            return Err(TreeRefusal::RequestTooLarge { path: path() }.into());
+        }
+
+        Ok(change)
+    }
+
+    /// Why a directory cannot get any new children.
+    async fn parent_obstacle(&mut self, parent: &ZnodePath) -> Result<Option<Refusal>, Refusal> {
+        if let Some(refusal) = self.parent_left_out(parent) {
+            return Ok(Some(refusal));
+        }
+
+        let may_create = if let Some(acl) = self.created.get(parent) {
+            // If the probe cannot tell, the execution will show it.
+            self.side.probe.grants(acl, CREATE).await? != Some(false)
+        } else {
+            if !self.directories.contains_key(parent)
+                && let Some(refusal) = Box::pin(self.add_directory(parent)).await?
+            {
+                return Ok(Some(refusal));
+            }
+            self.side.probe.directory_rights(parent).await?.create
+        };
+        if may_create {
+            return Ok(None);
+        }
+
+        let directory = parent.into();
+        Ok(Some(
+            TreeRefusal::CreatePermissionMissing { directory }.into(),
+        ))
+    }
+
+    /// Notes how an existing directory is used. Returns the obstacle instead if it is gone or ephemeral.
+    async fn add_directory(&mut self, path: &ZnodePath) -> Result<Option<Refusal>, Refusal> {
+        let parent = path.into();
+        match self.side.probe.acl(path).await? {
+            Answer::Found(_, stat) => {
+                if let Some(session) = stat.owner() {
+                    return Ok(Some(
+                        ZnodeRefusal::EphemeralParent { parent, session }.into(),
+                    ));
+                }
+            }
+            Answer::Missing => return Ok(Some(ZnodeRefusal::ParentDeleted { parent }.into())),
+            // Creating a child needs no READ permission.
+            Answer::Forbidden => {}
+        }
+
+        let mut directory = new_children(self.side.revision, path);
+        directory
+            .protection
+            .take_if(|warning| !self.applies(warning, path));
+        self.directories.insert(path.clone(), directory);
+        Ok(None)
+    }
+
+    /// Refuses a name that would join a lock. If the parent is a queue, returns the claim that must not exist.
+    fn check_name(&self, parent: &ZnodePath, name: &str) -> Result<Option<ZnodePath>, Refusal> {
+        match self.directories.get(parent) {
+            Some(directory) if !self.creates(parent) => directory.check(name),
+            _ => Ok(None),
+        }
+    }
+
+    /// The next sequential child of a directory must get at least this number.
+    pub(crate) fn want_counter(&mut self, path: &ZnodePath, children_created: u32) {
+        if children_created > 0 && !path.is_root() {
+            let wanted = self.wanted_counters.entry(path.clone()).or_default();
+            *wanted = children_created.max(*wanted);
+        }
+    }
+
+    /// Decides which counters are raised. Call it after all znodes are planned.
+    pub(crate) async fn counters(&mut self) -> Result<Counters, Refusal> {
+        let mut shortfalls = Vec::new();
+        let mut untouched = HashSet::new();
+
+        for (path, wanted) in std::mem::take(&mut self.wanted_counters) {
+            let new = self.new_children.get(&path).copied().unwrap_or(0);
+            let missing = self
+                .missing_numbers(&path, wanted.saturating_sub(new))
+                .await?;
+            if missing == 0 {
+                continue;
+            }
+
+            let probe = &mut self.side.probe;
+            let is_allowed = match self.created.get(&path) {
+                Some(acl) => {
+                    probe.grants(acl, CREATE).await? == Some(true)
+                        && probe.grants(acl, DELETE).await? == Some(true)
+                }
+                None => {
+                    let rights = probe.directory_rights(&path).await?;
+                    rights.create && rights.delete
+                }
+            };
+
+            if new == 0 && !self.creates(&path) {
+                untouched.insert(path.clone());
+            }
+            shortfalls.push(Shortfall {
+                path,
+                missing,
+                is_allowed,
+            });
+        }
+
+        // A counter that was too low before is not worth a warning, unless the job adds children to its directory.
+        let mut counters = Counters::choose(shortfalls);
+        counters.too_low.retain(|path| !untouched.contains(path));
+        Ok(counters)
+    }
+
+    /// How far a counter is below `wanted`. Zero if the directory will not exist, or must not be touched.
+    async fn missing_numbers(&mut self, path: &ZnodePath, wanted: u32) -> Result<u32, Refusal> {
+        if self.creates(path) || wanted == 0 {
+            return Ok(wanted);
+        }
+
+        let mirrored = self.side.revision.tree.get(path);
+        if mirrored.is_none_or(|znode| znode.stat().children_created() >= wanted) {
+            return Ok(0);
+        }
+
+        let gets_children = self.new_children.contains_key(path);
+        if !gets_children && !new_children(self.side.revision, path).is_idle() {
+            return Ok(0);
+        }
+
+        // Ask ZooKeeper for the counter, because the mirror may be behind.
+        Ok(match self.side.probe.acl(path).await? {
+            Answer::Found(_, stat) if stat.owner().is_none() => {
+                wanted.saturating_sub(stat.children_created())
+            }
+            _ => 0,
+        })
+    }
+
+    /// Raises the counter of each new directory right after its creation, so that its clients get low numbers for the shortest time.
+    pub(crate) fn with_raises(&self, changes: Vec<Change>, counters: &Counters) -> Vec<Change> {
+        if counters.raised.is_empty() {
+            return changes;
+        }
+
+        let limit = self.side.probe.limit();
+        let mut all = Vec::with_capacity(changes.len());
+        for change in changes {
+            let raises = match (&change.kind, counters.raised.get(&change.path)) {
+                (ChangeKind::Create { .. }, Some(by)) => Change::raises(&change.path, *by, limit),
+                _ => Vec::new(),
+            };
+
+            all.push(change);
+            all.extend(raises);
+        }
+        all
+    }
+
+    /// The changes that raise the counters of existing directories.
+    pub(crate) fn raises_of_existing(&self, counters: &Counters) -> Vec<Change> {
+        let mut existing: Vec<_> = counters.raised.iter().collect();
+        existing.retain(|(path, _)| !self.creates(path));
+        existing.sort();
+
+        let limit = self.side.probe.limit();
+        let raises = |(path, by): (&ZnodePath, &u32)| Change::raises(path, *by, limit);
+        existing.into_iter().flat_map(raises).collect()
+    }
+}
+
+/// The refusal for a new znode that would inherit an ACL that the console cannot read completely.
+pub(crate) fn parent_acl_unknown(parent: &ZnodePath) -> Refusal {
+    ExecutionRefusal::AclIncomplete {
+        path: parent.into(),
+    }
+    .into()
+}

@@ -1,0 +1,114 @@
+//! The result of a planner: the changes, the znodes that are left out, and the statements for the reviewer.
+
+use zooscope_model::size_warning;
+use zooscope_protocol::action::{Effect, ExcludedZnode, Warning};
+use zooscope_protocol::fact::Fact as _;
+use zooscope_protocol::job::JobAction;
+use zooscope_protocol::{Refusal, ZnodePath};
+
+use crate::change::Change;
+use crate::job::TreeJob;
+use crate::to_u32;
+
+/// A job before its permissions are checked.
+#[derive(Debug)]
+pub struct TreeDraft {
+    pub action: JobAction,
+    pub scope: ZnodePath,
+    pub job: TreeJob,
+    pub excluded: Vec<ExcludedZnode>,
+    /// For each znode that is left out because it would be in a lock, that lock. The result is complete without them.
+    pub(crate) lock_members: Vec<(ZnodePath, Refusal)>,
+    pub warnings: Vec<Warning>,
+    pub effects: Vec<Effect>,
+}
+
+/// What a plan does about one znode. The plan goes on after either, unlike after an error.
+#[derive(Debug)]
+pub(crate) enum Decision<T = Change> {
+    Write(T),
+    LeaveOut(Refusal),
+}
+
+impl<T> Decision<T> {
+    pub(crate) fn leave_out(reason: impl Into<Refusal>) -> Self {
+        Self::LeaveOut(reason.into())
+    }
+
+    /// Leaves the znode out if a check has failed.
+    pub(crate) fn from_check(checked: Result<T, Refusal>) -> Self {
+        checked.map_or_else(Self::LeaveOut, Self::Write)
+    }
+}
+
+impl TreeDraft {
+    pub(crate) fn new(action: JobAction, scope: ZnodePath) -> Self {
+        Self {
+            action,
+            scope,
+            job: TreeJob::default(),
+            excluded: Vec::new(),
+            lock_members: Vec::new(),
+            warnings: Vec::new(),
+            effects: Vec::new(),
+        }
+    }
+
+    /// Whether it warns that it cannot be undone.
+    pub fn rules_out_undo(&self) -> bool {
+        let is_irreversible = |warning: &Warning| matches!(warning, Warning::NoUndo { .. });
+        self.warnings.iter().any(is_irreversible)
+    }
+
+    pub(crate) fn leave_out(&mut self, path: &ZnodePath, refusal: Refusal) {
+        let path = path.clone();
+        self.excluded.push(ExcludedZnode { path, refusal });
+    }
+
+    /// The reason for the first znode that is left out.
+    pub(crate) fn into_first_refusal(self) -> Option<Refusal> {
+        let excluded = self.excluded.into_iter().map(|znode| znode.refusal);
+        let members = self.lock_members.into_iter().map(|(_, refusal)| refusal);
+        excluded.chain(members).next()
+    }
+
+    /// Adds the statements about znodes that are left out, and about large ones. Call it after all parts are planned.
+    pub(crate) fn describe_exceptions(&mut self) {
+        if !self.excluded.is_empty() {
+            let count = to_u32(self.excluded.len());
+            self.warn([Warning::ZnodesLeftOut { count }]);
+        }
+
+        if let Some((lock, _)) = self.lock_members.first() {
+            self.effects.push(Effect::LockMembersStay {
+                count: to_u32(self.lock_members.len()),
+                lock: lock.into(),
+            });
+        }
+
+        let too_large = |change: &Change| size_warning(&change.path, change.new_data()?.len());
+        let warning = self.job.changes().find_map(too_large);
+        self.warn(warning);
+    }
+
+    /// Adds the warnings whose code is new.
+    pub(crate) fn warn(&mut self, warnings: impl IntoIterator<Item = Warning>) {
+        for warning in warnings {
+            let is_known = |known: &Warning| known.code() == warning.code();
+            if !self.warnings.iter().any(is_known) {
+                self.warnings.push(warning);
+            }
+        }
+    }
+
+    /// "Cannot be undone" comes before all other warnings.
+    pub(crate) fn add_promise(&mut self, (warnings, effects): (Vec<Warning>, Vec<Effect>)) {
+        self.warnings.splice(0..0, warnings);
+
+        for effect in effects {
+            if !self.effects.contains(&effect) {
+                self.effects.push(effect);
+            }
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The work of a job on trees: its changes, grouped by cluster.
+
+use sha2::{Digest as _, Sha256};
+use zooscope_model::RequestLimit;
+use zooscope_protocol::action::Transaction;
+use zooscope_protocol::job::{PlannedChange, PlannedChanges, WriteKind};
+use zooscope_protocol::{Action, Plan, ZnodePath};
+
+use crate::change::{Change, ChangeKind, Data, Saving, Steps, batches, hash_part};
+use crate::to_u32;
+
+/// The changes of a job, in the order of their execution.
+#[derive(Debug, Default)]
+pub struct TreeJob {
+    pub parts: Vec<Part>,
+    pub saving: Saving,
+}
+
+/// Changes in one cluster. No batch spans two parts.
+#[derive(Debug)]
+pub struct Part {
+    pub cluster: String,
+    /// The action that the audit entries name.
+    pub action: Action,
+    pub scope: ZnodePath,
+    pub limit: RequestLimit,
+    pub changes: Vec<Change>,
+    /// The cluster that has the sources of its writes, and the copies of the znodes that it moves.
+    pub other_cluster: Option<String>,
+    /// Whether it deletes the znodes that the previous part has copied. A job does not stop before it.
+    pub completes_move: bool,
+}
+
+impl TreeJob {
+    pub fn changes(&self) -> impl Iterator<Item = &Change> {
+        self.parts.iter().flat_map(|part| &part.changes)
+    }
+
+    /// The znodes that the progress counts.
+    pub fn item_paths(&self) -> impl Iterator<Item = &ZnodePath> {
+        let items = self.changes().filter(|change| change.is_item());
+        items.map(|change| &change.path)
+    }
+
+    /// Its memory, in changes without data. A kibibyte of data and paths counts as one more.
+    pub fn size(&self) -> usize {
+        let size = |change: &Change| {
+            let data = change
+                .new_data()
+                .filter(|data| matches!(data, Data::Known(_)));
+            1 + (change.path.as_str().len() + data.map_or(0, Data::len)) / 1024
+        };
+        self.changes().map(size).sum()
+    }
+
+    pub fn batch_count(&self) -> usize {
+        let count = |part: &Part| batches(&part.changes, part.limit).count();
+        self.parts.iter().map(count).sum()
+    }
+
+    pub fn digest(&self, salt: &str) -> String {
+        let mut hash = Sha256::new();
+        hash_part(&mut hash, salt.as_bytes());
+
+        for part in &self.parts {
+            // An action can always be serialised.
+            let action = serde_json::to_vec(&part.action).unwrap_or_default();
+            hash_part(&mut hash, &action);
+            hash_part(&mut hash, part.cluster.as_bytes());
+
+            hash.update((part.changes.len() as u64).to_be_bytes());
+            for change in &part.changes {
+                change.add_to_digest(&mut hash);
+            }
+        }
+
+        hex::encode(hash.finalize())
+    }
+
+    /// The reader must see all paths of the job.
+    pub fn page(&self, after: usize, limit: usize) -> PlannedChanges {
+        let planned = |(index, (part, change)): (usize, (&Part, &Change))| PlannedChange {
+            index: to_u32(index),
+            cluster: part.cluster.clone(),
+            path: change.path.clone(),
+            kind: match change.kind {
+                ChangeKind::Create { .. } | ChangeKind::RaiseCounter { .. } => WriteKind::Create,
+                ChangeKind::SetData { .. } => WriteKind::SetData,
+                ChangeKind::SetAcl { .. } => WriteKind::SetAcl,
+                ChangeKind::Delete { .. } => WriteKind::Delete,
+            },
+        };
+
+        let mut rest = self.items().enumerate().skip(after);
+        PlannedChanges {
+            items: rest.by_ref().take(limit).map(planned).collect(),
+            next: rest.next().map(|(index, _)| to_u32(index)),
+        }
+    }
+
+    /// The changes that the progress counts, with their parts.
+    pub fn items(&self) -> impl Iterator<Item = (&Part, &Change)> {
+        self.parts.iter().flat_map(|part| {
+            let items = part.changes.iter().filter(|change| change.is_item());
+            items.map(move |change| (part, change))
+        })
+    }
+}
+
+impl Part {
+    /// Without changes.
+    pub(crate) fn new(
+        cluster: &str,
+        action: Action,
+        scope: &ZnodePath,
+        limit: RequestLimit,
+    ) -> Self {
+        Self {
+            cluster: cluster.to_owned(),
+            action,
+            scope: scope.clone(),
+            limit,
+            changes: Vec::new(),
+            other_cluster: None,
+            completes_move: false,
+        }
+    }
+
+    /// Another part of the same kind.
+    pub(crate) fn with_changes(&self, changes: Vec<Change>) -> Self {
+        Self {
+            changes,
+            other_cluster: self.other_cluster.clone(),
+            ..Self::new(&self.cluster, self.action.clone(), &self.scope, self.limit)
+        }
+    }
+
+    pub fn is_within_cluster(&self) -> bool {
+        self.other_cluster.as_ref() == Some(&self.cluster)
+    }
+
+    /// The plan of one batch. Only the audit log gets it, so it has no sentences.
+    pub fn plan(&self, digest: String, steps: &mut Steps) -> Plan {
+        let work = Transaction::new(
+            self.action.clone(),
+            std::mem::take(&mut steps.steps),
+            std::mem::take(&mut steps.identities),
+        );
+        Plan::unreviewed(digest, self.scope.clone(), work)
+    }
+}

@@ -1,0 +1,62 @@
+#![doc = include_str!("../README.md")]
+
+mod acl;
+mod builder;
+mod change;
+mod counters;
+mod draft;
+mod job;
+mod moves;
+mod probe;
+mod promise;
+mod saved;
+mod selection;
+mod side;
+mod subtree;
+mod transfer;
+mod undo;
+mod unused_import;
+
+pub use acl::{ADMIN, Acl, CREATE, DELETE, READ, WRITE, is_complete};
+pub use change::{
+    Change, ChangeKind, Data, MAX_BATCH_CHANGES, MovedTo, Payloads, Saving, Source, Steps,
+    acl_hash, batch_len, data_hash,
+};
+pub use draft::TreeDraft;
+pub use job::{Part, TreeJob};
+pub use probe::{AclAnswer, Answer, DataAnswer, DirectoryRights, Probe};
+pub use promise::{promise_steps, saved_content};
+pub use saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
+pub use selection::{Selection, plan_selection, require_unused};
+pub use side::{Access, Side};
+pub use subtree::{needs_job, plan_acl_change, plan_deletion};
+pub use transfer::{
+    ComparedTrees, FileContent, ImportedFile, LockMembers, Masks, TransferDraft, TransferInput,
+    TransferKind, TransferSource, plan_transfer,
+};
+pub use undo::{UndoInput, UndoneTransfer, plan_undo, undo_scopes};
+
+use zooscope_protocol::ZnodePath;
+
+/// The directory in which each transaction of the console creates its commit marker.
+pub fn marker_directory() -> ZnodePath {
+    ZnodePath::parse("/zooscope/ops").unwrap_or_else(|_| ZnodePath::root())
+}
+
+/// The closest znode that contains all paths. `None` if there are none.
+pub fn common_ancestor<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> Option<ZnodePath> {
+    let mut paths = paths.into_iter();
+    let mut ancestor = paths.next()?.clone();
+
+    for path in paths {
+        while !path.is_within(&ancestor) {
+            ancestor = ancestor.parent().unwrap_or_else(ZnodePath::root);
+        }
+    }
+    Some(ancestor)
+}
+
+/// A count for a plan. It saturates.
+pub fn to_u32(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}

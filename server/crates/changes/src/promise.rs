@@ -1,0 +1,405 @@
+//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, within quotas, and in requests that ZooKeeper accepts.
+//! No other code promises an undo.
+
+use std::collections::HashMap;
+
+use zooscope_model::{ClusterState, HardQuota, Revision};
+use zooscope_protocol::action::{Effect, EffectCode, IrreversibleChange, SavedContent, Warning};
+use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::finding::QuotaUnit;
+use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, ZnodePath};
+
+use crate::acl::{ADMIN, Acl, CREATE, DELETE, READ, is_complete};
+use crate::change::{Change, ChangeKind, Data, data_length};
+use crate::common_ancestor;
+use crate::counters::{Counters, Shortfall};
+use crate::probe::{Answer, DirectoryRights, Probe};
+
+const MAX_SAVED_ZNODES: usize = 100_000;
+const MAX_SAVED_MIB: usize = 256;
+
+/// Whether changes can be undone, and with which limits.
+#[derive(Debug, Default)]
+pub(crate) struct Promise {
+    obstacle: Option<IrreversibleChange>,
+    /// Names the directories whose counters the undo cannot raise.
+    counters: Option<Warning>,
+    deletes: bool,
+}
+
+struct UndoCheck<'a, P> {
+    probe: &'a mut P,
+    /// The ACLs of the znodes that the changes create or delete, and the new ACLs of others.
+    own_acls: HashMap<ZnodePath, Acl>,
+    promise: Promise,
+}
+
+/// What the audit log saves for the plan of a deletion, an edit or an ACL change. `None` for other plans, and for those that already
+/// rule out an undo.
+pub fn saved_content(plan: &Plan) -> Option<SavedContent> {
+    let saved = saved_by(&plan.work.action)?;
+    if plan.rules_out_undo() {
+        return None;
+    }
+
+    let mut effects = plan.effects.iter();
+    let is_item = effects.any(|effect| effect.code() == EffectCode::ItemDeleted);
+    Some(if is_item { SavedContent::Item } else { saved })
+}
+
+/// The warnings and effects that tell whether these steps can be undone.
+///
+/// # Errors
+/// If the probe fails.
+pub async fn promise_steps(
+    probe: &mut impl Probe,
+    revision: &Revision,
+    steps: &[Step],
+    saved: SavedContent,
+) -> Result<(Vec<Warning>, Vec<Effect>), Refusal> {
+    let mut changes: Vec<Change> = steps
+        .iter()
+        .filter_map(|step| change_of(revision, step))
+        .collect();
+
+    let promise = check_undo(probe, revision, &mut changes).await?;
+    Ok(promise.statements(saved))
+}
+
+fn saved_by(action: &Action) -> Option<SavedContent> {
+    match action {
+        Action::Delete(_) | Action::DeleteTree(_) => Some(SavedContent::Znodes),
+        Action::SetData(_) => Some(SavedContent::Data),
+        Action::SetAcl(_) => Some(SavedContent::Acls),
+        Action::Batch(batch) => batch.actions.first().and_then(saved_by),
+        _ => None,
+    }
+}
+
+fn change_of(revision: &Revision, step: &Step) -> Option<Change> {
+    let (Step::Delete { path, .. } | Step::SetData { path, .. } | Step::SetAcl { path, .. }) = step
+    else {
+        return None;
+    };
+    let expected = *revision.tree.get(path)?.stat();
+
+    let kind = match step {
+        // The undo does not depend on the new data.
+        Step::SetData { .. } => ChangeKind::SetData {
+            expected,
+            data: Data::Known(None),
+        },
+        Step::SetAcl { acl, .. } => ChangeKind::SetAcl {
+            expected,
+            acl: acl.as_slice().into(),
+        },
+        _ => return Some(Change::delete(path.clone(), expected)),
+    };
+
+    let path = path.clone();
+    Some(Change::new(path, kind))
+}
+
+impl Promise {
+    pub(crate) fn above_limit() -> Self {
+        let obstacle = IrreversibleChange::AboveLimit {
+            max_znodes: MAX_SAVED_ZNODES as u32,
+            max_mib: MAX_SAVED_MIB as u32,
+        };
+
+        Self {
+            obstacle: Some(obstacle),
+            ..Self::default()
+        }
+    }
+
+    /// The promise for the changes of both.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            obstacle: self.obstacle.or(other.obstacle),
+            counters: self.counters.or(other.counters),
+            deletes: self.deletes || other.deletes,
+        }
+    }
+
+    pub(crate) fn statements(self, saved: SavedContent) -> (Vec<Warning>, Vec<Effect>) {
+        if let Some(change) = self.obstacle {
+            return (vec![Warning::NoUndo { change }], Vec::new());
+        }
+
+        let mut effects = vec![Effect::CanBeRestored { saved }];
+        let has_types = self.deletes && saved != SavedContent::Item;
+        effects.extend(has_types.then_some(Effect::RestoredAsPersistent));
+        (Vec::from_iter(self.counters), effects)
+    }
+}
+
+/// Whether the audit log saves the znodes of these changes. A moved znode counts once.
+pub(crate) fn is_within_limit<'a>(changes: impl Iterator<Item = &'a Change>) -> bool {
+    let mut znodes = 0;
+    let mut bytes = 0;
+    for change in changes {
+        let is_moved = change.moved_to().is_some();
+        znodes += usize::from(change.is_item() && !is_moved);
+        bytes += change.saved_bytes();
+    }
+
+    znodes <= MAX_SAVED_ZNODES && bytes <= MAX_SAVED_MIB << 20
+}
+
+/// Checks changes of one cluster. Also records in them the ACLs and ACL versions that it reads, which the mirror does not know.
+pub(crate) async fn check_undo(
+    probe: &mut impl Probe,
+    state: &ClusterState,
+    changes: &mut [Change],
+) -> Result<Promise, Refusal> {
+    let needs_acl = |change: &&Change| match &change.kind {
+        ChangeKind::Delete { expected, .. } => expected.owner().is_none(),
+        ChangeKind::SetAcl { .. } => true,
+        _ => false,
+    };
+    let paths = changes.iter().filter(needs_acl);
+    let paths = paths.map(|change| change.path.clone()).collect();
+    probe.prefetch_acls(paths).await?;
+
+    let mut check = UndoCheck {
+        probe,
+        own_acls: HashMap::new(),
+        promise: Promise::default(),
+    };
+    for change in changes.iter_mut() {
+        check.add_acl(change).await?;
+    }
+
+    let mut obstacle = check.promise.obstacle.take();
+    for change in changes.iter() {
+        if obstacle.is_none() {
+            obstacle = check.obstacle(change).await?;
+        }
+    }
+
+    let is_ephemeral = |change: &Change| match &change.kind {
+        ChangeKind::Delete { expected, .. } => expected.owner().is_some(),
+        _ => false,
+    };
+    if !changes.is_empty() && changes.iter().all(is_ephemeral) {
+        obstacle = Some(IrreversibleChange::OnlyEphemerals);
+    }
+
+    if obstacle.is_none() {
+        let quotas = quota_changes(check.probe, changes.iter()).await?;
+        let is_overfull =
+            |(quota, growth): &&(HardQuota, i64)| quota.used > quota.limit && *growth < 0;
+
+        obstacle = quotas.iter().find(is_overfull).map(|(quota, _)| {
+            let path = (&quota.path).into();
+            IrreversibleChange::AboveHardQuota { path }
+        });
+    }
+
+    if obstacle.is_none() {
+        check.promise.counters = check.counters(changes).await?.warning(state);
+    }
+    check.promise.obstacle = obstacle;
+    Ok(check.promise)
+}
+
+/// The hard quotas that count the changed znodes, and how much their usage grows.
+pub(crate) async fn quota_changes<'a>(
+    probe: &mut impl Probe,
+    changes: impl Iterator<Item = &'a Change> + Clone,
+) -> Result<Vec<(HardQuota, i64)>, Refusal> {
+    let paths = changes.clone().map(|change| &change.path);
+    let Some(scope) = common_ancestor(paths) else {
+        return Ok(Vec::new());
+    };
+
+    let growth = |change: &Change, unit| {
+        let [new, old] = [change.new_data().map_or(0, Data::len), change.saved_bytes()];
+        match (unit, &change.kind) {
+            (QuotaUnit::Bytes, _) => new as i64 - old as i64,
+            (QuotaUnit::Znodes, ChangeKind::Create { .. }) => 1,
+            (QuotaUnit::Znodes, ChangeKind::Delete { .. }) => -1,
+            (QuotaUnit::Znodes, _) => 0,
+        }
+    };
+    let with_growth = |quota: HardQuota| {
+        let counted = changes
+            .clone()
+            .filter(|change| change.path.is_within(&quota.path));
+        let sum = counted.map(|change| growth(change, quota.unit)).sum();
+        (quota, sum)
+    };
+
+    let quotas = probe.hard_quotas(&scope).await?;
+    Ok(quotas.into_iter().map(with_growth).collect())
+}
+
+impl<P: Probe> UndoCheck<'_, P> {
+    async fn add_acl(&mut self, change: &mut Change) -> Result<(), Refusal> {
+        let path = &change.path;
+        let (expected, old_acl) = match &mut change.kind {
+            ChangeKind::Create { acl, .. } => {
+                self.own_acls.insert(path.clone(), acl.clone());
+                return Ok(());
+            }
+            ChangeKind::Delete { expected, acl, .. } if expected.owner().is_none() => {
+                (expected, Some(acl))
+            }
+            ChangeKind::SetAcl { expected, acl } => {
+                self.own_acls.insert(path.clone(), acl.clone());
+                (expected, None)
+            }
+            _ => return Ok(()),
+        };
+
+        let obstacle = match self.probe.acl(path).await? {
+            Answer::Found(acl, stat) if stat.czxid == expected.czxid => {
+                expected.aversion = stat.aversion;
+                let is_complete = is_complete(&acl);
+
+                if let Some(old_acl) = old_acl {
+                    self.promise.deletes = true;
+                    self.own_acls.insert(path.clone(), acl.clone());
+                    *old_acl = Some(acl);
+                }
+                (!is_complete).then(|| IrreversibleChange::AclIncomplete { path: path.into() })
+            }
+            // The znode is gone or was replaced, so the execution will skip it.
+            Answer::Found(..) | Answer::Missing => None,
+            Answer::Forbidden => Some(IrreversibleChange::AclIncomplete { path: path.into() }),
+        };
+
+        self.promise.obstacle = self.promise.obstacle.take().or(obstacle);
+        Ok(())
+    }
+
+    async fn obstacle(&mut self, change: &Change) -> Result<Option<IrreversibleChange>, Refusal> {
+        let path = &change.path;
+        let parent = || path.parent().unwrap_or_default();
+
+        let (directory, permission) = match &change.kind {
+            ChangeKind::RaiseCounter { .. } | ChangeKind::Delete { acl: None, .. } => {
+                return Ok(None);
+            }
+            ChangeKind::SetData { expected, .. } => {
+                // The undo compares the data while the znode has its new ACL.
+                let is_granted = match self.own_acls.get(path) {
+                    Some(acl) => self.probe.grants(acl, READ).await?,
+                    None => Some(true),
+                };
+
+                let too_large = || self.size_obstacle(path, expected, Acl::default());
+                return Ok(lacks(is_granted, path, READ).or_else(too_large));
+            }
+            ChangeKind::SetAcl { acl, .. } => {
+                // To try an ACL, the probe must know a directory in which the console may create znodes.
+                self.probe.directory_rights(path).await?;
+                let is_granted = self.probe.grants(acl, ADMIN).await?;
+                return Ok(lacks(is_granted, path, ADMIN));
+            }
+            ChangeKind::Delete {
+                expected,
+                acl: Some(acl),
+                ..
+            } => match self.size_obstacle(path, expected, acl.clone()) {
+                Some(obstacle) => return Ok(Some(obstacle)),
+                None => (parent(), CREATE),
+            },
+            ChangeKind::Create { acl, .. } => {
+                // The undo deletes a znode only if it still has the same data.
+                let is_granted = self.probe.grants(acl, READ).await?;
+                match lacks(is_granted, path, READ) {
+                    Some(obstacle) => return Ok(Some(obstacle)),
+                    None => (parent(), DELETE),
+                }
+            }
+        };
+
+        let is_granted = self.grants_in(&directory, permission).await?;
+        Ok(lacks(is_granted, &directory, permission))
+    }
+
+    fn size_obstacle(&self, path: &ZnodePath, stat: &Stat, acl: Acl) -> Option<IrreversibleChange> {
+        let kind = ChangeKind::Create {
+            data: Data::Long(data_length(stat)),
+            acl,
+            claim: None,
+        };
+
+        // Even a server with a raised limit may have had no room to spare.
+        let limit = self.probe.limit();
+        let fits = Change::new(path.clone(), kind).transaction_bytes(limit) <= limit.default_bytes;
+        (!fits).then(|| IrreversibleChange::ZnodeTooLarge { path: path.into() })
+    }
+
+    /// `permission` is CREATE or DELETE.
+    async fn grants_in(
+        &mut self,
+        directory: &ZnodePath,
+        permission: u32,
+    ) -> Result<Option<bool>, Refusal> {
+        if let Some(acl) = self.own_acls.get(directory)
+            && let Some(is_granted) = self.probe.grants(acl, permission).await?
+        {
+            return Ok(Some(is_granted));
+        }
+
+        let DirectoryRights { create, delete } = self.probe.directory_rights(directory).await?;
+        Ok(Some(if permission == CREATE { create } else { delete }))
+    }
+
+    /// The counters that the undo of the deletions would have to raise.
+    async fn counters(&mut self, changes: &[Change]) -> Result<Counters, Refusal> {
+        let saved = || {
+            changes.iter().filter_map(|change| match &change.kind {
+                ChangeKind::Delete {
+                    expected,
+                    acl: Some(_),
+                    ..
+                } => Some((&change.path, expected)),
+                _ => None,
+            })
+        };
+
+        let mut children = HashMap::<ZnodePath, u32>::new();
+        for parent in saved().filter_map(|(path, _)| path.parent()) {
+            *children.entry(parent).or_default() += 1;
+        }
+
+        let mut shortfalls = Vec::new();
+        for (path, stat) in saved() {
+            let restored = children.get(path).copied().unwrap_or(0);
+            let missing = stat.children_created().saturating_sub(restored);
+            if missing == 0 {
+                continue;
+            }
+
+            let is_allowed = self.grants_in(path, CREATE).await? == Some(true)
+                && self.grants_in(path, DELETE).await? == Some(true);
+            shortfalls.push(Shortfall {
+                path: path.clone(),
+                missing,
+                is_allowed,
+            });
+        }
+
+        Ok(Counters::choose(shortfalls))
+    }
+}
+
+fn lacks(
+    is_granted: Option<bool>,
+    path: &ZnodePath,
+    permission: u32,
+) -> Option<IrreversibleChange> {
+    let path = || FactPath::from(path);
+    match is_granted {
+        Some(true) => None,
+        Some(false) => Some(IrreversibleChange::PermissionMissing {
+            path: path(),
+            permission,
+        }),
+        None => Some(IrreversibleChange::PermissionUnknown { path: path() }),
+    }
+}

@@ -1,0 +1,782 @@
+//! Plans an import, a copy or a move from the comparison of its source and its target.
+
+mod deletions;
+mod input;
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+
+use zooscope_model::{
+    HardQuota, Revision, Tree, Znode, application_warning, check_reserved, deletable_tree,
+    item_claim, movable_tree, recipe_directory,
+};
+use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
+use zooscope_protocol::action::{
+    AclSource, DifferentZnodes, Effect, IrreversibleChange, SavedContent, SurplusZnodes, Transfer,
+    Warning,
+};
+use zooscope_protocol::compare::{DifferenceKind, ZnodeDifference};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::files::Certainty;
+use zooscope_protocol::{ClusterInfo, Permission, Refusal, Timestamp, ZnodePath};
+
+pub use self::input::{
+    ComparedTrees, FileContent, ImportedFile, LockMembers, Masks, TransferInput, TransferKind,
+    TransferSource,
+};
+
+use self::deletions::{check_deletable, deletes_inside_lock, deletions};
+use crate::acl::Acl;
+use crate::builder::{TreeBuilder, parent_acl_unknown};
+use crate::change::{Change, ChangeKind, Data, MovedTo, Saving, Source, data_length, is_numbered};
+use crate::draft::{Decision, TreeDraft};
+use crate::job::Part;
+use crate::moves::interleave;
+use crate::probe::{Answer, Probe};
+use crate::promise::{Promise, check_undo, is_within_limit, quota_changes};
+use crate::side::Side;
+use crate::to_u32;
+
+#[derive(Debug)]
+pub struct TransferDraft {
+    pub draft: TreeDraft,
+    /// The new znodes whose ACL differs from that of their parent. The caller needs the permission to set ACLs there.
+    pub own_acls: BTreeSet<ZnodePath>,
+}
+
+struct TransferPlanner<'a, P> {
+    kind: TransferKind,
+    request: &'a Transfer,
+    compared: ComparedTrees<'a>,
+    masks: &'a dyn Masks,
+    source: TransferSource<'a, P>,
+    target: TreeBuilder<'a, P>,
+    keeps_acls: bool,
+    draft: TreeDraft,
+    /// New znodes and new data, parents first.
+    writes: Vec<Change>,
+    /// They come last, children first, because a new ACL may take permissions away from the console.
+    acl_changes: Vec<Change>,
+    surplus: Vec<Change>,
+    own_acls: BTreeSet<ZnodePath>,
+    /// The paths at which the target will not equal the source.
+    unequal: HashSet<&'a ZnodePath>,
+}
+
+/// Leaves out the znodes that cannot be written. A move keeps them at the source.
+///
+/// # Errors
+/// If nothing is left to write, if the probe fails, or if the transfer as a whole is not possible or not allowed.
+pub async fn plan_transfer<'a, P: Probe>(
+    input: TransferInput<'a>,
+    source: TransferSource<'a, P>,
+    target: Side<'a, P>,
+) -> Result<TransferDraft, Refusal> {
+    let mut planner = TransferPlanner::new(input, source, target);
+    planner.warn_about_source();
+
+    planner.prefetch_source_acls().await?;
+    planner.plan_parents().await?;
+    planner.plan_writes().await?;
+    planner.plan_surplus()?;
+
+    let ephemerals = planner.walk_source();
+    planner.plan_counters().await?;
+    planner.describe_ephemerals(ephemerals);
+
+    let moved = planner.plan_source_deletion().await?;
+    planner.describe_writes();
+    planner.finish(moved).await
+}
+
+impl<'a, P: Probe> TransferPlanner<'a, P> {
+    fn new(input: TransferInput<'a>, source: TransferSource<'a, P>, target: Side<'a, P>) -> Self {
+        let request = input.request;
+        let has_acls = source.file().is_none_or(|file| file.has_acls);
+
+        Self {
+            kind: input.kind,
+            request,
+            compared: input.compared,
+            masks: input.masks,
+            source,
+            target: TreeBuilder::new(target, &request.to),
+            keeps_acls: request.acls == AclSource::Source && has_acls,
+            draft: TreeDraft::new(input.kind.job_action(), request.to.clone()),
+            writes: Vec::new(),
+            acl_changes: Vec::new(),
+            surplus: Vec::new(),
+            own_acls: BTreeSet::new(),
+            unequal: HashSet::new(),
+        }
+    }
+
+    fn warn_about_source(&mut self) {
+        if self.request.acls == AclSource::Source && !self.keeps_acls {
+            self.draft.warn([Warning::FileWithoutAcls]);
+        }
+
+        let counts = self.compared.counts;
+        let has_common = counts.same + counts.different > 0;
+        if self.keeps_acls && has_common && !self.compared.acls_compared {
+            self.draft.warn([Warning::AclsNotCompared]);
+        }
+
+        let Some(file) = self.source.file() else {
+            return;
+        };
+        if let Some(certainty) = file.certainty
+            && certainty != Certainty::Exact
+        {
+            self.draft.warn([Warning::UncertainMoment { certainty }]);
+        }
+        if file.may_have_ephemerals {
+            self.draft.warn([Warning::EphemeralsBecomePersistent]);
+        }
+    }
+
+    async fn prefetch_source_acls(&mut self) -> Result<(), Refusal> {
+        let TransferSource::Cluster(source) = &mut self.source else {
+            return Ok(());
+        };
+        if !self.keeps_acls {
+            return Ok(());
+        }
+
+        let replaces = self.request.different == DifferentZnodes::Replace;
+        let is_written = |difference: &&ZnodeDifference| match difference.kind {
+            DifferenceKind::OnlyInSource => true,
+            DifferenceKind::Data | DifferenceKind::Acl | DifferenceKind::DataAndAcl => replaces,
+            DifferenceKind::OnlyInTarget | DifferenceKind::Counter | DifferenceKind::Unknown => {
+                false
+            }
+        };
+
+        let (to, top) = (&self.request.to, self.compared.source.top);
+        let written = self.compared.differences.iter().filter(is_written);
+        let paths = written.filter_map(|difference| difference.path.rebased(to, top));
+        source.probe.prefetch_acls(paths.collect()).await
+    }
+
+    /// Creates the missing ancestors of the target.
+    async fn plan_parents(&mut self) -> Result<(), Refusal> {
+        let tree = &self.target.side.revision.tree;
+        let missing = tree.missing_ancestors(&self.request.to);
+        if let Some(parent) = missing.last() {
+            self.draft.effects.push(Effect::CreatesParents {
+                parent: parent.into(),
+                count: to_u32(missing.len()),
+            });
+        }
+
+        for path in missing {
+            let parent = path.parent().unwrap_or_default();
+            let acl = self.target.acl_of(&parent).await?;
+            let acl = acl.ok_or_else(|| parent_acl_unknown(&parent))?;
+
+            let data = Data::Known(Some(Arc::default()));
+            match self.target.create(&path, data, acl).await? {
+                Decision::Write(change) => self.writes.push(change),
+                // Nothing can be written without its ancestors.
+                Decision::LeaveOut(refusal) => return Err(refusal),
+            }
+        }
+
+        Ok(())
+    }
+
+    async fn plan_writes(&mut self) -> Result<(), Refusal> {
+        let replaces = self.request.different == DifferentZnodes::Replace;
+
+        for difference in self.compared.differences {
+            let path = &difference.path;
+            match difference.kind {
+                DifferenceKind::OnlyInTarget | DifferenceKind::Counter => {}
+                DifferenceKind::OnlyInSource => match self.decide_new(path).await? {
+                    Decision::Write(change) => self.writes.push(change),
+                    Decision::LeaveOut(refusal) => self.leave_out_new(path, refusal),
+                },
+                DifferenceKind::Unknown => {
+                    self.leave_out(path, TreeRefusal::NotCompared { path: path.into() });
+                }
+                _ if !replaces => {
+                    self.leave_out(path, TreeRefusal::TargetDiffers { path: path.into() });
+                }
+                _ => match self.decide_replacement(difference).await? {
+                    Decision::Write(changes) => self.add_replacement(changes),
+                    Decision::LeaveOut(refusal) => self.leave_out(path, refusal),
+                },
+            }
+        }
+
+        Ok(())
+    }
+
+    fn leave_out(&mut self, path: &'a ZnodePath, reason: impl Into<Refusal>) {
+        self.unequal.insert(path);
+        self.draft.leave_out(path, reason.into());
+    }
+
+    /// Also leaves out its descendants. The members of a lock are only counted, not listed.
+    fn leave_out_new(&mut self, path: &'a ZnodePath, refusal: Refusal) {
+        self.target.leave_out(path);
+
+        match self.target.joined_lock(path) {
+            Some(lock) => {
+                self.unequal.insert(path);
+                self.draft.lock_members.push((lock, refusal));
+            }
+            None => self.leave_out(path, refusal),
+        }
+    }
+
+    fn add_replacement(&mut self, changes: Vec<Change>) {
+        for change in changes {
+            match change.kind {
+                ChangeKind::SetAcl { .. } => self.acl_changes.push(change),
+                _ => self.writes.push(change),
+            }
+        }
+    }
+
+    async fn decide_new(&mut self, path: &ZnodePath) -> Result<Decision, Refusal> {
+        // The comparison ignores reserved and ephemeral znodes in the target.
+        if let Err(refusal) = check_reserved(path) {
+            return Ok(Decision::LeaveOut(refusal));
+        }
+        if self.compared.target.get(path).is_some() {
+            let path = path.into();
+            return Ok(Decision::leave_out(ZnodeRefusal::PathExists { path }));
+        }
+
+        let parent = path.parent().unwrap_or_default();
+        let inherited = self.target.acl_of(&parent).await?;
+        let acl = if self.keeps_acls && !self.is_placeholder(path) {
+            let acl = self.source_acl(path).await?;
+            acl.ok_or_else(|| source_acl_unknown(path))
+        } else {
+            inherited.clone().ok_or_else(|| parent_acl_unknown(&parent))
+        };
+
+        let (data, acl) = match (self.source_data(path), acl) {
+            (Ok(data), Ok(acl)) => (data, acl),
+            (Err(refusal), _) | (_, Err(refusal)) => {
+                let refusal = self.target.parent_left_out(&parent).unwrap_or(refusal);
+                return Ok(Decision::LeaveOut(refusal));
+            }
+        };
+
+        let has_own_acl = inherited.as_ref() != Some(&acl);
+        let mut decision = self.target.create(path, data, acl).await?;
+        if let Decision::Write(change) = &mut decision {
+            change.source = self.source_of(path, self.keeps_acls).await?;
+            if has_own_acl {
+                self.own_acls.insert(path.clone());
+            }
+        }
+        Ok(decision)
+    }
+
+    /// If both the data and the ACL differ, either both are written or neither.
+    async fn decide_replacement(
+        &mut self,
+        difference: &ZnodeDifference,
+    ) -> Result<Decision<Vec<Change>>, Refusal> {
+        let path = &difference.path;
+        let warnings = match self.target.check_edit(path) {
+            Ok(warnings) => warnings,
+            Err(refusal) => return Ok(Decision::LeaveOut(refusal)),
+        };
+        let Some(expected) = self.compared.target.get(path).map(|znode| *znode.stat()) else {
+            return Ok(Decision::LeaveOut(unreadable(path)));
+        };
+
+        let mut kinds = Vec::new();
+        if difference.kind != DifferenceKind::Acl {
+            match self.source_data(path) {
+                Ok(data) => kinds.push(ChangeKind::SetData { expected, data }),
+                Err(refusal) => return Ok(Decision::LeaveOut(refusal)),
+            }
+        }
+        if difference.kind != DifferenceKind::Data {
+            match self.source_acl(path).await? {
+                Some(acl) => kinds.push(ChangeKind::SetAcl { expected, acl }),
+                None => return Ok(Decision::LeaveOut(source_acl_unknown(path))),
+            }
+        }
+
+        let mut changes = Vec::new();
+        for kind in kinds {
+            let sets_acl = matches!(kind, ChangeKind::SetAcl { .. });
+            let source = self.source_of(path, sets_acl).await?;
+
+            match self.target.decide(Change::new(path.clone(), kind)).await? {
+                Decision::Write(change) => changes.push(Change { source, ..change }),
+                Decision::LeaveOut(refusal) => return Ok(Decision::LeaveOut(refusal)),
+            }
+        }
+
+        self.draft.warn(warnings);
+        Ok(Decision::Write(changes))
+    }
+
+    fn source_path(&self, path: &ZnodePath) -> Option<ZnodePath> {
+        path.rebased(&self.request.to, self.compared.source.top)
+    }
+
+    fn target_path(&self, source_path: &ZnodePath) -> Option<ZnodePath> {
+        source_path.rebased(self.compared.source.top, &self.request.to)
+    }
+
+    /// The znode of the source that belongs to a path of the target.
+    fn source_znode(&self, path: &ZnodePath) -> Option<(ZnodePath, &'a Znode)> {
+        let source_path = self.source_path(path)?;
+        let znode = self.compared.source.tree.get(&source_path)?;
+        Some((source_path, znode))
+    }
+
+    /// The znode that must be unchanged when `path` is written. `None` for an import.
+    async fn source_of(
+        &mut self,
+        path: &ZnodePath,
+        with_acl: bool,
+    ) -> Result<Option<Box<Source>>, Refusal> {
+        let (Some((path, znode)), TransferSource::Cluster(source)) =
+            (self.source_znode(path), &mut self.source)
+        else {
+            return Ok(None);
+        };
+
+        // No watch tells the mirror about a new ACL.
+        let mut stat = *znode.stat();
+        if with_acl && let Answer::Found(_, read) = source.probe.acl(&path).await? {
+            stat.aversion = read.aversion;
+        }
+
+        Ok(Some(Box::new(Source {
+            path,
+            stat,
+            with_acl,
+        })))
+    }
+
+    /// Whether a file only implies the znode, as the parent of others.
+    fn is_placeholder(&self, path: &ZnodePath) -> bool {
+        let Some(file) = self.source.file() else {
+            return false;
+        };
+
+        let znode = self.source_znode(path);
+        znode.is_some_and(|(_, znode)| file.content.is_placeholder(znode))
+    }
+
+    /// The error is the reason to leave the znode out.
+    fn source_data(&self, path: &ZnodePath) -> Result<Data, Refusal> {
+        let (source_path, znode) = self.source_znode(path).ok_or_else(|| unreadable(path))?;
+        let record = znode.record();
+
+        // The source is restricted to the caller, so this includes masked znodes.
+        if !record.readable {
+            return Err(unreadable(path));
+        }
+        if self.masks.reveals_masked(&source_path, path) {
+            return Err(TreeRefusal::CopyUnmasksData { path: path.into() }.into());
+        }
+        if path.depth() > Tree::MAX_DEPTH {
+            return Err(TreeRefusal::TargetTooDeep { path: path.into() }.into());
+        }
+
+        let length = data_length(&record.stat);
+        Ok(match self.source.file() {
+            Some(file) => Data::Known(file.content.data(znode)),
+            None if record.data.len() < length => Data::Long(length),
+            None => Data::Known((!record.is_null).then(|| record.data.clone())),
+        })
+    }
+
+    /// `None` if the source has none, if it cannot be read, or if the znode was replaced since the comparison.
+    async fn source_acl(&mut self, path: &ZnodePath) -> Result<Option<Acl>, Refusal> {
+        let Some((source_path, znode)) = self.source_znode(path) else {
+            return Ok(None);
+        };
+
+        Ok(match &mut self.source {
+            TransferSource::File(file) => file.content.acl(znode),
+            TransferSource::Cluster(source) => match source.probe.acl(&source_path).await? {
+                Answer::Found(acl, stat) if stat.czxid == znode.stat().czxid => Some(acl),
+                _ => None,
+            },
+        })
+    }
+
+    fn plan_surplus(&mut self) -> Result<(), Refusal> {
+        if self.request.surplus == SurplusZnodes::Keep {
+            return Ok(());
+        }
+        if self.source.file().is_some_and(|file| file.is_partial) {
+            return Err(TreeRefusal::PartialFileDeletesSurplus.into());
+        }
+
+        let differences = self.compared.differences.iter();
+        let surplus = differences.filter(|item| item.kind == DifferenceKind::OnlyInTarget);
+        let surplus: Vec<&ZnodePath> = surplus.map(|difference| &difference.path).collect();
+        let listed: HashSet<&ZnodePath> = surplus.iter().copied().collect();
+
+        let is_top =
+            |path: &&ZnodePath| path.parent().is_none_or(|parent| !listed.contains(&parent));
+        let delete = |path: &ZnodePath, znode: &Znode| {
+            listed
+                .contains(path)
+                .then(|| Change::delete(path.clone(), *znode.stat()))
+        };
+
+        for top in surplus.into_iter().filter(is_top) {
+            match deletions(&self.target.side, top, deletable_tree, delete) {
+                Ok(subtree) => {
+                    self.surplus.extend(subtree.changes);
+                    self.draft.warn(subtree.warnings);
+
+                    if subtree.keeps_top {
+                        let refusal = TreeRefusal::HasOtherChildren { path: top.into() };
+                        self.draft.leave_out(top, refusal.into());
+                    }
+                }
+                Err(refusal) => self.draft.leave_out(top, refusal),
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Notes the counters that the target must reach, and returns the number of ephemeral znodes.
+    fn walk_source(&mut self) -> u32 {
+        let source = self.compared.source;
+        let mut ephemerals = 0;
+
+        for (path, znode) in source.tree.subtree(source.top) {
+            let stat = znode.stat();
+            ephemerals += u32::from(stat.owner().is_some());
+
+            if znode.readable()
+                && stat.children_created() > 0
+                && let Some(path) = self.target_path(&path)
+                && check_reserved(&path).is_ok()
+                && self.target.side.access.can_see(&path)
+            {
+                self.target.want_counter(&path, stat.children_created());
+            }
+        }
+
+        ephemerals
+    }
+
+    /// Adds the changes that raise counters, and warns about the counters that stay too low.
+    async fn plan_counters(&mut self) -> Result<(), Refusal> {
+        let counters = self.target.counters().await?;
+        let writes = std::mem::take(&mut self.writes);
+        self.writes = self.target.raises_of_existing(&counters);
+        self.writes
+            .extend(self.target.with_raises(writes, &counters));
+
+        self.draft.effects.extend(counters.effect());
+        if counters.too_low.is_empty() {
+            return Ok(());
+        }
+
+        // The target does not have the locks and queues yet, so they are recognized in the source, which may be a file.
+        let never = Timestamp::default();
+        let first = Revision::first(ClusterInfo::default(), never);
+        let tree = self.compared.source.tree.clone();
+        let recognized = first.next(tree, ClusterInfo::default(), never);
+
+        let warning = counters.warning_with(|path| {
+            let (kind, directory) = recipe_directory(&recognized, &self.source_path(path)?)?;
+            Some((kind, self.target_path(&directory)?))
+        });
+        self.draft.warn(warning);
+        Ok(())
+    }
+
+    /// Ephemeral znodes are never copied. In a file of another tool, some of them are really the members of locks.
+    fn describe_ephemerals(&mut self, mut count: u32) {
+        if let Some(members) = self.source.file().and_then(|file| file.lock_members) {
+            count -= members.count;
+
+            let lock = self.target_path(&members.first_lock);
+            let lock = lock.unwrap_or_else(|| self.request.to.clone());
+            let refusal = Refusal::from(TreeRefusal::WouldJoinLock {
+                lock: (&lock).into(),
+            });
+            let left_out = std::iter::repeat_n((lock, refusal), members.count as usize);
+            self.draft.lock_members.extend(left_out);
+        }
+
+        if count > 0 {
+            self.draft.effects.push(Effect::EphemeralsStay { count });
+        }
+    }
+
+    /// For a move, deletes the znodes of the source that have an equal copy, or will have one.
+    async fn plan_source_deletion(&mut self) -> Result<Vec<Change>, Refusal> {
+        let (TransferKind::Move, TransferSource::Cluster(source)) = (self.kind, &mut self.source)
+        else {
+            return Ok(Vec::new());
+        };
+
+        let top = self.compared.source.top;
+        let delete = |path: &ZnodePath, _: &Znode| {
+            // Expect the stat of the data that is copied, which may be older than the revision.
+            let copied = self.compared.source.tree.get(path)?;
+            let copy = path.rebased(top, &self.request.to)?;
+            if self.unequal.contains(&copy) {
+                return None;
+            }
+
+            let copy = Some(Box::new(MovedTo {
+                path: copy,
+                must_be_equal: true,
+                claim: item_claim(source.revision, path),
+            }));
+            Some(Change {
+                copy,
+                ..Change::delete(path.clone(), *copied.stat())
+            })
+        };
+        let subtree = deletions(source, top, movable_tree, delete)?;
+        check_deletable(&mut source.probe, &subtree.changes).await?;
+
+        let is_merged = |change: &&Change| {
+            let copy = change.moved_to();
+            copy.is_some_and(|copy| !self.target.creates(&copy.path)) && is_numbered(&change.path)
+        };
+        let count = to_u32(subtree.changes.iter().filter(is_merged).count());
+        if count > 0 {
+            self.draft.warn([Warning::EqualItemsMerge { count }]);
+        }
+
+        self.draft.effects.push(Effect::SourceDeleted {
+            cluster: Verbatim::new(source.cluster),
+            path: top.into(),
+            count: to_u32(subtree.changes.len()),
+            kept: to_u32(subtree.kept),
+        });
+        self.draft.warn(subtree.warnings);
+
+        if subtree.keeps_top && deletes_inside_lock(source.revision, &subtree.changes) {
+            let change = IrreversibleChange::DeleteInsideLock;
+            self.draft
+                .add_promise((vec![Warning::NoUndo { change }], Vec::new()));
+        }
+        if source.cluster != self.target.side.cluster {
+            self.draft.warn([Warning::MoveBetweenClusters]);
+        }
+
+        Ok(subtree.changes)
+    }
+
+    fn describe_writes(&mut self) {
+        let count = |permission| {
+            let items = self.writes.iter().filter(|change| change.is_item());
+            to_u32(items.filter(|item| item.permission() == permission).count())
+        };
+        let created = count(Permission::Create);
+
+        let mut effects = vec![Effect::TargetWritten {
+            created,
+            edited: count(Permission::SetData),
+            acls: to_u32(self.acl_changes.len()),
+            deleted: to_u32(self.surplus.len()),
+        }];
+        if created > 0 {
+            effects.extend((!self.keeps_acls).then_some(Effect::AclsInherited));
+            effects.push(Effect::RestoredAsPersistent);
+        }
+        self.draft.effects.splice(0..0, effects);
+
+        let reveals_secret = |write: &&Change| {
+            let has_data = write.new_data().is_some_and(|data| data.len() > 0);
+            let is_revealed = |source| self.masks.reveals_secret(&source, &write.path);
+            has_data && self.source_path(&write.path).is_some_and(is_revealed)
+        };
+        if let Some(write) = self.writes.iter().find(reveals_secret) {
+            let path = (&write.path).into();
+            self.draft.warn([Warning::CopiesSecrets { path }]);
+        }
+
+        let mut directories: Vec<_> = self.target.directories.iter().collect();
+        directories.sort_by_key(|(path, _)| *path);
+        for (_, directory) in directories {
+            self.draft.warn(directory.protection.clone());
+            if directory.is_consumed {
+                self.draft.warn([Warning::ItemsConsumed]);
+            }
+        }
+    }
+
+    /// Checks the changes as a whole, and puts them into their order. `moved` are the deletions at the source.
+    async fn finish(mut self, mut moved: Vec<Change>) -> Result<TransferDraft, Refusal> {
+        let mut changes = std::mem::take(&mut self.writes);
+        changes.append(&mut self.surplus);
+        changes.extend(self.acl_changes.drain(..).rev());
+
+        self.check_protection(&changes)?;
+        if changes.is_empty() && moved.is_empty() {
+            return Err(self.nothing_to_do());
+        }
+
+        let promise = self.check_undo(&mut changes, &mut moved).await?;
+        if !self.draft.rules_out_undo() {
+            self.draft
+                .add_promise(promise.statements(SavedContent::Changes));
+        }
+        self.warn_about_quotas(&changes, &moved).await?;
+
+        self.draft.job.parts = self.parts(changes, moved);
+        self.draft.job.parts.retain(|part| !part.changes.is_empty());
+        self.draft.describe_exceptions();
+
+        Ok(TransferDraft {
+            draft: self.draft,
+            own_acls: self.own_acls,
+        })
+    }
+
+    /// Checks each new znode and each replacement where it belongs to an application. Deletions were checked by subtree.
+    fn check_protection(&self, changes: &[Change]) -> Result<(), Refusal> {
+        for change in changes {
+            let path = &change.path;
+            let warnings = match change.kind {
+                ChangeKind::Create { .. } => {
+                    let parent = path.parent().unwrap_or_default();
+                    Vec::from_iter(self.protection_in(&parent, path))
+                }
+                ChangeKind::RaiseCounter { .. } => Vec::from_iter(self.protection_in(path, path)),
+                ChangeKind::SetData { .. } | ChangeKind::SetAcl { .. } => {
+                    self.target.check_edit(path)?
+                }
+                ChangeKind::Delete { .. } => continue,
+            };
+
+            if !warnings.is_empty() {
+                let access = self.target.side.access;
+                access.check_protected(change.permission(), &mut [path].into_iter(), &warnings)?;
+            }
+        }
+
+        Ok(())
+    }
+
+    /// The protection of a znode that is written in an existing directory.
+    fn protection_in(&self, directory: &ZnodePath, path: &ZnodePath) -> Option<Warning> {
+        let directory = self.target.directories.get(directory)?;
+
+        // An application that shares its root owns some names in it, but not the directory.
+        let by_name = || {
+            let warning = application_warning(self.target.side.revision, path);
+            warning.filter(|warning| self.target.applies(warning, path))
+        };
+        directory.protection.clone().or_else(by_name)
+    }
+
+    async fn check_undo(
+        &mut self,
+        changes: &mut [Change],
+        moved: &mut [Change],
+    ) -> Result<Promise, Refusal> {
+        if !is_within_limit(changes.iter().chain(moved.iter())) {
+            self.draft.job.saving = Saving::Nothing;
+            return Ok(Promise::above_limit());
+        }
+
+        self.draft.job.saving = Saving::ChangedAndCreated;
+        let target = &mut self.target.side;
+        let promise = check_undo(&mut target.probe, target.revision, changes).await?;
+
+        Ok(match &mut self.source {
+            TransferSource::Cluster(source) => {
+                promise.and(check_undo(&mut source.probe, source.revision, moved).await?)
+            }
+            TransferSource::File(_) => promise,
+        })
+    }
+
+    async fn warn_about_quotas(
+        &mut self,
+        changes: &[Change],
+        moved: &[Change],
+    ) -> Result<(), Refusal> {
+        // The deletions of a move make room only in their own cluster.
+        let freeing = match &self.source {
+            TransferSource::Cluster(source) if source.cluster == self.target.side.cluster => moved,
+            _ => &[],
+        };
+
+        let all = changes.iter().chain(freeing);
+        let quotas = quota_changes(&mut self.target.side.probe, all).await?;
+        self.draft.warn(quotas.iter().filter_map(quota_warning));
+        Ok(())
+    }
+
+    fn parts(&self, changes: Vec<Change>, moved: Vec<Change>) -> Vec<Part> {
+        let part = |side: &Side<'_, P>, scope, changes| {
+            let action = self.kind.action(self.request.clone());
+            let part = Part::new(side.cluster, action, scope, side.probe.limit());
+            Part { changes, ..part }
+        };
+
+        let mut writes = part(&self.target.side, &self.request.to, changes);
+        let TransferSource::Cluster(source) = &self.source else {
+            return vec![writes];
+        };
+
+        writes.other_cluster = Some(source.cluster.to_owned());
+        if moved.is_empty() {
+            return vec![writes];
+        }
+
+        let mut deletions = part(source, self.compared.source.top, moved);
+        deletions.other_cluster = Some(writes.cluster.clone());
+        interleave(writes, deletions)
+    }
+
+    fn nothing_to_do(mut self) -> Refusal {
+        let counts = self.compared.counts;
+        let nothing = TreeRefusal::NothingToWrite {
+            different: counts.different + counts.unknown,
+            surplus: counts.only_in_target,
+        };
+
+        // A znode that the user has chosen to keep does not explain why nothing is written.
+        if self.request.different == DifferentZnodes::Keep {
+            let target = self.compared.target;
+            let is_kept = |path: &ZnodePath| {
+                let is_persistent = target
+                    .get(path)
+                    .is_some_and(|znode| znode.stat().owner().is_none());
+                is_persistent && self.unequal.contains(path) && check_reserved(path).is_ok()
+            };
+            self.draft.excluded.retain(|znode| !is_kept(&znode.path));
+        }
+
+        self.draft.into_first_refusal().unwrap_or(nothing.into())
+    }
+}
+
+fn quota_warning((quota, growth): &(HardQuota, i64)) -> Option<Warning> {
+    let needed = quota.used.saturating_add_signed(*growth);
+
+    (*growth > 0 && needed > quota.limit).then(|| Warning::AboveHardQuota {
+        path: (&quota.path).into(),
+        unit: quota.unit,
+        limit: quota.limit,
+        needed,
+    })
+}
+
+fn unreadable(path: &ZnodePath) -> Refusal {
+    TreeRefusal::SourceUnreadable { path: path.into() }.into()
+}
+
+fn source_acl_unknown(path: &ZnodePath) -> Refusal {
+    TreeRefusal::SourceAclUnknown { path: path.into() }.into()
+}

@@ -1,0 +1,115 @@
+//! The values from which an import, a copy or a move is planned.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use zooscope_model::{Subtree, Tree, Znode};
+use zooscope_protocol::action::Transfer;
+use zooscope_protocol::compare::{ComparisonCounts, ZnodeDifference};
+use zooscope_protocol::files::Certainty;
+use zooscope_protocol::job::JobAction;
+use zooscope_protocol::{Action, ZnodePath};
+
+use crate::acl::Acl;
+use crate::side::Side;
+
+#[derive(Debug, Clone, Copy)]
+pub struct TransferInput<'a> {
+    pub kind: TransferKind,
+    pub request: &'a Transfer,
+    pub compared: ComparedTrees<'a>,
+    pub masks: &'a dyn Masks,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransferKind {
+    Import,
+    Copy,
+    Move,
+}
+
+/// The comparison of the source with the target. Both trees are restricted to the caller, and may be older than the revisions.
+#[derive(Debug, Clone, Copy)]
+pub struct ComparedTrees<'a> {
+    pub source: Subtree<'a>,
+    pub target: &'a Tree,
+    /// All differences, with the paths in the target, depth first, parents first.
+    pub differences: &'a [ZnodeDifference],
+    pub counts: ComparisonCounts,
+    pub acls_compared: bool,
+}
+
+/// Tells whether a reader could see more of a znode at its new path than at its old one.
+pub trait Masks: Debug + Sync {
+    /// By the rules of the configuration. Such a znode is left out.
+    fn reveals_masked(&self, from: &ZnodePath, to: &ZnodePath) -> bool;
+
+    /// Also by the built-in masks for the secrets of known applications. That only leads to a warning, because a copy of an
+    /// application gets these masks as soon as it is complete.
+    fn reveals_secret(&self, from: &ZnodePath, to: &ZnodePath) -> bool;
+}
+
+#[derive(Debug)]
+pub enum TransferSource<'a, P> {
+    File(ImportedFile<'a>),
+    Cluster(Side<'a, P>),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct ImportedFile<'a> {
+    pub content: &'a dyn FileContent,
+    pub has_acls: bool,
+    /// Whether it has only selected subtrees below its top.
+    pub is_partial: bool,
+    /// Set if it was exported from a data directory.
+    pub certainty: Option<Certainty>,
+    /// Whether its format shows ephemeral znodes as persistent.
+    pub may_have_ephemerals: bool,
+    pub lock_members: Option<&'a LockMembers>,
+}
+
+/// The parts of a file's znodes that a [`Tree`] does not hold.
+pub trait FileContent: Debug + Sync {
+    /// The whole data. `None` is null.
+    fn data(&self, znode: &Znode) -> Option<Arc<[u8]>>;
+
+    /// `None` if the file has no ACL for the znode.
+    fn acl(&self, znode: &Znode) -> Option<Acl>;
+
+    /// Whether the file has the znode only as a parent or for its ACL.
+    fn is_placeholder(&self, znode: &Znode) -> bool;
+}
+
+/// The znodes in a file of another tool that look like members of locks. The file's tree has them as ephemeral znodes.
+#[derive(Debug, Clone)]
+pub struct LockMembers {
+    pub count: u32,
+    pub first_lock: ZnodePath,
+}
+
+impl TransferKind {
+    pub(super) fn job_action(self) -> JobAction {
+        match self {
+            Self::Import => JobAction::Import {},
+            Self::Copy => JobAction::Copy {},
+            Self::Move => JobAction::Move {},
+        }
+    }
+
+    pub(super) fn action(self, request: Transfer) -> Action {
+        match self {
+            Self::Import => Action::Import(request),
+            Self::Copy => Action::Copy(request),
+            Self::Move => Action::Move(request),
+        }
+    }
+}
+
+impl<'a, P> TransferSource<'a, P> {
+    pub(super) fn file(&self) -> Option<&ImportedFile<'a>> {
+        match self {
+            Self::File(file) => Some(file),
+            Self::Cluster(_) => None,
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Plans the undo of an action or a job from the znodes that the audit log has saved.
+//!
+//! Each znode is undone once, and only if it is still as the action left it. That is decided by its content, not by its version, so
+//! that several actions on one znode can be undone in reverse order.
+
+mod cluster;
+mod last_copies;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zooscope_model::{Revision, TreeLimit, deletable_tree, target};
+use zooscope_protocol::action::refusal::RestoreRefusal;
+use zooscope_protocol::action::{Effect, Warning};
+use zooscope_protocol::job::JobAction;
+use zooscope_protocol::{Permission, Refusal, ZnodePath};
+
+pub use self::last_copies::UndoneTransfer;
+
+use self::cluster::ClusterUndo;
+use self::last_copies::{keep_last_copies, last_copies_warning};
+use crate::draft::TreeDraft;
+use crate::probe::Probe;
+use crate::saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
+use crate::side::{Access, Side};
+use crate::{common_ancestor, to_u32};
+
+#[derive(Debug)]
+pub struct UndoInput<'a> {
+    /// The last one comes first.
+    pub transactions: Vec<SavedTransaction>,
+    /// The subtree that the plan names.
+    pub scope: ZnodePath,
+    /// The plan does not mention the znodes that this hides.
+    pub access: &'a dyn Access,
+    /// Set if a copy or a move is undone.
+    pub transfer: Option<UndoneTransfer<'a>>,
+}
+
+/// By cluster, the closest common ancestor of the changed znodes. A cluster in which nothing was saved is missing.
+pub fn undo_scopes(transactions: &[SavedTransaction]) -> BTreeMap<String, ZnodePath> {
+    let clusters: BTreeSet<&String> = transactions.iter().map(|saved| &saved.cluster).collect();
+
+    let with_scope = |cluster: &String| {
+        let changed = saved_in(transactions, cluster)
+            .filter(|znode| znode.change != SavedChange::EmptiedParent);
+        let scope = common_ancestor(changed.map(|znode| &znode.path))?;
+        Some((cluster.clone(), scope))
+    };
+    clusters.into_iter().filter_map(with_scope).collect()
+}
+
+/// `sides` has each cluster of [`undo_scopes`] with its scope. Znodes that have changed again are left out.
+///
+/// # Errors
+/// If nothing is left to undo, if a probe fails, or if clients use a lock or a queue that the undo would delete.
+pub async fn plan_undo<P: Probe>(
+    input: UndoInput<'_>,
+    sides: Vec<(Side<'_, P>, &ZnodePath)>,
+) -> Result<TreeDraft, Refusal> {
+    let transactions = input.transactions;
+    let was_undone = transactions.iter().any(|saved| !saved.undone.is_empty());
+    let mut draft = TreeDraft::new(JobAction::Restore {}, input.scope);
+
+    let mut clusters = BTreeMap::new();
+    for (side, scope) in sides {
+        let (cluster, revision) = (side.cluster, side.revision);
+        clusters.insert(
+            cluster,
+            ClusterUndo::read(side, &transactions, scope).await?,
+        );
+        draft.warn(check_created_trees(revision, &transactions, cluster)?);
+    }
+
+    let count = transactions.iter().map(|saved| saved.ephemerals).sum();
+    if count > 0 {
+        draft.effects.push(Effect::EphemeralsStay { count });
+    }
+
+    for transaction in transactions {
+        if let Some(undo) = clusters.get_mut(transaction.cluster.as_str()) {
+            let part = undo.plan_transaction(transaction, &mut draft).await?;
+            draft.job.parts.push(part);
+        }
+    }
+
+    let is_move = input.transfer.is_some_and(|transfer| transfer.is_move);
+    for undo in clusters.into_values() {
+        let count = undo.vanished;
+        if is_move && count > 0 {
+            draft.warn([Warning::CopiesGone { count }]);
+        }
+        undo.finish(&mut draft).await?;
+    }
+
+    match input.transfer {
+        Some(moved) if is_move => keep_last_copies(moved, &mut draft),
+        Some(copied) => draft.warn(last_copies_warning(copied, &draft)),
+        None => {}
+    }
+
+    draft.job.parts.retain(|part| !part.changes.is_empty());
+    if draft.job.parts.is_empty() {
+        return Err(match draft.into_first_refusal() {
+            Some(refusal) => refusal,
+            None if was_undone => RestoreRefusal::AlreadyRestored.into(),
+            None => RestoreRefusal::NothingToUndo.into(),
+        });
+    }
+
+    describe(&mut draft, input.access);
+    Ok(draft)
+}
+
+fn saved_in<'a>(
+    transactions: &'a [SavedTransaction],
+    cluster: &str,
+) -> impl Iterator<Item = &'a ZnodeSnapshot> {
+    let own = transactions
+        .iter()
+        .filter(move |saved| saved.cluster == cluster);
+    own.flat_map(|saved| &saved.znodes)
+}
+
+/// Once clients use an imported or copied subtree, its removal has the rules of any deletion. Returns the warnings.
+fn check_created_trees(
+    revision: &Revision,
+    transactions: &[SavedTransaction],
+    cluster: &str,
+) -> Result<Vec<Warning>, Refusal> {
+    let is_created = |znode: &&ZnodeSnapshot| matches!(znode.change, SavedChange::Created { .. });
+    let created = saved_in(transactions, cluster).filter(is_created);
+    let created: BTreeSet<&ZnodePath> = created.map(|znode| &znode.path).collect();
+
+    let is_top = |path: &&ZnodePath| {
+        path.parent()
+            .is_none_or(|parent| !created.contains(&parent))
+    };
+    let mut warnings = Vec::new();
+    for top in created.iter().copied().filter(is_top) {
+        let Some(znode) = revision.tree.get(top) else {
+            continue;
+        };
+
+        let mut znodes = revision.tree.subtree(top);
+        if znodes.any(|(_, znode)| znode.stat().owner().is_some()) {
+            let tree = deletable_tree(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
+            warnings.extend(tree.warnings);
+        }
+    }
+
+    warnings.retain(|warning| !matches!(warning, Warning::ContainsEphemerals { .. }));
+    Ok(warnings)
+}
+
+fn describe(draft: &mut TreeDraft, access: &dyn Access) {
+    let count = |permission| {
+        let items = draft.job.changes().filter(|change| change.is_item());
+        to_u32(items.filter(|item| item.permission() == permission).count())
+    };
+    let created = count(Permission::Create);
+    let edited = count(Permission::SetData);
+    let acls = count(Permission::SetAcl);
+    let deleted = count(Permission::Delete);
+
+    let mut effects = Vec::new();
+    if created > 0 {
+        effects.extend([Effect::ZnodesRestored { count: created }, Effect::NewStat]);
+        effects.push(Effect::RestoredAsPersistent);
+    }
+    effects.extend((edited > 0).then_some(Effect::OldDataRestored { count: edited }));
+    effects.extend((acls > 0).then_some(Effect::AclsRestored { count: acls }));
+    effects.extend((deleted > 0).then_some(Effect::CreatedZnodesDeleted { count: deleted }));
+    draft.effects.splice(0..0, effects);
+
+    draft.excluded.retain(|znode| access.can_see(&znode.path));
+    draft.lock_members.retain(|(lock, _)| access.can_see(lock));
+    draft.describe_exceptions();
+}

@@ -1,0 +1,105 @@
+//! The undo of a copy or a move destroys the copies. If the originals are gone by then, these are the last ones.
+
+use std::collections::HashSet;
+
+use zooscope_model::Tree;
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::action::refusal::TreeRefusal;
+use zooscope_protocol::{Refusal, ZnodePath};
+
+use crate::change::{Change, ChangeKind, MovedTo};
+use crate::draft::TreeDraft;
+use crate::side::Access;
+use crate::to_u32;
+
+/// A copy or a move, with the current state of its source cluster.
+#[derive(Debug, Clone, Copy)]
+pub struct UndoneTransfer<'a> {
+    pub is_move: bool,
+    pub from: &'a ZnodePath,
+    pub to: &'a ZnodePath,
+    pub source_cluster: &'a str,
+    pub source_tree: &'a Tree,
+    pub source_access: &'a dyn Access,
+}
+
+/// The warning if the undo of a copy deletes or replaces znodes whose sources are gone.
+pub(super) fn last_copies_warning(
+    copied: UndoneTransfer<'_>,
+    draft: &TreeDraft,
+) -> Option<Warning> {
+    let is_gone = |source: &ZnodePath| {
+        copied.source_access.can_see(source) && copied.source_tree.get(source).is_none()
+    };
+
+    let destroying = draft.job.changes().filter(|change| destroys_data(change));
+    let sources = destroying.filter_map(|change| change.path.rebased(copied.to, copied.from));
+    let count = to_u32(sources.filter(is_gone).count());
+    (count > 0).then_some(Warning::OriginalsGone { count })
+}
+
+/// The undo of a move removes a copy only if its source is still there or comes back.
+pub(super) fn keep_last_copies(moved: UndoneTransfer<'_>, draft: &mut TreeDraft) {
+    let parts = draft.job.parts.iter();
+    let in_source = parts.filter(|part| part.cluster == moved.source_cluster);
+    let restored: HashSet<ZnodePath> = in_source
+        .flat_map(|part| &part.changes)
+        .filter(|change| matches!(change.kind, ChangeKind::Create { .. }))
+        .map(|change| change.path.clone())
+        .collect();
+
+    let excluded = draft.excluded.iter();
+    let excluded: HashSet<ZnodePath> = excluded.map(|znode| znode.path.clone()).collect();
+    let is_lost = |source: &ZnodePath| {
+        !restored.contains(source)
+            && (excluded.contains(source) || moved.source_tree.get(source).is_none())
+    };
+
+    let mut kept: Vec<(ZnodePath, Refusal)> = Vec::new();
+    let mut not_empty: HashSet<ZnodePath> = HashSet::new();
+    for part in &mut draft.job.parts {
+        part.other_cluster = Some(moved.source_cluster.to_owned());
+        part.changes.retain_mut(|change| {
+            if !destroys_data(change) {
+                return true;
+            }
+
+            let path = &change.path;
+            let source = path.rebased(moved.to, moved.from);
+            let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
+
+            let refusal = if source.as_ref().is_some_and(is_lost) {
+                TreeRefusal::LastCopy { path: path.into() }
+            } else if is_deletion && not_empty.contains(path) {
+                TreeRefusal::HasOtherChildren { path: path.into() }
+            } else {
+                // The execution may fail to restore the source, so it must check again that the source exists.
+                change.copy = source.map(|path| {
+                    Box::new(MovedTo {
+                        path,
+                        must_be_equal: false,
+                        claim: None,
+                    })
+                });
+                return true;
+            };
+
+            if is_deletion {
+                not_empty.extend(path.parent());
+            }
+            kept.push((path.clone(), refusal.into()));
+            false
+        });
+    }
+
+    for (path, refusal) in kept {
+        draft.leave_out(&path, refusal);
+    }
+}
+
+fn destroys_data(change: &Change) -> bool {
+    matches!(
+        change.kind,
+        ChangeKind::Delete { .. } | ChangeKind::SetData { .. }
+    )
+}

@@ -1,0 +1,83 @@
+//! Gives the planners of `zooscope-changes` a cluster: one revision, a probe, and the caller's rules.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use zooscope_changes::{Access, Side};
+use zooscope_model::Revision;
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::action::refusal::AccessRefusal;
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::{Permission, Refusal, ZnodePath};
+
+use super::probe::ZooKeeperProbe;
+use crate::access::Visibility;
+use crate::actions::ActionContext;
+
+/// A cluster as one plan sees it.
+#[derive(Debug)]
+pub(super) struct PlannedCluster {
+    context: ActionContext,
+    pub(super) revision: Arc<Revision>,
+    visibility: Visibility,
+}
+
+impl PlannedCluster {
+    pub(super) fn new(context: &ActionContext, revision: Arc<Revision>) -> Self {
+        Self {
+            context: context.clone(),
+            revision,
+            visibility: context.visibility(),
+        }
+    }
+
+    /// With the newest revision.
+    pub(super) fn current(context: &ActionContext) -> Self {
+        Self::new(context, context.mirror.current())
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.context.name()
+    }
+
+    /// Opens a session for the probe.
+    pub(super) async fn open_side(&self) -> Result<Side<'_, ZooKeeperProbe>, Refusal> {
+        Ok(Side {
+            cluster: self.name(),
+            revision: &self.revision,
+            access: self,
+            probe: ZooKeeperProbe::open(&self.context.cluster.config).await?,
+        })
+    }
+}
+
+impl Access for PlannedCluster {
+    fn can_see(&self, path: &ZnodePath) -> bool {
+        self.visibility.can_see(path)
+    }
+
+    fn check_all_visible(&self, top: &ZnodePath) -> Result<(), Refusal> {
+        let mut znodes = self.revision.tree.subtree(top);
+        if !self.visibility.hides_znodes() || znodes.all(|(path, _)| self.can_see(&path)) {
+            return Ok(());
+        }
+
+        let role = self.context.principal.role;
+        Err(AccessRefusal::PathsHidden { role }.into())
+    }
+
+    fn check_protected(
+        &self,
+        permission: Permission,
+        paths: &mut dyn Iterator<Item = &ZnodePath>,
+        warnings: &[Warning],
+    ) -> Result<(), Refusal> {
+        self.context.app.authorizer.check_protection(
+            &self.context.principal,
+            &BTreeSet::from([permission]),
+            paths,
+            self.name(),
+            &Statement::all(warnings.to_vec()),
+        )
+    }
+}
