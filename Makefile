@@ -52,12 +52,11 @@ test-actions test-problems test-servers test-applications test-campaigns test-pa
 
 test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
 
-# Formatting and lints, for the frontend also with the WebAssembly target. `--all-targets` omits the other tiers of tests.
+# Formatting and lints, for the frontend also with the WebAssembly target.
 check:
 	.ci/install frontend
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
-	cargo clippy --locked --workspace --test '*' -- --deny warnings
 	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown -- --deny warnings
 
 # Licences and sources of all crates, by .cargo/deny.toml.
