@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use harness::Fixture;
-use harness::browser::Browser;
+use harness::browser::{Browser, BrowserOptions};
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, create_sequential};
 use zookeeper_client::Client;
 
@@ -65,10 +65,18 @@ fn expected_highlights(change_times: &[f64]) -> usize {
         .count()
 }
 
+async fn start_animated_browser() -> Browser {
+    Browser::start_with(BrowserOptions {
+        keep_animations: true,
+        ..BrowserOptions::default()
+    })
+    .await
+}
+
 #[tokio::test]
 async fn only_change_after_pause_is_highlighted() {
     let fixture = Fixture::start().await;
-    let browser = Browser::start().await;
+    let browser = start_animated_browser().await;
     let client = fixture.client().await;
 
     let put = async || {
@@ -133,7 +141,7 @@ async fn only_change_after_pause_is_highlighted() {
 #[tokio::test]
 async fn busy_list_is_reordered_once_a_second() {
     let fixture = Fixture::start().await;
-    let browser = Browser::start().await;
+    let browser = start_animated_browser().await;
     let client = fixture.client().await;
     for lock in 0..LOCKS {
         zookeeper::put(&client, &lock_path(lock), b"").await;

@@ -138,6 +138,7 @@ async fn malicious_page_cannot_use_operator_session() {
     let options = BrowserOptions {
         local_hostnames: &names,
         record_network: true,
+        ..BrowserOptions::default()
     };
     let browser = Browser::start_with(options).await;
     let observer = fixture.client().await;

@@ -30,6 +30,10 @@ const REFUSED_PLANS: [&str; 2] = [
     "/plans - Failed to load resource: the server responded with a status of 409",
 ];
 
+/// A test's page is short-lived, so it does not pay to validate all of its WebAssembly in advance, or to optimise any.
+const LAZY_WEBASSEMBLY: &str =
+    "--js-flags=--wasm-lazy-validation --no-wasm-tier-up --no-wasm-dynamic-tiering";
+
 #[derive(Debug)]
 pub struct Browser {
     client: Client,
@@ -45,6 +49,8 @@ pub struct BrowserOptions<'a> {
     pub local_hostnames: &'a [&'a str],
     /// Needed for [`Browser::network_events`].
     pub record_network: bool,
+    /// Tests run without animations by default, because drawing their frames takes a sixth of the browser's time.
+    pub keep_animations: bool,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -73,6 +79,14 @@ impl Browser {
             "--window-size=1440,900".to_owned(),
             format!("--user-data-dir={}", driver.profile_directory().display()),
         ];
+
+        // The benchmarks are release builds, and must measure the browser that users have.
+        if cfg!(debug_assertions) {
+            arguments.push(LAZY_WEBASSEMBLY.to_owned());
+            if !options.keep_animations {
+                arguments.push("--force-prefers-reduced-motion".to_owned());
+            }
+        }
 
         if !options.local_hostnames.is_empty() {
             let rules: Vec<_> = options
