@@ -47,10 +47,18 @@ pub fn version(name: &str) -> Options {
 }
 
 /// Waits until the server serves.
-pub async fn start(options: Options) -> PrivateZooKeeper {
+pub async fn start(mut options: Options) -> PrivateZooKeeper {
     if let Some(home) = &options.home {
         require_file(home);
+
+        // `.ci/archive-classes` writes it for the default version.
+        let archive = home.join("classes.jsa");
+        if archive.exists() {
+            let flag = format!("-XX:SharedArchiveFile={}", archive.display());
+            options.java.push(flag);
+        }
     }
+
     require(PrivateZooKeeper::start(options).await)
 }
 
