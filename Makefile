@@ -109,6 +109,7 @@ soak:
 	ZOOSCOPE_UNDO_ROUNDS=2000 ZOOSCOPE_ROUND_TRIP=1000000 \
 		$(SOAK) --test campaigns -- undo:: round_trips:: --test-threads=1
 	ZOOSCOPE_ALL_PAGES=1 ZOOSCOPE_START_SECONDS=5 $(SOAK) --test campaigns -- damaged_folder:: --nocapture
+	ZOOSCOPE_COPIES=1000 $(SOAK) --test actions --test servers -- copy_sees_
 	ZOOSCOPE_KILLS=20 $(SOAK) --test integration -- killed_server --nocapture
 	ZOOSCOPE_API_EXAMPLES=100 $(SOAK) --test ecosystem -- openapi --nocapture
 	ZOOSCOPE_DAMAGED_COPIES=1000 $(SOAK) --test servers -- startup:: --nocapture

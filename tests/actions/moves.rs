@@ -3,6 +3,7 @@
 use harness::console::CLUSTER;
 use harness::operation::{Review, assert_copies_see_writes, transfer, transfer_from_other};
 use harness::two_clusters::{TwoClusters, wait_until_all_live};
+use harness::wait::env_count;
 use harness::zookeeper::{self, PERSISTENT, options, put, walk};
 use harness::{ApiClient, Console, Fixture, TIMEOUT};
 use serde_json::{Value, json};
@@ -62,7 +63,8 @@ async fn refusal(console: &ApiClient, cluster: &str, request: &Value) -> String 
 #[tokio::test]
 async fn copy_sees_every_confirmed_write() {
     let fixture = Fixture::start().await;
-    assert_copies_see_writes(&fixture.console, &fixture.client().await, 200).await;
+    let rounds = env_count("ZOOSCOPE_COPIES", 50);
+    assert_copies_see_writes(&fixture.console, &fixture.client().await, rounds).await;
 }
 
 #[tokio::test]

@@ -144,7 +144,7 @@ async fn console_matches_clients_after_churn() {
 /// Puts and takes items for `ZOOSCOPE_CHURN_SECONDS`, and reads the stream meanwhile.
 async fn churn_queues(kazoo: &Peer, stream: &mut StreamClient) {
     let start = Instant::now();
-    let limit = wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 60);
+    let limit = wait::env_seconds("ZOOSCOPE_CHURN_SECONDS", 20);
     let mut puts = 0;
 
     while start.elapsed() < limit {

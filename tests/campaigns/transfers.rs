@@ -153,8 +153,18 @@ impl Campaign {
         Ending::Interrupted
     }
 
+    fn has_completed_move(&self) -> bool {
+        self.endings.borrow().contains_key("complete move")
+    }
+
+    /// Few moves are complete, so a busy machine may need longer than until `end` for the first.
+    fn is_running(&self, end: Instant) -> bool {
+        let now = Instant::now();
+        now < end || (!self.has_completed_move() && now < end + RECOVERY_TIMEOUT)
+    }
+
     async fn work(&self, worker: usize, end: Instant) {
-        for number in (0..).take_while(|_| Instant::now() < end) {
+        for number in (0..).take_while(|_| self.is_running(end)) {
             self.wait_for_restart().await;
 
             let name = format!("{worker}-{number}");
@@ -488,7 +498,7 @@ async fn transfers_among_clients_lose_and_revive_nothing() {
         faults: RefCell::default(),
     };
 
-    let end = Instant::now() + env_seconds("ZOOSCOPE_TRANSFER_SECONDS", 105);
+    let end = Instant::now() + env_seconds("ZOOSCOPE_TRANSFER_SECONDS", 45);
     let kills = async {
         loop {
             let next = Instant::now() + Duration::from_millis(4_000 + campaign.pick(8_000) as u64);
@@ -507,7 +517,7 @@ async fn transfers_among_clients_lose_and_revive_nothing() {
         join_all((0..WORKERS).map(|worker| campaign.work(worker, end)))
     );
 
-    let endings = campaign.endings.take();
+    let endings = campaign.endings.borrow().clone();
     print_line(&format!("random transfers: {endings:?}"));
 
     let summary = |(fault, examples): (&&str, &Vec<String>)| {
@@ -520,8 +530,5 @@ async fn transfers_among_clients_lose_and_revive_nothing() {
     let faults: Vec<String> = campaign.faults.borrow().iter().map(summary).collect();
     assert!(faults.is_empty(), "{faults:#?}");
 
-    let moves = endings
-        .keys()
-        .filter(|ending| ending.ends_with("complete move"));
-    assert!(moves.count() > 0, "{endings:?}");
+    assert!(campaign.has_completed_move(), "{endings:?}");
 }

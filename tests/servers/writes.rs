@@ -3,6 +3,7 @@
 use harness::ensemble::{Ensemble, Topology};
 use harness::operation::assert_copies_see_writes;
 use harness::queue_fixture::{dead_letter_action, requeue_action};
+use harness::wait::env_count;
 use harness::zookeeper::{self, Options, PERSISTENT, PERSISTENT_SEQUENTIAL, SESSION_TIMEOUT};
 use harness::{Console, TIMEOUT, eventually};
 use zookeeper_client::Client;
@@ -35,7 +36,8 @@ async fn copy_sees_writes_that_another_member_confirmed() {
     let console = Console::start_live(&ensemble.servers[first].connect()).await;
     let client = zookeeper::client(&ensemble.servers[second].connect()).await;
 
-    assert_copies_see_writes(&console, &client, 200).await;
+    let rounds = env_count("ZOOSCOPE_COPIES", 50);
+    assert_copies_see_writes(&console, &client, rounds).await;
 }
 
 #[tokio::test]
