@@ -6,24 +6,15 @@
 //!
 //! Only this module reads clusters without redaction. Its public functions redact their results.
 
-mod acl;
-mod approvals;
-mod commit_marker;
-mod confirmation;
 mod digest_key;
-mod executor;
-mod items;
-mod job;
-mod job_run;
-mod operation;
-mod planner;
-mod preview;
-mod snapshots;
-mod state;
-mod store;
-mod transaction;
-mod tree;
-mod views;
+mod plan;
+mod review;
+mod run;
+
+pub use digest_key::load_digest_key;
+pub use review::state::Verdict;
+pub use run::acl::digest_id;
+pub use run::executor::resolve_open_actions;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -43,20 +34,17 @@ use zooscope_protocol::operation::{ExecutionBody, OperationBody, OperationPlanBo
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, Role, ZnodePath};
 
-pub use acl::digest_id;
-pub use digest_key::load_digest_key;
-pub use executor::resolve_open_actions;
-pub use state::Verdict;
-
-use crate::access::permission;
+use self::plan::tree::subtree::{needs_job, plan_subtree};
+use self::plan::tree::transfer::plan_transfer;
+use self::plan::tree::undo::{PlannedUndo, plan_undo};
+use self::review::operation::{Operation, ReviewedPlan};
+use self::review::state::{Report, Request, State};
+use self::review::store::{Admission, Attempt, Caller, Store};
+use self::run::commit_marker;
+use self::run::executor::Execution;
 use crate::access::policy::Requirements;
-use crate::access::{Justification, Permit, Principal, Visibility};
+use crate::access::{Justification, Permit, Principal, Visibility, permission};
 use crate::app::{App, MirroredCluster};
-use executor::Execution;
-use operation::{Operation, ReviewedPlan};
-use state::{Report, Request, State};
-use store::{Admission, Attempt, Caller, Store};
-use tree::{PlannedUndo, needs_job, plan_subtree, plan_transfer, plan_undo};
 
 /// The operations of all users in all clusters.
 #[derive(Debug)]

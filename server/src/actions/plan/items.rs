@@ -1,0 +1,472 @@
+//! Plans a job: selects the items and plans each of them. Refused items are left out.
+
+use std::collections::BTreeSet;
+
+use zooscope_changes::{common_ancestor, to_u32};
+use zooscope_cluster::Reread;
+use zooscope_host::secret::sha256_hex;
+use zooscope_model::{Revision, plan, views};
+use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
+use zooscope_protocol::action::{
+    Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, SavedContent, Warning, WarningCode,
+};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::job::{
+    Job, JobAction, JobPlan, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob,
+    SelectedTree, SelectedTrees, Selection,
+};
+use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
+
+use super::job::{JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob};
+use super::region::Region;
+use super::revision::resolve_due;
+use super::tree::promise::promise_steps;
+use super::tree::selection::{plan_left_over, plan_selected_trees};
+use super::tree::subtree::plan_subtree;
+use super::tree::undo::plan_job_undo;
+use crate::access::policy::Requirements;
+use crate::access::{Need, Permission, Visibility, permission};
+use crate::actions::ActionContext;
+use crate::actions::run::acl::hash_passwords;
+use crate::actions::run::commit_marker::parent_effect;
+
+/// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
+const MAX_BATCH_BYTES: usize = 480 * 1024;
+
+/// The input from which a job and its plan are made.
+struct JobDraft {
+    action: JobAction,
+    scope: ZnodePath,
+    items: Vec<JobItem>,
+    requirements: Requirements,
+    affected_paths: BTreeSet<ZnodePath>,
+    refused: Vec<ExcludedZnode>,
+    warnings: Vec<Statement<Warning>>,
+    notes: Vec<TeamNote>,
+    effects: Vec<Effect>,
+    /// Those of all items.
+    steps: Vec<Step>,
+}
+
+impl ActionContext {
+    pub(in crate::actions) async fn plan_job(
+        &self,
+        mut request: JobRequest,
+    ) -> Result<PlannedJob, Refusal> {
+        request.action = resolve_action(request.action)?;
+        // Any item shows which permission and which data the action needs.
+        let item = Target {
+            path: ZnodePath::root(),
+            czxid: Zxid(0),
+            version: 0,
+            session: None,
+        };
+        let sample = match (&request.select, request.action.for_item(item)) {
+            (Selection::Job(SelectedJob { job }), None)
+                if request.action == (JobAction::Restore {}) =>
+            {
+                return plan_job_undo(self, job).await;
+            }
+            (Selection::Trees(SelectedTrees { trees }), Some(Action::Delete(_))) => {
+                return plan_selected_trees(self, trees).await;
+            }
+            (Selection::LeftOver(LeftOverFilter { left_over_in }), Some(Action::Delete(_))) => {
+                return plan_left_over(self, left_over_in).await;
+            }
+            (Selection::Tree(_), Some(sample @ (Action::Delete(_) | Action::SetAcl(_)))) => sample,
+            (Selection::Items(_) | Selection::Queue(_), Some(sample))
+                if !matches!(sample, Action::SetAcl(_)) =>
+            {
+                sample
+            }
+            _ => return Err(OperationRefusal::UnsupportedSelection.into()),
+        };
+        let sample = Action::Batch(Batch {
+            actions: vec![sample],
+        });
+
+        // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+        self.check_selection(&sample.permissions(), &request.select)?;
+
+        let reread = match &request.select {
+            Selection::Queue(filter) => Reread::subtree(&filter.queue),
+            Selection::Tree(SelectedTree { tree }) => Reread::subtree(&tree.path),
+            Selection::Items(_)
+            | Selection::Trees(_)
+            | Selection::LeftOver(_)
+            | Selection::Job(_) => Reread::Nothing,
+        };
+        self.catch_up(reread).await?;
+
+        let revision = self.live_revision(&sample).await?;
+        if let Selection::Tree(SelectedTree { tree }) = &request.select {
+            return plan_subtree(self, &revision, tree, request.action).await;
+        }
+
+        let context = self.clone();
+        let planned = revision.clone();
+        let planning = tokio::task::spawn_blocking(move || context.plan_items(&planned, &request));
+        let mut draft = planning.await.unwrap_or_else(|error| {
+            tracing::error!(%error, "the planning of a job crashed");
+            Err(RequestRefusal::InternalError.into())
+        })?;
+
+        if draft.action == (JobAction::Delete {}) {
+            let promise = promise_steps(self, &revision, &draft.steps, SavedContent::Znodes);
+            let (warnings, effects) = promise.await?;
+            draft.warnings.splice(0..0, Statement::all(warnings));
+            draft.effects.extend(effects);
+        }
+        Ok(self.new_job(draft, sample.permissions()))
+    }
+
+    fn plan_items(&self, revision: &Revision, request: &JobRequest) -> Result<JobDraft, Refusal> {
+        let visibility = self.visibility();
+        let max_items = self.app.config.limits.job_items;
+        let targets = select_targets(revision, &request.select, max_items, &visibility)?;
+        let action = request.action.clone();
+        let mut items = Vec::new();
+        let mut refused = Vec::new();
+        let mut scope = None;
+        let mut steps = Vec::new();
+        let mut warnings = Vec::new();
+        let mut affected_paths = BTreeSet::new();
+        let mut requirements = Requirements::default();
+
+        for target in targets {
+            let path = target.path.clone();
+            let Some(item) = action.for_item(target) else {
+                continue;
+            };
+
+            match self.plan_item(revision, &item) {
+                Ok((action, plan, required)) => {
+                    affected_paths.extend(permission::affected_paths(&plan));
+                    requirements.merge(&required);
+                    scope = common_ancestor(scope.iter().chain([&plan.scope]));
+                    steps.extend(plan.work.steps);
+                    merge_warnings(&mut warnings, plan.warnings);
+                    items.push(JobItem {
+                        action,
+                        bytes: estimated_bytes(revision, &path),
+                    });
+                }
+                // Hidden items are not even mentioned.
+                Err(_) if !visibility.can_see(&path) => {}
+                Err(refusal) => refused.push(ExcludedZnode { path, refusal }),
+            }
+        }
+
+        let Some(scope) = scope else {
+            let refusal = match refused.into_iter().next() {
+                Some(ExcludedZnode { path, refusal }) => OperationRefusal::AllItemsRefused {
+                    first: path.into(),
+                    refusal,
+                },
+                None => OperationRefusal::EmptySelection,
+            };
+            return Err(refusal.into());
+        };
+
+        Ok(JobDraft {
+            effects: Vec::from_iter(Effect::of_job(&action)),
+            notes: revision.declarations().notes(&affected_paths),
+            action,
+            scope,
+            items,
+            requirements,
+            affected_paths,
+            refused,
+            warnings,
+            steps,
+        })
+    }
+
+    fn new_job(&self, mut draft: JobDraft, permissions: BTreeSet<Permission>) -> PlannedJob {
+        let items = draft.items;
+        let batches = batch_count(&items);
+        draft.effects.push(Effect::InBatches {
+            transactions: batches,
+            unit: JobUnit::Items,
+        });
+        let markers = parent_effect(&self.mirror.current());
+        draft.effects.extend(markers);
+
+        let salt = self.digest_salt();
+        let plan = JobPlan {
+            digest: plan_digest((&salt, &self.principal.subject), &draft.action, &items),
+            scope: draft.scope,
+            warnings: draft.warnings,
+            notes: draft.notes,
+            effects: Statement::all(draft.effects),
+            confirm: Confirmation::by_count(Prompt::ItemCount, items.len()),
+            work: Job {
+                action: draft.action,
+                count: to_u32(items.len()),
+                batches,
+                selected: first_paths(&items),
+                excluded_count: to_u32(draft.refused.len()),
+                transfer: None,
+            },
+            excluded: draft.refused,
+        };
+
+        let need = Need {
+            cluster: self.name().to_owned(),
+            permissions,
+            paths: draft.affected_paths,
+        };
+        let regions = vec![Region::written(self.name(), &plan.scope)];
+        PlannedJob::new(
+            plan,
+            JobWork::Items(items),
+            vec![need],
+            draft.requirements,
+            regions,
+        )
+    }
+
+    fn plan_item(
+        &self,
+        revision: &Revision,
+        action: &Action,
+    ) -> Result<(Action, Plan, Requirements), Refusal> {
+        let action = self.resolve_defaults(revision, action)?;
+        // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+        self.check_action(&action)?;
+        let plan = plan(revision, &self.digest_salt(), &action)?;
+        let requirements = self.check_plan(&plan)?;
+        Ok((action, plan, requirements))
+    }
+
+    /// Requires the permission for the queue or for at least one selected item.
+    fn check_selection(
+        &self,
+        permissions: &BTreeSet<Permission>,
+        selection: &Selection,
+    ) -> Result<(), Refusal> {
+        let check = |path: &ZnodePath| {
+            let paths = BTreeSet::from([path.clone()]);
+            self.app
+                .authorizer
+                .check(&self.principal, permissions, &paths, self.name())
+                .map(drop)
+        };
+
+        match selection {
+            Selection::Queue(filter) => check(&filter.queue),
+            Selection::Tree(SelectedTree { tree }) => check(&tree.path),
+            Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => Ok(()),
+            Selection::Items(SelectedItems { targets }) => {
+                let mut checked = targets.iter().map(|target| check(&target.path));
+                let first = checked.next().unwrap_or(Ok(()));
+                if first.is_err() && checked.any(|result| result.is_ok()) {
+                    Ok(())
+                } else {
+                    first
+                }
+            }
+        }
+    }
+}
+
+fn first_paths(items: &[JobItem]) -> Vec<ZnodePath> {
+    let paths = items.iter().filter_map(|item| item.action.path());
+    paths.take(MAX_SELECTED_LISTED).cloned().collect()
+}
+
+/// Hashes passwords, and resolves `now` once for all items.
+fn resolve_action(action: JobAction) -> Result<JobAction, Refusal> {
+    Ok(match action {
+        JobAction::Requeue {
+            priority,
+            not_before,
+        } => JobAction::Requeue {
+            priority,
+            not_before: not_before.map(resolve_due),
+        },
+        JobAction::SetAcl { acl_version, acl } => JobAction::SetAcl {
+            acl_version,
+            acl: hash_passwords(acl)?,
+        },
+        other => other,
+    })
+}
+
+fn select_targets(
+    revision: &Revision,
+    selection: &Selection,
+    max_items: usize,
+    visibility: &Visibility,
+) -> Result<Vec<Target>, Refusal> {
+    let targets: Vec<Target> = match selection {
+        Selection::Items(SelectedItems { targets }) => {
+            let paths: BTreeSet<_> = targets.iter().map(|target| &target.path).collect();
+            if paths.len() < targets.len() {
+                return Err(OperationRefusal::TargetSelectedTwice.into());
+            }
+            targets.clone()
+        }
+        Selection::Queue(filter) => {
+            let items = views::items(revision, &filter.queue, 0, usize::MAX).ok_or_else(|| {
+                let path = Verbatim::new(filter.queue.as_str());
+                ReadRefusal::NoSuchQueue { path }
+            })?;
+
+            let is_selected =
+                |item: &&Item| is_selected(filter, item, visibility.can_see_data(&item.path));
+            items
+                .iter()
+                .filter(is_selected)
+                .take(max_items + 1)
+                .map(Target::from)
+                .collect()
+        }
+        Selection::Tree(_) | Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => {
+            Vec::new()
+        }
+    };
+
+    if targets.len() > max_items {
+        let max = max_items as u64;
+        return Err(OperationRefusal::TooManyItems { max }.into());
+    }
+    Ok(targets)
+}
+
+/// Data is only searched if the person can see it.
+fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
+    if filter
+        .taken
+        .is_some_and(|taken| taken != item.taken_by.is_some())
+    {
+        return false;
+    }
+    let Some(text) = filter.q.as_deref().filter(|text| !text.is_empty()) else {
+        return true;
+    };
+
+    let text = text.to_lowercase();
+    let contains = |field: &str| field.to_lowercase().contains(&text);
+    let is_in_origin = || {
+        let origin = item.dead_letter_origin.as_ref();
+        origin.is_some_and(|origin| contains(&origin.reason) || contains(origin.origin.as_str()))
+    };
+    contains(&item.name)
+        || can_see_data && (contains(&String::from_utf8_lossy(&item.preview.0)) || is_in_origin())
+}
+
+/// Adds the warnings whose code is new, except those that are about a single item.
+fn merge_warnings(warnings: &mut Vec<Statement<Warning>>, more: Vec<Statement<Warning>>) {
+    for warning in more {
+        let is_known = warnings.iter().any(|known| known.code() == warning.code());
+        if !is_known && warning.code() != WarningCode::ProcessedAgain {
+            warnings.push(warning);
+        }
+    }
+}
+
+fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
+    let data = revision
+        .tree
+        .get(path)
+        .map_or(0, |znode| znode.stat().data_length);
+    // Several writes contain the path, and the origin of a dead letter has up to 4 KiB.
+    usize::try_from(data).unwrap_or(0) + 6 * path.as_str().len() + 4_096
+}
+
+/// How many of the next items fit into one transaction, at least one. They are few, because one item that a consumer takes delays all
+/// others.
+pub(in crate::actions) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem>) -> usize {
+    let mut total = 0;
+    let mut directory = None;
+
+    let fitting = items.take(Batch::MAX_ACTIONS).take_while(|item| {
+        total += item.bytes;
+        // The permit of each item then covers the transaction.
+        let parent = item.action.path().and_then(ZnodePath::parent);
+        let is_same_directory = *directory.get_or_insert_with(|| parent.clone()) == parent;
+        total <= MAX_BATCH_BYTES && is_same_directory
+    });
+    fitting.count().max(1)
+}
+
+/// The number of transactions if nothing changes.
+fn batch_count(mut items: &[JobItem]) -> u32 {
+    let mut count = 0;
+    while !items.is_empty() {
+        items = &items[next_batch(items.iter())..];
+        count += 1;
+    }
+    count
+}
+
+fn plan_digest(salt_and_subject: (&str, &str), action: &JobAction, items: &[JobItem]) -> String {
+    let actions: Vec<&Action> = items.iter().map(|item| &item.action).collect();
+    // These types can always be serialised.
+    let json = serde_json::to_vec(&(salt_and_subject, action, actions)).unwrap_or_default();
+    sha256_hex(&json)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn item(path: &str, czxid: i64, bytes: usize) -> JobItem {
+        let path = ZnodePath::parse(path).unwrap();
+        JobItem {
+            action: Action::Delete(Target {
+                path,
+                czxid: Zxid(czxid),
+                version: 0,
+                session: None,
+            }),
+            bytes,
+        }
+    }
+
+    #[test]
+    fn batch_fits_one_transaction_and_one_directory() {
+        let size = |items: &[(&str, usize)]| {
+            let items: Vec<_> = items
+                .iter()
+                .map(|(path, bytes)| item(path, 1, *bytes))
+                .collect();
+            next_batch(items.iter())
+        };
+
+        assert_eq!(size(&[("/q/a", 10); 200]), Batch::MAX_ACTIONS);
+        assert_eq!(size(&[("/q/a", 200 * 1024); 3]), 2);
+        assert_eq!(
+            size(&[("/q/a", MAX_BATCH_BYTES + 1), ("/q/b", 1)]),
+            1,
+            "a large item is alone"
+        );
+        assert_eq!(
+            size(&[("/q/a", 1), ("/q/b", 1), ("/p/a", 1)]),
+            2,
+            "another queue is another batch"
+        );
+        assert_eq!(size(&[]), 1);
+    }
+
+    #[test]
+    fn digest_covers_actions_user_and_cluster() {
+        let one = item("/q/a", 1, 10);
+        let other = item("/q/a", 2, 10);
+        let delete = JobAction::Delete {};
+        let digests = BTreeSet::from([
+            plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&one)),
+            plan_digest(("d", "local:ann"), &delete, std::slice::from_ref(&one)),
+            plan_digest(("c", "local:bob"), &delete, std::slice::from_ref(&one)),
+            plan_digest(
+                ("c", "local:ann"),
+                &JobAction::DeadLetter {},
+                std::slice::from_ref(&one),
+            ),
+            plan_digest(("c", "local:ann"), &delete, std::slice::from_ref(&other)),
+            plan_digest(("c", "local:ann"), &delete, &[one.clone(), other]),
+        ]);
+        assert_eq!(digests.len(), 6, "{digests:?}");
+    }
+}

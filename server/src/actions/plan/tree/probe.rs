@@ -1,0 +1,331 @@
+//! Answers the questions of the planners from ZooKeeper: it reads znodes and ACLs, and finds out what they allow the console.
+//!
+//! Only the server knows all identities of a session: its address, its certificate, a mapped Kerberos name, a super user. So if an ACL
+//! is not open, the console sends a transaction that cannot succeed, because it creates the same znode twice. The first write that
+//! ZooKeeper refuses shows which permission is missing. Nothing is changed, and no watch fires.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use futures::future::join_all;
+use zooscope_changes::{
+    Acl, AclAnswer, Answer, CREATE, DELETE, DataAnswer, DirectoryRights, Probe, READ, data_hash,
+    marker_directory,
+};
+use zooscope_cluster::hard_quotas;
+use zooscope_cluster::zookeeper::{CommitError, Credentials, Error, SessionHandle, Write};
+use zooscope_model::{HardQuota, RequestLimit};
+use zooscope_protocol::action::CreateMode;
+use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
+
+use crate::actions::run::acl::digest_id;
+use crate::actions::run::executor::open_session;
+use crate::actions::run::transaction::{ZnodeRead, read_in_chunks, request_refusal};
+use crate::config::Cluster;
+
+/// Each trial is an entry in ZooKeeper's transaction log.
+const MAX_TRIALS: usize = 2_000;
+/// Requests that are sent together share their system calls. A server throttles all clients above 1,000 outstanding requests
+/// (`globalOutstandingLimit`).
+const ACL_BURST: usize = 400;
+const TRIAL_NAME: &str = "zooscope-trial";
+
+/// Serves one plan in one cluster, on a session with the permissions for actions. It caches its answers.
+#[derive(Debug)]
+pub(super) struct ZooKeeperProbe {
+    session: SessionHandle,
+    /// The id of the console's own password in the scheme `digest`.
+    own_digest: Option<String>,
+    acls: HashMap<ZnodePath, AclAnswer>,
+    /// Most znodes share a few ACLs.
+    distinct_acls: HashSet<Acl>,
+    /// By the entries that have the permission.
+    trials: HashMap<Vec<AclEntry>, Option<bool>>,
+    /// Whether the server accepts ACLs with a scheme.
+    schemes: HashMap<String, bool>,
+    directories: HashMap<ZnodePath, DirectoryRights>,
+    /// A directory in which the console may create the znodes of a trial.
+    trial_parent: Option<ZnodePath>,
+}
+
+impl Probe for ZooKeeperProbe {
+    fn limit(&self) -> RequestLimit {
+        self.session.limit()
+    }
+
+    async fn prefetch_acls(&mut self, mut paths: Vec<ZnodePath>) -> Result<(), Refusal> {
+        paths.retain(|path| !self.acls.contains_key(path));
+        self.acls.reserve(paths.len());
+
+        let session = self.session.clone();
+        for chunk in paths.chunks(ACL_BURST) {
+            let reads = chunk.iter().map(|path| session.acl_and_stat(path));
+            let answers = join_all(reads).await;
+
+            for (path, answer) in chunk.iter().zip(answers) {
+                let answer = match answer {
+                    Ok((acl, stat)) => Answer::Found(self.shared(acl), stat),
+                    Err(Error::NoNode) => Answer::Missing,
+                    Err(Error::NoAuth) => Answer::Forbidden,
+                    Err(error) => return Err(request_refusal(error)),
+                };
+                self.acls.insert(path.clone(), answer);
+            }
+        }
+
+        Ok(())
+    }
+
+    async fn acl(&mut self, path: &ZnodePath) -> Result<AclAnswer, Refusal> {
+        if !self.acls.contains_key(path) {
+            self.prefetch_acls(vec![path.clone()]).await?;
+        }
+
+        Ok(self.acls.get(path).cloned().unwrap_or(Answer::Missing))
+    }
+
+    async fn data_hashes(
+        &mut self,
+        znodes: &[(ZnodePath, i32)],
+    ) -> Result<HashMap<ZnodePath, DataAnswer>, Refusal> {
+        let mut answers = HashMap::new();
+        let add = |path: &ZnodePath, read: ZnodeRead| {
+            let answer = match read {
+                Ok((data, stat)) => Answer::Found(data_hash(data.as_deref()), stat),
+                Err(Error::NoNode) => Answer::Missing,
+                Err(_) => Answer::Forbidden,
+            };
+            answers.insert(path.clone(), answer);
+        };
+
+        let read = read_in_chunks(&self.session, znodes, add).await;
+        read.map_err(request_refusal)?;
+        Ok(answers)
+    }
+
+    async fn children(&mut self, path: &ZnodePath) -> Result<Vec<(ZnodePath, Stat)>, Refusal> {
+        let names = match self.session.children(path).await {
+            Err(Error::NoNode) => Vec::new(),
+            names => names.map_err(request_refusal)?,
+        };
+
+        let mut children = Vec::new();
+        for child in names.iter().filter_map(|name| path.child(name).ok()) {
+            let stat = self.session.stat(&child).await.map_err(request_refusal)?;
+            children.extend(stat.map(|stat| (child, stat)));
+        }
+        Ok(children)
+    }
+
+    async fn directory_rights(&mut self, path: &ZnodePath) -> Result<DirectoryRights, Refusal> {
+        if let Some(rights) = self.directories.get(path) {
+            return Ok(*rights);
+        }
+
+        let answer = self.acl(path).await?;
+        let is_granted = |permission| match &answer {
+            Answer::Found(acl, _) => self.names_console(acl, permission),
+            Answer::Missing | Answer::Forbidden => false,
+        };
+
+        let rights = if is_granted(CREATE) && is_granted(DELETE) {
+            DirectoryRights {
+                create: true,
+                delete: true,
+            }
+        } else {
+            Box::pin(self.try_directory(path)).await?
+        };
+
+        if rights.create {
+            self.trial_parent.get_or_insert_with(|| path.clone());
+        }
+        self.directories.insert(path.clone(), rights);
+        Ok(rights)
+    }
+
+    async fn grants(&mut self, acl: &[AclEntry], permission: u32) -> Result<Option<bool>, Refusal> {
+        if self.names_console(acl, permission) {
+            return Ok(Some(true));
+        }
+
+        // ZooKeeper matches identities in the same way for all permissions, so the trial can use one that transactions check.
+        let granting = acl
+            .iter()
+            .filter(|entry| entry.permissions & permission != 0);
+        let entries: Vec<AclEntry> = granting
+            .map(|entry| AclEntry {
+                permissions: CREATE,
+                ..entry.clone()
+            })
+            .collect();
+
+        if let Some(known) = self.trials.get(&entries) {
+            return Ok(*known);
+        }
+        if self.trials.len() >= MAX_TRIALS {
+            return Ok(None);
+        }
+
+        let is_granted = Box::pin(self.try_acl(entries.clone())).await?;
+        self.trials.insert(entries, is_granted);
+        Ok(is_granted)
+    }
+
+    async fn unknown_scheme(&mut self, acl: &[AclEntry]) -> Result<Option<String>, Refusal> {
+        let is_builtin = |scheme: &str| matches!(scheme, "world" | "digest" | "ip");
+
+        for entry in acl.iter().filter(|entry| !is_builtin(&entry.scheme)) {
+            if !self.schemes.contains_key(&entry.scheme) && self.schemes.len() < MAX_TRIALS {
+                let is_accepted = Box::pin(self.try_scheme(entry)).await?;
+                self.schemes.insert(entry.scheme.clone(), is_accepted);
+            }
+
+            if self.schemes.get(&entry.scheme) == Some(&false) {
+                return Ok(Some(entry.scheme.clone()));
+            }
+        }
+
+        Ok(None)
+    }
+
+    async fn hard_quotas(&mut self, scope: &ZnodePath) -> Result<Vec<HardQuota>, Refusal> {
+        let quotas = hard_quotas(&self.session, scope).await;
+        quotas.map_err(request_refusal)
+    }
+}
+
+impl ZooKeeperProbe {
+    pub(super) async fn open(config: &Cluster) -> Result<Self, Refusal> {
+        let session = open_session(config).await.map_err(request_refusal)?;
+
+        let own_digest = match &config.action_access.credentials {
+            Some(Credentials::Digest { user, password }) => {
+                Some(digest_id(user, password.expose()))
+            }
+            _ => None,
+        };
+
+        Ok(Self {
+            session,
+            own_digest,
+            acls: HashMap::new(),
+            distinct_acls: HashSet::new(),
+            trials: HashMap::new(),
+            schemes: HashMap::new(),
+            directories: HashMap::new(),
+            trial_parent: None,
+        })
+    }
+
+    fn shared(&mut self, acl: Vec<AclEntry>) -> Acl {
+        if let Some(known) = self.distinct_acls.get(acl.as_slice()) {
+            return known.clone();
+        }
+
+        let acl: Acl = Arc::from(acl);
+        self.distinct_acls.insert(acl.clone());
+        acl
+    }
+
+    /// A scheme that cannot be tried counts as known. The execution will show whether it is.
+    async fn try_scheme(&mut self, entry: &AclEntry) -> Result<bool, Refusal> {
+        let Some(path) = self.trial_path().await? else {
+            return Ok(true);
+        };
+
+        let writes = [
+            create(&path, Some(vec![entry.clone()])),
+            create(&path, None),
+        ];
+        Ok(self.first_refusal(&writes).await? != (0, Error::InvalidAcl))
+    }
+
+    /// A znode that the console may create.
+    async fn trial_path(&mut self) -> Result<Option<ZnodePath>, Refusal> {
+        for fallback in [marker_directory(), ZnodePath::root()] {
+            if self.trial_parent.is_none() {
+                self.directory_rights(&fallback).await?;
+            }
+        }
+
+        let parent = self.trial_parent.as_ref();
+        Ok(parent.and_then(|parent| parent.child(TRIAL_NAME).ok()))
+    }
+
+    fn names_console(&self, acl: &[AclEntry], permission: u32) -> bool {
+        acl.iter().any(|entry| {
+            let is_console = match entry.scheme.as_str() {
+                "world" => entry.id == "anyone",
+                "digest" => self.own_digest.as_ref() == Some(&entry.id),
+                _ => false,
+            };
+            is_console && entry.permissions & permission != 0
+        })
+    }
+
+    async fn try_directory(&self, path: &ZnodePath) -> Result<DirectoryRights, Refusal> {
+        let Ok(child) = path.child(TRIAL_NAME) else {
+            return Ok(DirectoryRights::default());
+        };
+
+        let writes = [
+            create(&child, None),
+            Write::Delete(child.clone(), -1),
+            create(&child, None),
+            create(&child, None),
+        ];
+        let (index, error) = self.first_refusal(&writes).await?;
+
+        Ok(DirectoryRights {
+            // ZooKeeper checks the ACL before the quota (`PrepRequestProcessor`).
+            create: index > 0 || matches!(error, Error::QuotaExceeded | Error::NodeExists),
+            delete: index > 1,
+        })
+    }
+
+    async fn try_acl(&mut self, mut acl: Vec<AclEntry>) -> Result<Option<bool>, Refusal> {
+        let outer = self.trial_path().await?;
+        let inner = outer.as_ref().and_then(|outer| outer.child("child").ok());
+        let (Some(outer), Some(inner)) = (outer, inner) else {
+            return Ok(None);
+        };
+
+        // An ACL cannot be empty.
+        acl.push(AclEntry {
+            scheme: "world".to_owned(),
+            id: "anyone".to_owned(),
+            permissions: READ,
+        });
+        let writes = [
+            create(&outer, Some(acl)),
+            create(&inner, None),
+            create(&inner, None),
+        ];
+
+        Ok(match self.first_refusal(&writes).await? {
+            (1, Error::NoAuth) => Some(false),
+            (1, Error::QuotaExceeded) | (2, _) => Some(true),
+            _ => None,
+        })
+    }
+
+    async fn first_refusal(&self, writes: &[Write]) -> Result<(usize, Error), Refusal> {
+        match self.session.commit(writes).await {
+            Err(CommitError::Refused { index, source }) => Ok((index, source)),
+            Err(CommitError::Failed(error)) => Err(request_refusal(error)),
+            Ok(_) => Err(request_refusal(Error::InvalidReply(
+                "it created the same znode twice".to_owned(),
+            ))),
+        }
+    }
+}
+
+fn create(path: &ZnodePath, acl: Option<Vec<AclEntry>>) -> Write {
+    Write::Create {
+        path: path.clone(),
+        data: None,
+        acl,
+        mode: CreateMode::Persistent,
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds the subtrees that the caller may delete, of a selection or of the directories of unused locks.
+
+use std::collections::BTreeSet;
+
+use zooscope_changes::{Access as _, Selection, TreeDraft, plan_selection, require_unused, to_u32};
+use zooscope_cluster::Reread;
+use zooscope_model::{CheckedTree, TreeLimit, deletable_tree, left_over_locks, target};
+use zooscope_protocol::action::ExcludedZnode;
+use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal, ZnodeRefusal};
+use zooscope_protocol::job::SelectedTrees;
+use zooscope_protocol::{Permission, Refusal, ZnodePath};
+
+use super::draft::finish_job;
+use super::side::PlannedCluster;
+use crate::actions::ActionContext;
+use crate::actions::plan::job::PlannedJob;
+use crate::actions::plan::region::Region;
+
+pub(in crate::actions) async fn plan_selected_trees(
+    context: &ActionContext,
+    paths: &[ZnodePath],
+) -> Result<PlannedJob, Refusal> {
+    let mut tops = SelectedTrees::tops(paths)?;
+    // Siblings can share a transaction.
+    tops.sort_by_cached_key(ZnodePath::parent);
+
+    // Read only the permitted subtrees. Otherwise the time that it takes would show whether a hidden znode exists.
+    let mut permitted = tops.clone();
+    permitted.retain(|top| check_deletion(context, top).is_ok());
+    if let (Some(first), []) = (tops.first(), permitted.as_slice()) {
+        check_deletion(context, first)?;
+    }
+    context.catch_up(Reread::Subtrees(&permitted)).await?;
+
+    let cluster = PlannedCluster::current(context);
+    let scope = SelectedTrees::common_ancestor(&permitted);
+    let draft = draft_deletions(context, &cluster, scope, &tops).await?;
+
+    let region = |top| Region::written(context.name(), top);
+    let regions = permitted.iter().map(region).collect();
+    finish_job(context, draft, Vec::new(), regions)
+}
+
+pub(in crate::actions) async fn plan_left_over(
+    context: &ActionContext,
+    parent: &ZnodePath,
+) -> Result<PlannedJob, Refusal> {
+    check_deletion(context, parent)?;
+    context.catch_up(Reread::subtree(parent)).await?;
+
+    let cluster = PlannedCluster::current(context);
+    let tops = left_over_locks(&cluster.revision, parent);
+    let mut draft = draft_deletions(context, &cluster, parent.clone(), &tops).await?;
+    require_unused(&mut draft);
+
+    let regions = vec![Region::written(context.name(), parent)];
+    finish_job(context, draft, Vec::new(), regions)
+}
+
+/// Leaves out the subtrees that cannot be deleted. Fails if none is left.
+async fn draft_deletions(
+    context: &ActionContext,
+    cluster: &PlannedCluster,
+    scope: ZnodePath,
+    tops: &[ZnodePath],
+) -> Result<TreeDraft, Refusal> {
+    let mut trees = Vec::new();
+    let mut excluded = Vec::new();
+    let mut count = 0;
+
+    // Hidden znodes are not even mentioned.
+    for top in tops.iter().filter(|top| cluster.can_see(top)) {
+        match checked_tree(context, cluster, top) {
+            Ok(tree) => {
+                count += tree.znodes.len();
+                trees.push(tree);
+            }
+            Err(refusal) => {
+                let path = top.clone();
+                excluded.push(ExcludedZnode { path, refusal });
+            }
+        }
+
+        if count > TreeLimit::JOB.znodes {
+            let max_znodes = to_u32(TreeLimit::JOB.znodes);
+            return Err(TreeRefusal::SelectionTooLarge { max_znodes }.into());
+        }
+    }
+
+    if trees.is_empty() {
+        let refusal = excluded.into_iter().next().map(|znode| znode.refusal);
+        return Err(refusal.unwrap_or_else(|| OperationRefusal::EmptySelection.into()));
+    }
+
+    let selection = Selection {
+        scope,
+        trees,
+        excluded,
+    };
+    plan_selection(cluster.open_side().await?, selection).await
+}
+
+fn checked_tree<'a>(
+    context: &ActionContext,
+    cluster: &'a PlannedCluster,
+    top: &ZnodePath,
+) -> Result<CheckedTree<'a>, Refusal> {
+    check_deletion(context, top)?;
+
+    let revision = &cluster.revision;
+    let Some(znode) = revision.tree.get(top) else {
+        return Err(ZnodeRefusal::TargetDeleted { path: top.into() }.into());
+    };
+    cluster.check_all_visible(top)?;
+
+    let tree = deletable_tree(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
+    let paths = tree.znodes.iter().map(|(path, _)| path.clone());
+    check_deletions(context, &paths.collect())?;
+    cluster.check_tree(Permission::Delete, &tree)?;
+    Ok(tree)
+}
+
+fn check_deletion(context: &ActionContext, path: &ZnodePath) -> Result<(), Refusal> {
+    check_deletions(context, &[path.clone()].into())
+}
+
+fn check_deletions(context: &ActionContext, paths: &BTreeSet<ZnodePath>) -> Result<(), Refusal> {
+    let permissions = BTreeSet::from([Permission::Delete]);
+    let authorizer = &context.app.authorizer;
+    authorizer
+        .check(&context.principal, &permissions, paths, context.name())
+        .map(drop)
+}

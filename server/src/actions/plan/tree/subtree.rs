@@ -1,0 +1,52 @@
+//! Checks a subtree and the policy before its deletion or its ACL change is planned as a job.
+
+use std::sync::Arc;
+
+use zooscope_changes::{Access as _, plan_acl_change, plan_deletion};
+use zooscope_model::{Revision, TreeLimit, acl_tree, deletable_tree};
+use zooscope_protocol::job::JobAction;
+use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
+
+use super::draft::finish_job;
+use super::side::PlannedCluster;
+use crate::actions::ActionContext;
+use crate::actions::plan::job::PlannedJob;
+use crate::actions::plan::region::Region;
+
+/// Whether the deletion of a subtree needs more than one transaction, or znodes that the mirror lacks.
+pub(in crate::actions) fn needs_job(
+    context: &ActionContext,
+    revision: &Revision,
+    top: &ZnodePath,
+) -> bool {
+    let session = context.mirror.session();
+    session.is_some_and(|session| zooscope_changes::needs_job(&revision.tree, top, session.limit()))
+}
+
+/// `action` is `delete` or `set_acl`.
+pub(in crate::actions) async fn plan_subtree(
+    context: &ActionContext,
+    revision: &Arc<Revision>,
+    target: &Target,
+    action: JobAction,
+) -> Result<PlannedJob, Refusal> {
+    let cluster = PlannedCluster::new(context, revision.clone());
+    let top = target.path.clone();
+
+    let draft = if let Some(Action::SetAcl(set_acl)) = action.for_item(target.clone()) {
+        context.check_acl_version(&top, set_acl.acl_version).await?;
+        let tree = acl_tree(revision, &set_acl)?;
+        cluster.check_tree(Permission::SetAcl, &tree)?;
+
+        let side = cluster.open_side().await?;
+        plan_acl_change(side, action, top, tree, set_acl.acl.into()).await?
+    } else {
+        let tree = deletable_tree(revision, target, TreeLimit::JOB)?;
+        cluster.check_tree(Permission::Delete, &tree)?;
+
+        plan_deletion(cluster.open_side().await?, top, tree).await?
+    };
+
+    let regions = vec![Region::written(context.name(), &target.path)];
+    finish_job(context, draft, Vec::new(), regions)
+}

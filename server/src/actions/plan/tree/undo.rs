@@ -1,0 +1,398 @@
+//! Loads the saved znodes of an action or a job from the audit log, and turns their undo into a job or into one transaction.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use zooscope_changes::{
+    Access as _, ChangeKind, Data, Payloads, SavedChange, SavedTransaction, Steps, TreeDraft,
+    UndoInput, UndoneTransfer, ZnodeSnapshot, to_u32, undo_scopes,
+};
+use zooscope_cluster::Reread;
+use zooscope_protocol::action::refusal::{OperationRefusal, RestoreRefusal};
+use zooscope_protocol::action::{
+    AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer,
+};
+use zooscope_protocol::audit::AuditOutcome;
+use zooscope_protocol::compare::{ShownData, TreeSource};
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::{Action, Permission, Plan, Refusal, Step, ZnodePath};
+
+use super::draft::finish_job;
+use super::side::PlannedCluster;
+use crate::access::Need;
+use crate::actions::ActionContext;
+use crate::actions::plan::job::PlannedJob;
+use crate::actions::plan::region::Region;
+use crate::audit::recorded_plan;
+
+/// The undo of one action.
+#[derive(Debug)]
+pub(in crate::actions) enum PlannedUndo {
+    Transaction(Box<Plan>, Payloads),
+    Job(Box<PlannedJob>),
+}
+
+/// An undo before its permissions are checked.
+struct UndoDraft {
+    draft: TreeDraft,
+    /// By cluster, the subtree that a reader of the job must see.
+    scopes: BTreeMap<String, ZnodePath>,
+    regions: Vec<Region>,
+}
+
+/// A copy or a move of the audit log.
+struct RecordedTransfer<'a> {
+    is_move: bool,
+    source_cluster: &'a str,
+    from: &'a ZnodePath,
+    to: &'a ZnodePath,
+}
+
+/// Fails if nothing was saved, or if nothing is left to undo.
+pub(in crate::actions) async fn plan_undo(
+    context: &ActionContext,
+    restore: &Restore,
+) -> Result<PlannedUndo, Refusal> {
+    let action = context.app.audit.action(&restore.audit_id).await?;
+    let lines = action.ok_or(RestoreRefusal::ActionNotLogged)?.lines;
+    if lines.iter().any(|entry| entry.cluster != context.name()) {
+        return Err(RestoreRefusal::ActionInOtherCluster.into());
+    }
+
+    let is_done = |outcome| outcome == Some(AuditOutcome::Done);
+    if !lines.iter().any(|entry| is_done(entry.outcome)) {
+        return Err(RestoreRefusal::ActionNotDone.into());
+    }
+
+    let transaction = (restore.audit_id.clone(), context.name().to_owned());
+    let undo = draft_undo(context, vec![transaction]).await?;
+    if undo.draft.job.batch_count() > 1 {
+        let job = finish_undo_job(context, undo)?;
+        return Ok(PlannedUndo::Job(Box::new(job)));
+    }
+
+    let (plan, payloads) = single_plan(context, undo.draft).await?;
+    Ok(PlannedUndo::Transaction(Box::new(plan), payloads))
+}
+
+/// Undoes the transactions of a job, the last one first. Those of a move can be in two clusters.
+pub(in crate::actions) async fn plan_job_undo(
+    context: &ActionContext,
+    job: &str,
+) -> Result<PlannedJob, Refusal> {
+    let permissions = BTreeSet::from([Permission::Restore]);
+    let authorizer = &context.app.authorizer;
+    authorizer.check_anywhere(&context.principal, &permissions, context.name())?;
+
+    let entries = context.app.audit.job_transactions(job).await?;
+    let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
+
+    if !entries.iter().any(|entry| entry.cluster == context.name()) {
+        // A move is listed in the cluster of its target, even if it has only deleted its source.
+        let action = recorded_action(context, &first.audit_id).await?;
+        if !matches!(
+            action,
+            Some(Action::Move(Transfer {
+                from: TreeSource::Subtree {
+                    cluster: Some(_),
+                    ..
+                },
+                ..
+            }))
+        ) {
+            return Err(OperationRefusal::JobNotLogged.into());
+        }
+    }
+
+    let transactions = entries
+        .into_iter()
+        .map(|entry| (entry.audit_id, entry.cluster));
+    let undo = draft_undo(context, transactions.collect()).await?;
+    finish_undo_job(context, undo)
+}
+
+fn finish_undo_job(context: &ActionContext, undo: UndoDraft) -> Result<PlannedJob, Refusal> {
+    for part in &undo.draft.job.parts {
+        let cluster = PlannedCluster::current(&context.in_cluster(&part.cluster)?);
+        let mut paths = part.changes.iter().map(|change| &change.path);
+        cluster.check_protected(Permission::Restore, &mut paths, &undo.draft.warnings)?;
+    }
+
+    let view = |(cluster, scope)| Need {
+        cluster,
+        permissions: BTreeSet::from([Permission::View]),
+        paths: BTreeSet::from([scope]),
+    };
+    let needs = undo.scopes.into_iter().map(view).collect();
+    finish_job(context, undo.draft, needs, undo.regions)
+}
+
+/// `logged` are audit IDs with their clusters.
+async fn draft_undo(
+    context: &ActionContext,
+    logged: Vec<(String, String)>,
+) -> Result<UndoDraft, Refusal> {
+    let action = match logged.first() {
+        Some((audit_id, _)) => recorded_action(context, audit_id).await?,
+        None => None,
+    };
+    let transfer = action
+        .as_ref()
+        .and_then(|action| recorded_transfer(action, context.name()));
+    let moved = transfer.as_ref().filter(|transfer| transfer.is_move);
+
+    let names: BTreeSet<&String> = logged.iter().map(|(_, cluster)| cluster).collect();
+    for name in names {
+        context.in_cluster(name)?.catch_up(Reread::Nothing).await?;
+    }
+
+    let mut transactions = Vec::new();
+    for (audit_id, cluster) in logged {
+        transactions.push(saved_transaction(context, audit_id, cluster).await?);
+    }
+
+    let changed = undo_scopes(&transactions);
+    let regions = undo_regions(context, &changed, moved);
+
+    // A move may have only deleted its source, which can be in another cluster.
+    let mut scopes = changed.clone();
+    if let Some(moved) = moved
+        && !scopes.is_empty()
+    {
+        let own = scopes.entry(context.name().to_owned());
+        own.or_insert_with(|| moved.to.clone());
+    }
+
+    let scope = scopes.get(context.name());
+    let scope = scope.ok_or(RestoreRefusal::NothingSaved)?.clone();
+    let draft = plan_changes(context, transactions, &changed, scope, transfer).await?;
+
+    Ok(UndoDraft {
+        draft,
+        scopes,
+        regions,
+    })
+}
+
+/// `changed` has the scope in each cluster with saved znodes.
+async fn plan_changes(
+    context: &ActionContext,
+    transactions: Vec<SavedTransaction>,
+    changed: &BTreeMap<String, ZnodePath>,
+    scope: ZnodePath,
+    transfer: Option<RecordedTransfer<'_>>,
+) -> Result<TreeDraft, Refusal> {
+    let current = |name: &str| {
+        let context = context.in_cluster(name);
+        context.map(|context| PlannedCluster::current(&context))
+    };
+
+    let mut clusters = Vec::new();
+    for (name, scope) in changed {
+        clusters.push((current(name)?, scope));
+    }
+    let mut sides = Vec::new();
+    for (cluster, scope) in &clusters {
+        sides.push((cluster.open_side().await?, *scope));
+    }
+
+    // The source of a copy only decides a warning, so its cluster may be gone.
+    let source = match transfer {
+        Some(moved) if moved.is_move => Some((current(moved.source_cluster)?, moved)),
+        Some(copied) => current(copied.source_cluster).ok().zip(Some(copied)),
+        None => None,
+    };
+    let transfer = source.as_ref().map(|(source, transfer)| UndoneTransfer {
+        is_move: transfer.is_move,
+        from: transfer.from,
+        to: transfer.to,
+        source_cluster: source.name(),
+        source_tree: &source.revision.tree,
+        source_access: source,
+    });
+
+    let input = UndoInput {
+        transactions,
+        scope,
+        access: &PlannedCluster::current(context),
+        transfer,
+    };
+    zooscope_changes::plan_undo(input, sides).await
+}
+
+/// The common ancestor of both sides of a move may be the root, which would keep all other jobs from running.
+fn undo_regions(
+    context: &ActionContext,
+    scopes: &BTreeMap<String, ZnodePath>,
+    moved: Option<&RecordedTransfer<'_>>,
+) -> Vec<Region> {
+    if let Some(moved) = moved
+        && moved.source_cluster == context.name()
+        && scopes.len() == 1
+    {
+        let tops = [moved.from, moved.to];
+        return Vec::from(tops.map(|top| Region::written(context.name(), top)));
+    }
+
+    let region = |(cluster, scope): (&String, _)| Region::written(cluster, scope);
+    scopes.iter().map(region).collect()
+}
+
+async fn recorded_action(
+    context: &ActionContext,
+    audit_id: &str,
+) -> Result<Option<Action>, Refusal> {
+    let action = context.app.audit.action(audit_id).await?;
+    let lines = action.map(|action| action.lines);
+    let plan = lines.iter().flatten().find_map(recorded_plan);
+
+    Ok(plan.map(|plan| plan.work.action))
+}
+
+fn recorded_transfer<'a>(
+    action: &'a Action,
+    target_cluster: &'a str,
+) -> Option<RecordedTransfer<'a>> {
+    let (Action::Copy(transfer) | Action::Move(transfer)) = action else {
+        return None;
+    };
+    let TreeSource::Subtree { cluster, path } = &transfer.from else {
+        return None;
+    };
+
+    Some(RecordedTransfer {
+        is_move: matches!(action, Action::Move(_)),
+        source_cluster: cluster.as_deref().unwrap_or(target_cluster),
+        from: path,
+        to: &transfer.to,
+    })
+}
+
+async fn saved_transaction(
+    context: &ActionContext,
+    audit_id: String,
+    cluster: String,
+) -> Result<SavedTransaction, Refusal> {
+    let audit = &context.app.audit;
+    let mut znodes = audit.snapshots(&audit_id).await?;
+    znodes.reverse();
+
+    let ran_here = context.in_cluster(&cluster)?.has_landmarks(&znodes);
+    znodes.retain(|znode| !matches!(znode.change, SavedChange::Landmark { .. }));
+
+    let is_ephemeral = |znode: &mut ZnodeSnapshot| znode.change == SavedChange::DeletedEphemeral;
+    let ephemerals = to_u32(znodes.extract_if(.., is_ephemeral).count());
+
+    let mut undone = HashSet::new();
+    for (intent, outcome) in audit.undos_of(&audit_id).await? {
+        match outcome {
+            Some(AuditOutcome::Done) => undone.extend(written_paths(recorded_plan(&intent))),
+            Some(AuditOutcome::Refused | AuditOutcome::Denied) => {}
+            // The znodes show how far it came. Only consumed items would come back twice.
+            Some(AuditOutcome::Unknown) if intent.has_marker != Some(true) => {}
+            _ => return Err(RestoreRefusal::RestoreRunning.into()),
+        }
+    }
+
+    Ok(SavedTransaction {
+        audit_id,
+        cluster,
+        znodes,
+        undone,
+        ran_here,
+        ephemerals,
+    })
+}
+
+/// The plan of a draft that has one batch.
+async fn single_plan(
+    context: &ActionContext,
+    draft: TreeDraft,
+) -> Result<(Plan, Payloads), Refusal> {
+    let part = draft
+        .job
+        .parts
+        .first()
+        .ok_or(RestoreRefusal::NothingSaved)?;
+    let first = part.changes.first().ok_or(RestoreRefusal::NothingSaved)?;
+
+    let mut steps = Steps::default();
+    for change in &part.changes {
+        let data = match change.new_data() {
+            Some(Data::Known(data)) => data.clone(),
+            _ => None,
+        };
+        steps.add(change, data);
+    }
+
+    let mut plan = part.plan(draft.job.digest(&context.digest_salt()), &mut steps);
+    plan.confirm = Confirmation::by_name(Prompt::ZnodeName, draft.scope.name());
+    plan.warnings = Statement::all(draft.warnings);
+    plan.notes = context
+        .app
+        .recipes
+        .declarations()
+        .notes(draft.job.item_paths());
+    plan.excluded = draft.excluded;
+
+    let mut effects = draft.effects;
+    let is_alone = part.changes.iter().filter(|item| item.is_item()).count() == 1;
+    let path = first.path.clone();
+    let restored = steps.payloads.data.get(&path);
+    let restored = restored.map(|data| ShownData::whole(data.as_deref()));
+
+    let guard = match &first.kind {
+        ChangeKind::SetAcl { acl, .. } => {
+            let entries = acl.iter().map(AclGrant::from).collect();
+            effects.extend(is_alone.then_some(Effect::NewAcl { entries }));
+            Guard::SameAcls
+        }
+        ChangeKind::SetData { expected, .. } if is_alone => {
+            let session = context.mirror.session();
+            let current = match &session {
+                Some(session) => session.data(&path).await.ok(),
+                None => None,
+            };
+
+            plan.work.preview = current.map(|(data, _)| {
+                let before = Some(ShownData::whole(data.as_deref()));
+                let after = restored;
+                Box::new(Preview {
+                    path,
+                    before,
+                    after,
+                })
+            });
+            let version = expected.version;
+            Guard::SameVersion { version }
+        }
+        ChangeKind::Create { .. } | ChangeKind::RaiseCounter { .. } => {
+            if is_alone && restored.is_some() {
+                plan.work.preview = Some(Box::new(Preview {
+                    path,
+                    before: None,
+                    after: restored,
+                }));
+            }
+            Guard::NamesAreFree
+        }
+        ChangeKind::SetData { .. } | ChangeKind::Delete { .. } => Guard::SameSubtree,
+    };
+
+    plan.work
+        .preview
+        .take_if(|preview| context.is_masked_in_audit(&preview.path));
+    plan.work.guards = vec![guard.into()];
+    plan.effects = Statement::all(effects);
+    Ok((plan, steps.payloads))
+}
+
+fn written_paths(plan: Option<Plan>) -> impl Iterator<Item = ZnodePath> {
+    let steps = plan.into_iter().flat_map(|plan| plan.work.steps);
+    steps.filter_map(|step| match step {
+        Step::Recreate { path, .. }
+        | Step::SetData { path, .. }
+        | Step::SetAcl { path, .. }
+        | Step::Delete { path, .. } => Some(path),
+        _ => None,
+    })
+}

@@ -1,0 +1,177 @@
+//! Decides how much a user must confirm, in proportion to the risk of a plan. The policy may demand more.
+
+use zooscope_protocol::action::{Effect, EffectCode, Warning, WarningCode};
+use zooscope_protocol::compare::ComparisonCounts;
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::operation::Requirements;
+use zooscope_protocol::{Action, ActionKind, Permission};
+
+use super::operation::ReviewedPlan;
+use crate::access::policy::Policy;
+use crate::actions::ActionContext;
+
+/// The parts that the plans of actions and jobs have in common.
+struct Outline<'a> {
+    /// For a batch or a job, the action on each item.
+    kind: ActionKind,
+    warnings: &'a [Statement<Warning>],
+    effects: &'a [Statement<Effect>],
+    is_complete: bool,
+    /// Neither a batch nor a job.
+    is_single: bool,
+}
+
+impl<'a> Outline<'a> {
+    fn of(plan: &'a ReviewedPlan) -> Self {
+        match plan {
+            ReviewedPlan::Action(plan, _) => Self {
+                kind: match &plan.work.action {
+                    Action::Batch(batch) => batch
+                        .actions
+                        .first()
+                        .map_or(ActionKind::Batch, Action::kind),
+                    action => action.kind(),
+                },
+                warnings: &plan.warnings,
+                effects: &plan.effects,
+                is_complete: plan.excluded.is_empty(),
+                is_single: plan.work.action.kind() != ActionKind::Batch,
+            },
+            ReviewedPlan::Job(job) => Self {
+                kind: job.plan.work.action.kind(),
+                warnings: &job.plan.warnings,
+                effects: &job.plan.effects,
+                is_complete: job.plan.excluded.is_empty(),
+                is_single: false,
+            },
+        }
+    }
+
+    fn warns(&self, code: WarningCode) -> bool {
+        self.warnings.iter().any(|warning| warning.code() == code)
+    }
+}
+
+impl ActionContext {
+    /// The requirements of the policy, and those that follow from the risk.
+    pub(in crate::actions) fn requirements(&self, plan: &ReviewedPlan) -> Requirements {
+        let mut required: Requirements = match plan {
+            ReviewedPlan::Action(_, requirements) => requirements.clone(),
+            ReviewedPlan::Job(job) => job.requirements.clone().into(),
+        };
+        required.typed |= self.is_final(plan);
+        required.reason |= required.approvals > 0;
+
+        let outline = Outline::of(plan);
+        let is_harmless = outline.kind == ActionKind::Restore || copies_to_empty_path(plan);
+        let is_plain = outline.warnings.is_empty() && outline.is_complete;
+        required.one_click = is_harmless && is_plain && required == Requirements::default();
+
+        // A replay undoes the move of one item to the dead letters.
+        let is_dead_letter = matches!(plan, ReviewedPlan::Action(plan, _) if plan.work.action.kind() == ActionKind::DeadLetter);
+        required.undo = self.can_undo(plan) || is_dead_letter && !self.is_final(plan);
+        required
+    }
+
+    /// Whether the user could not take the plan back, and so must type its confirmation.
+    pub(in crate::actions) fn is_final(&self, plan: &ReviewedPlan) -> bool {
+        let outline = Outline::of(plan);
+        if outline.warns(WarningCode::NoUndo) {
+            return true;
+        }
+
+        match outline.kind {
+            // It destroys nothing.
+            ActionKind::Create => false,
+            // One item can be moved again by hand. The order of many is lost.
+            ActionKind::Requeue | ActionKind::Replay => !outline.is_single,
+            ActionKind::DeadLetter => !self.is_allowed_instead(plan, Permission::Replay),
+            ActionKind::Restore => outline.warns(WarningCode::OriginalsGone),
+            // An undo does not bring ephemeral znodes back.
+            _ => outline.warns(WarningCode::ContainsEphemerals) || !self.can_undo(plan),
+        }
+    }
+
+    fn can_undo(&self, plan: &ReviewedPlan) -> bool {
+        let outline = Outline::of(plan);
+        let mut effects = outline.effects.iter();
+
+        effects.any(|effect| effect.code() == EffectCode::CanBeRestored)
+            && !outline.warns(WarningCode::NoUndo)
+            && self.is_allowed_instead(plan, Permission::Restore)
+    }
+
+    /// Whether the policy grants the user this permission wherever the plan writes.
+    fn is_allowed_instead(&self, plan: &ReviewedPlan, permission: Permission) -> bool {
+        let policy = self.app.authorizer.configured_policy();
+        let decide = || self.allows_at_writes(&policy, plan, permission);
+
+        match plan {
+            ReviewedPlan::Action(..) => decide(),
+            ReviewedPlan::Job(job) => {
+                job.cached_decision(&policy, self.principal.role, permission, decide)
+            }
+        }
+    }
+
+    fn allows_at_writes(
+        &self,
+        policy: &Policy,
+        plan: &ReviewedPlan,
+        permission: Permission,
+    ) -> bool {
+        let role = self.principal.role;
+        // Protected znodes need a rule that names the permission.
+        let is_protected = Outline::of(plan).warns(WarningCode::Protection);
+
+        // The undo of a job applies the protection of one subtree to all of them.
+        if is_protected && let ReviewedPlan::Job(job) = plan {
+            let mut paths = job.item_paths();
+            if !paths.all(|path| {
+                self.app
+                    .authorizer
+                    .allows_by_name(policy, role, permission, self.name(), path)
+            }) {
+                return false;
+            }
+        }
+
+        let needs = plan.needs(self.name());
+        let mut writes = needs
+            .iter()
+            .filter(|need| need.permissions.iter().any(|needed| needed.writes()));
+
+        writes.all(|need| {
+            let mut paths = need.paths.iter();
+            let is_named = |path| {
+                self.app
+                    .authorizer
+                    .allows_by_name(policy, role, permission, &need.cluster, path)
+            };
+
+            paths.all(|path| policy.check(role, permission, &need.cluster, path).is_ok())
+                && (!is_protected || need.paths.iter().any(is_named))
+        })
+    }
+}
+
+fn copies_to_empty_path(plan: &ReviewedPlan) -> bool {
+    let ReviewedPlan::Job(job) = plan else {
+        return false;
+    };
+
+    let work = &job.plan.work;
+    let comparison = work
+        .transfer
+        .as_ref()
+        .and_then(|transfer| transfer.comparison.as_ref());
+
+    work.action.kind() == ActionKind::Copy
+        && comparison.is_some_and(|comparison| {
+            let only_new = ComparisonCounts {
+                only_in_source: comparison.counts.only_in_source,
+                ..ComparisonCounts::default()
+            };
+            comparison.counts == only_new
+        })
+}

@@ -1,0 +1,186 @@
+//! An operation: a reviewed plan of one user, with its state.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use zooscope_host::secret::random_id;
+use zooscope_protocol::action::{Confirmation, WarningCode};
+use zooscope_protocol::operation::Requirements;
+use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
+
+use super::results::JobResults;
+use super::state::State;
+use crate::access::{Need, Principal, permission};
+use crate::actions::plan::job::PlannedJob;
+use crate::clock;
+
+const ACTION_LIFETIME: Duration = Duration::from_secs(120);
+const JOB_LIFETIME: Duration = Duration::from_secs(300);
+/// How long a request can be approved and executed.
+pub(super) const REQUEST_LIFETIME: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Clone)]
+pub(in crate::actions) struct Operation {
+    pub(in crate::actions) id: String,
+    pub(in crate::actions) cluster: String,
+    /// The subject of the only user who can execute it.
+    pub(super) owner: String,
+    pub(super) owner_name: String,
+    pub(in crate::actions) digest: String,
+    pub(in crate::actions) kind: ActionKind,
+    pub(in crate::actions) scope: ZnodePath,
+    /// A finished action drops its plan, which can contain a megabyte of data.
+    pub(in crate::actions) plan: Option<ReviewedPlan>,
+    /// Stays empty for a single action.
+    pub(in crate::actions) results: Arc<JobResults>,
+    pub(in crate::actions) state: State,
+    pub(super) lifetime: Lifetime,
+    /// The lifetime of the first request for this plan. Later requests end with it, so that they cannot keep an old plan alive.
+    pub(super) first_request: Option<Lifetime>,
+}
+
+/// Not redacted.
+#[derive(Debug, Clone)]
+pub(in crate::actions) enum ReviewedPlan {
+    Action(Arc<Plan>, Requirements),
+    Job(Arc<PlannedJob>),
+}
+
+/// The time in which an operation can be started.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lifetime {
+    /// Decides, because the wall clock can jump.
+    pub(super) deadline: Instant,
+    pub(super) since: Timestamp,
+    pub(super) until: Timestamp,
+}
+
+impl Operation {
+    pub(in crate::actions) fn new(owner: &Principal, cluster: &str, plan: ReviewedPlan) -> Self {
+        let (digest, kind, scope) = match &plan {
+            ReviewedPlan::Action(plan, _) => (&plan.digest, plan.work.action.kind(), &plan.scope),
+            ReviewedPlan::Job(job) => (
+                &job.plan.digest,
+                job.plan.work.action.kind(),
+                &job.plan.scope,
+            ),
+        };
+
+        Self {
+            id: random_id(),
+            cluster: cluster.to_owned(),
+            owner: owner.subject.clone(),
+            owner_name: owner.name.clone(),
+            digest: digest.clone(),
+            kind,
+            scope: scope.clone(),
+            results: Arc::default(),
+            state: State::Planned,
+            lifetime: plan.lifetime(),
+            first_request: None,
+            plan: Some(plan),
+        }
+    }
+
+    /// A new operation for the same plan, which expires no later than this one. `None` without a plan.
+    pub(super) fn planned_again(&self) -> Option<Self> {
+        Some(Self {
+            id: random_id(),
+            results: Arc::default(),
+            state: State::Planned,
+            lifetime: self.plan.as_ref()?.lifetime().min(self.lifetime),
+            ..self.clone()
+        })
+    }
+
+    pub(in crate::actions) fn job(&self) -> Option<&PlannedJob> {
+        match &self.plan {
+            Some(ReviewedPlan::Job(job)) => Some(job),
+            _ => None,
+        }
+    }
+
+    /// A copy or a move also involves the cluster of its source.
+    pub(super) fn involves(&self, cluster: &str) -> bool {
+        let mut needs = self.job().into_iter().flat_map(|job| &job.needs);
+        self.cluster == cluster || needs.any(|need| need.cluster == cluster)
+    }
+
+    pub(super) fn is_large_action(&self) -> bool {
+        let Some(ReviewedPlan::Action(plan, _)) = &self.plan else {
+            return false;
+        };
+
+        let mut warnings = plan.warnings.iter();
+        warnings.any(|warning| warning.code() == WarningCode::AboveDefaultMaxbuffer)
+    }
+
+    /// Whether both belong to the same user and execute the same plan.
+    pub(super) fn has_same_plan(&self, other: &Self) -> bool {
+        self.digest == other.digest && self.owner == other.owner && self.cluster == other.cluster
+    }
+
+    pub(super) fn is_started_job(&self) -> bool {
+        self.job().is_some() && self.state.run().is_some()
+    }
+
+    /// Whether it concerns other users too, so that lists and the stream contain it.
+    pub(super) fn is_listed(&self) -> bool {
+        self.state.is_request() || self.is_started_job()
+    }
+}
+
+impl ReviewedPlan {
+    /// `cluster` is that of the operation.
+    pub(in crate::actions) fn needs(&self, cluster: &str) -> Cow<'_, [Need]> {
+        match self {
+            Self::Action(plan, _) => Cow::Owned(vec![Need {
+                cluster: cluster.to_owned(),
+                permissions: plan.work.action.permissions(),
+                paths: permission::affected_paths(plan),
+            }]),
+            Self::Job(job) => Cow::Borrowed(&job.needs),
+        }
+    }
+
+    /// The znode that the audit log names if the execution is denied.
+    pub(in crate::actions) fn path(&self) -> Option<&ZnodePath> {
+        match self {
+            Self::Action(plan, _) => plan.work.action.path(),
+            Self::Job(job) => Some(&job.plan.scope),
+        }
+    }
+
+    pub(in crate::actions) fn confirmation(&self) -> &Confirmation {
+        match self {
+            Self::Action(plan, _) => &plan.confirm,
+            Self::Job(job) => &job.plan.confirm,
+        }
+    }
+
+    /// Starts now.
+    pub(super) fn lifetime(&self) -> Lifetime {
+        Lifetime::starting_now(match self {
+            Self::Action(..) => ACTION_LIFETIME,
+            Self::Job(_) => JOB_LIFETIME,
+        })
+    }
+}
+
+impl Lifetime {
+    pub(super) fn starting_now(duration: Duration) -> Self {
+        let since = clock::now();
+        let millis = i64::try_from(duration.as_millis()).unwrap_or_default();
+
+        Self {
+            deadline: Instant::now() + duration,
+            since,
+            until: Timestamp(since.0 + millis),
+        }
+    }
+
+    pub(super) fn min(self, other: Self) -> Self {
+        std::cmp::min_by_key(self, other, |lifetime| lifetime.deadline)
+    }
+}

@@ -1,0 +1,268 @@
+//! The results of a job's items, and the progress that each reader may see.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+use zooscope_changes::to_u32;
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::job::{JobOutcome, JobProgress, JobResult, JobState, StopReason};
+use zooscope_protocol::operation::Operation;
+use zooscope_protocol::redact::Redact as _;
+
+use super::state::{Report, State};
+use crate::access::Visibility;
+use crate::actions::plan::job::{PlannedJob, shows_excluded};
+
+/// Each role has one visibility, until the policy is reloaded.
+const MAX_TALLIES: usize = 8;
+
+#[derive(Debug, Default)]
+pub(in crate::actions) struct JobResults(Mutex<Results>);
+
+#[derive(Debug, Default)]
+struct Results {
+    /// In the order of processing.
+    all: Vec<JobResult>,
+    /// The indexes of those that are not done.
+    problems: Vec<usize>,
+    /// The stream asks after each batch and for each browser, so each result is counted only once for all of them.
+    tallies: HashMap<Visibility, Tally>,
+}
+
+/// Leaves out the items that are hidden from the reader.
+#[derive(Debug, Clone, Copy, Default)]
+struct Tally {
+    shows_all_paths: bool,
+    items: u32,
+    excluded: u32,
+    /// How many results were examined.
+    examined: usize,
+    done: u32,
+    changed: u32,
+    failed: u32,
+    unknown: u32,
+}
+
+/// The results that a [`JobProgress`] contains.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum ResultSelection {
+    None,
+    Page {
+        after: usize,
+        limit: usize,
+    },
+    /// As many as the stream sends.
+    ProblemsFirst,
+}
+
+impl JobResults {
+    pub(in crate::actions) fn add(&self, result: JobResult) {
+        let results = &mut *self.0.lock();
+        if result.outcome != JobOutcome::Done {
+            results.problems.push(results.all.len());
+        }
+        results.all.push(result);
+    }
+
+    /// Whether none of the paths that the job affects is hidden.
+    pub(super) fn shows_all_paths(&self, job: &PlannedJob, visibility: &Visibility) -> bool {
+        self.0.lock().tally(job, visibility).shows_all_paths
+    }
+
+    /// `None` until the job has started.
+    pub(super) fn progress(
+        &self,
+        job: &PlannedJob,
+        state: &State,
+        visibility: &Visibility,
+        selection: ResultSelection,
+    ) -> Option<JobProgress> {
+        let began = state.run()?.began;
+        let (ended, stop_reason) = match state {
+            State::Finished(_, Report::Job { ended, stop_reason }) => {
+                (Some(*ended), stop_reason.as_ref())
+            }
+            _ => (None, None),
+        };
+
+        let mut results = self.0.lock();
+        let tally = results.tally(job, visibility);
+        let processed = tally.done + tally.changed + tally.failed + tally.unknown;
+
+        let mut progress = JobProgress {
+            state: job_state(state, stop_reason),
+            stop_reason: stop_reason.cloned().map(Statement::from),
+            count: tally.items,
+            done: tally.done,
+            changed: tally.changed,
+            failed: tally.failed,
+            unknown: tally.unknown,
+            left: tally.items.saturating_sub(processed),
+            excluded: tally.excluded,
+            began,
+            ended,
+            results: results.select(selection, visibility),
+            next: None,
+        };
+
+        if let ResultSelection::Page { after, .. } = selection {
+            let next = after.saturating_add(progress.results.len());
+            progress.next = (next < results.visible(visibility).count()).then(|| to_u32(next));
+        }
+
+        progress.stop_reason.redact(visibility);
+        Some(progress)
+    }
+}
+
+impl Results {
+    fn tally(&mut self, job: &PlannedJob, visibility: &Visibility) -> Tally {
+        if self.tallies.len() >= MAX_TALLIES {
+            self.tallies.clear();
+        }
+
+        let tally = self.tallies.entry(visibility.clone());
+        let tally = tally.or_insert_with(|| Tally::new(job, visibility));
+
+        let new = self.all.iter().skip(tally.examined);
+        for result in new.filter(|result| visibility.can_see(&result.path)) {
+            tally.add(result.outcome);
+        }
+        tally.examined = self.all.len();
+
+        *tally
+    }
+
+    fn visible(&self, visibility: &Visibility) -> impl Iterator<Item = &JobResult> {
+        self.all
+            .iter()
+            .filter(|result| visibility.can_see(&result.path))
+    }
+
+    fn select(&self, selection: ResultSelection, visibility: &Visibility) -> Vec<JobResult> {
+        let redacted = |result: &JobResult| {
+            let mut result = result.clone();
+            result.created.take_if(|path| !visibility.can_see(path));
+            result.detail.redact(visibility);
+            result
+        };
+
+        match selection {
+            ResultSelection::None => Vec::new(),
+            ResultSelection::Page { after, limit } => {
+                let page = self.visible(visibility).skip(after).take(limit);
+                page.map(redacted).collect()
+            }
+            ResultSelection::ProblemsFirst => {
+                let problems = self
+                    .problems
+                    .iter()
+                    .filter_map(|index| self.all.get(*index));
+                let done = self
+                    .all
+                    .iter()
+                    .filter(|result| result.outcome == JobOutcome::Done);
+
+                let visible = problems
+                    .chain(done)
+                    .filter(|result| visibility.can_see(&result.path));
+                visible
+                    .take(Operation::MAX_STREAMED_RESULTS)
+                    .map(redacted)
+                    .collect()
+            }
+        }
+    }
+}
+
+impl Tally {
+    fn new(job: &PlannedJob, visibility: &Visibility) -> Self {
+        let mut paths = job.needs.iter().flat_map(|need| &need.paths);
+        let items = job.item_paths().filter(|path| visibility.can_see(path));
+        let excluded = job.plan.excluded.iter();
+        let excluded = excluded.filter(|znode| shows_excluded(znode, visibility));
+
+        Self {
+            shows_all_paths: visibility.is_unrestricted()
+                || paths.all(|path| visibility.can_see(path)),
+            items: to_u32(items.count()),
+            excluded: to_u32(excluded.count()),
+            ..Self::default()
+        }
+    }
+
+    fn add(&mut self, outcome: JobOutcome) {
+        *match outcome {
+            JobOutcome::Done => &mut self.done,
+            JobOutcome::Changed => &mut self.changed,
+            JobOutcome::Failed => &mut self.failed,
+            JobOutcome::Unknown => &mut self.unknown,
+        } += 1;
+    }
+}
+
+fn job_state(state: &State, stop_reason: Option<&StopReason>) -> JobState {
+    match (state, stop_reason) {
+        (State::Stopping(_), _) => JobState::Stopping,
+        (State::Finished(..), None) => JobState::Done,
+        (_, None) => JobState::Running,
+        (_, Some(StopReason::StoppedByUser | StopReason::ConsoleStopped)) => JobState::Stopped,
+        (_, Some(_)) => JobState::Broken,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::{Timestamp, ZnodePath};
+
+    use super::*;
+    use crate::actions::plan::job::tests::job;
+    use crate::actions::review::state::Run;
+
+    fn running() -> State {
+        State::Running(Run {
+            key: "k".into(),
+            approval: None,
+            began: Timestamp(1),
+        })
+    }
+
+    fn add(results: &JobResults, path: &str, outcome: JobOutcome) {
+        results.add(JobResult {
+            path: ZnodePath::parse(path).unwrap(),
+            outcome,
+            code: None,
+            detail: None,
+            created: None,
+            audit_id: None,
+        });
+    }
+
+    #[test]
+    fn stream_gets_problems_first_and_pages_get_everything() {
+        let job = job("1", &["/q/done"; 500]);
+        let results = JobResults::default();
+        let progress = |selection| {
+            let progress = results.progress(&job, &running(), &Visibility::default(), selection);
+            progress.unwrap()
+        };
+
+        for _ in 0..400 {
+            add(&results, "/q/done", JobOutcome::Done);
+        }
+        assert_eq!(progress(ResultSelection::None).left, 100);
+        add(&results, "/q/failed", JobOutcome::Failed);
+
+        let streamed = progress(ResultSelection::ProblemsFirst);
+        assert_eq!(
+            (streamed.done, streamed.failed, streamed.left),
+            (400, 1, 99)
+        );
+        assert_eq!(streamed.results.len(), Operation::MAX_STREAMED_RESULTS);
+        assert_eq!(streamed.results[0].outcome, JobOutcome::Failed);
+
+        let page = |after| progress(ResultSelection::Page { after, limit: 400 });
+        assert_eq!((page(0).results.len(), page(0).next), (400, Some(400)));
+        assert_eq!((page(400).results.len(), page(400).next), (1, None));
+    }
+}

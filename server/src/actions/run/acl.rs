@@ -1,0 +1,326 @@
+//! Replaces ACLs. ZooKeeper has no transactions for that, so each is a request of its own, without a commit marker.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::StreamExt as _;
+use sha1::{Digest as _, Sha1};
+use zooscope_changes::{SavedChange, ZnodeSnapshot, acl_hash};
+use zooscope_cluster::zookeeper::{Error, SessionHandle};
+use zooscope_host::error_chain;
+use zooscope_host::failpoint::reach;
+use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, RequestRefusal};
+use zooscope_protocol::audit::AuditEntry;
+use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
+
+use super::transaction::{Commit, Failure, Verdict, pipelined};
+use crate::actions::ActionContext;
+
+#[derive(Debug)]
+pub(super) struct AclChange {
+    pub(super) znode: ExpectedZnode,
+    /// The version before the change.
+    version: i32,
+    /// Without password hashes if it comes from the audit log.
+    acl: Vec<AclEntry>,
+}
+
+/// Saves the old ACLs, then replaces them. Those that have changed since the plan are skipped, unless all have.
+pub(super) async fn replace_acls(
+    session: &SessionHandle,
+    changes: &[AclChange],
+    entry: &AuditEntry,
+    context: &ActionContext,
+) -> Verdict {
+    let mut unchanged = Vec::new();
+    let mut saved = Vec::new();
+    let mut skipped = Vec::new();
+    let mut reads = pipelined(
+        changes
+            .iter()
+            .map(|change| change.read_old(session))
+            .collect(),
+    );
+
+    for change in changes {
+        let Some(old) = reads.next().await else { break };
+
+        match old {
+            Ok(old) => {
+                unchanged.push(change);
+                saved.push(old);
+            }
+            Err(Failure::Refused { refusal, .. })
+                if !matches!(
+                    refusal.code,
+                    RefusalCode::Unreachable
+                        | RefusalCode::Overloaded
+                        | RefusalCode::ZookeeperLogin
+                ) =>
+            {
+                skipped.push((change.znode.path.clone(), refusal));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+
+    if !saved.is_empty() {
+        saved.extend(context.landmarks(session).await);
+        context
+            .app
+            .audit
+            .save_snapshots(entry, saved)
+            .await
+            .map_err(Refusal::from)?;
+    }
+
+    reach("kept").await;
+    reach("read_again").await;
+    let mut writes = pipelined(
+        unchanged
+            .iter()
+            .map(|&change| change.write(session))
+            .collect(),
+    );
+
+    for change in unchanged {
+        let Some(written) = writes.next().await else {
+            break;
+        };
+
+        match written {
+            Ok(()) => {}
+            Err(Failure::Refused { refusal, .. }) => {
+                skipped.push((change.znode.path.clone(), refusal));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+
+    reach("committed").await;
+    match skipped.first() {
+        Some((_, refusal)) if skipped.len() == changes.len() => Err(refusal.clone().into()),
+        _ => Ok(Commit {
+            skipped,
+            ..Commit::default()
+        }),
+    }
+}
+
+/// Determines which ACLs were replaced after a reply was lost.
+pub(super) async fn resolve_acls(
+    session: &SessionHandle,
+    changes: &[AclChange],
+) -> Result<Verdict, Error> {
+    session.sync().await?;
+    let mut skipped = Vec::new();
+    let mut is_certain = true;
+    for change in changes {
+        let refusal = match change.was_executed(session).await? {
+            Some(true) => continue,
+            Some(false) => Refusal::from(ExecutionRefusal::AclNotReplaced),
+            None => {
+                is_certain = false;
+                Refusal::from(ExecutionRefusal::AclOutcomeUnknown)
+            }
+        };
+        skipped.push((change.znode.path.clone(), refusal));
+    }
+
+    Ok(if skipped.len() < changes.len() {
+        Ok(Commit {
+            skipped,
+            ..Commit::default()
+        })
+    } else if is_certain {
+        Err(Failure::refused(ExecutionRefusal::NotCommitted))
+    } else {
+        Err(Failure::Undecidable)
+    })
+}
+
+impl AclChange {
+    /// `None` if the plan does something else.
+    pub(super) fn all_of(plan: &Plan) -> Option<Vec<Self>> {
+        let change = |(step, znode): (&Step, &ExpectedZnode)| match step {
+            Step::SetAcl {
+                path: _,
+                acl_version,
+                acl,
+            } => Some(Self {
+                znode: znode.clone(),
+                version: *acl_version,
+                acl: acl.clone(),
+            }),
+            _ => None,
+        };
+
+        let changes: Option<Vec<Self>> = plan
+            .work
+            .steps
+            .iter()
+            .zip(&plan.work.identities)
+            .map(change)
+            .collect();
+        changes.filter(|changes| !changes.is_empty())
+    }
+
+    /// Checks that it is the planned znode with the planned ACL. Its data may have changed.
+    pub(super) fn verify(&self, stat: &Stat) -> Result<(), Refusal> {
+        if stat.czxid == self.znode.czxid && stat.aversion == self.version {
+            return Ok(());
+        }
+        Err(acl_changed(&self.znode.path))
+    }
+
+    async fn read_old(&self, session: &SessionHandle) -> Result<ZnodeSnapshot, Failure> {
+        let (acl, stat) = session.acl_and_stat(&self.znode.path).await?;
+        self.verify(&stat)?;
+
+        // The data stays in ZooKeeper.
+        Ok(ZnodeSnapshot {
+            path: self.znode.path.clone(),
+            data: Some(Vec::new()),
+            acl: acl.into(),
+            stat,
+            change: SavedChange::AclReplaced {
+                written: acl_hash(&self.acl),
+            },
+        })
+    }
+
+    async fn write(&self, session: &SessionHandle) -> Result<(), Failure> {
+        let path = &self.znode.path;
+        // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again.
+        // Unlike `stat`, this also works with ADMIN permission alone.
+        let (_, stat) = session.acl_and_stat(path).await?;
+        self.verify(&stat)?;
+
+        match session.set_acl(path, &self.acl, self.version).await {
+            Ok(_) => Ok(()),
+            Err(error) if error.is_refusal() => Err(error.into()),
+            Err(error) => {
+                tracing::warn!(error = %error_chain(&error), "the outcome is unknown");
+                Err(Failure::Unknown { has_marker: false })
+            }
+        }
+    }
+
+    /// The version of the ACL shows whether it was replaced. `None` if it has changed again or cannot be read.
+    async fn was_executed(&self, session: &SessionHandle) -> Result<Option<bool>, Error> {
+        let path = &self.znode.path;
+        let stat = match session.acl_and_stat(path).await {
+            Ok((_, stat)) => Some(stat),
+            Err(Error::NoNode) => None,
+            // The console has lost access, by this change or by another. Only older servers still return the stat.
+            Err(Error::NoAuth) => match session.stat(path).await {
+                Err(Error::NoAuth) => None,
+                stat => stat?,
+            },
+            Err(error) => return Err(error),
+        };
+        let Some(stat) = stat.filter(|stat| stat.czxid == self.znode.czxid) else {
+            return Ok(None);
+        };
+
+        if stat.aversion == self.version {
+            // The request may still be on its way. It fails after the version has changed.
+            let write_back = async {
+                session
+                    .set_acl(path, &session.acl(path).await?, self.version)
+                    .await
+            };
+
+            return match write_back.await {
+                // Without ADMIN, the request fails, too.
+                Ok(_) | Err(Error::NoAuth) => Ok(Some(false)),
+                Err(error) => Err(error),
+            };
+        }
+
+        if stat.aversion != self.version.wrapping_add(1) {
+            return Ok(None);
+        }
+
+        match session.acl(path).await {
+            Ok(acl) => Ok(Some(without_hashes(&acl) == without_hashes(&self.acl))),
+            // The console may have lost access by this change.
+            Err(Error::NoAuth) => Ok(Some(true)),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+pub(in crate::actions) fn acl_changed(path: &ZnodePath) -> Refusal {
+    ExecutionRefusal::AclOutdated { path: path.into() }.into()
+}
+
+fn without_hashes(acl: &[AclEntry]) -> Vec<AclEntry> {
+    let mut acl = acl.to_vec();
+    acl.iter_mut().for_each(AclEntry::remove_password_hash);
+    acl
+}
+
+/// ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
+pub fn digest_id(user: &str, password: &str) -> String {
+    let hash = Sha1::digest(format!("{user}:{password}"));
+    format!("{user}:{}", STANDARD.encode(hash))
+}
+
+/// Replaces passwords by their hashes, so that they are in no plan and no log.
+pub(in crate::actions) fn hash_passwords(acl: Vec<AclEntry>) -> Result<Vec<AclEntry>, Refusal> {
+    acl.into_iter().map(hash_password).collect()
+}
+
+fn hash_password(entry: AclEntry) -> Result<AclEntry, Refusal> {
+    if entry.scheme != "password" {
+        return Ok(entry);
+    }
+
+    match entry.id.split_once(':') {
+        Some((user, password)) if !user.is_empty() && !password.is_empty() => {
+            let id = digest_id(user, password);
+            Ok(AclEntry {
+                scheme: "digest".to_owned(),
+                id,
+                ..entry
+            })
+        }
+        _ => Err(RequestRefusal::InvalidPasswordId.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn password_is_hashed_like_zookeeper_does() {
+        let entry = |scheme: &str, id: &str| AclEntry {
+            scheme: scheme.to_owned(),
+            id: id.to_owned(),
+            permissions: 1,
+        };
+
+        // The example of ZooKeeper's programmer's guide.
+        let hashed = hash_password(entry("password", "super:admin")).unwrap();
+        assert_eq!(
+            hashed,
+            entry("digest", "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=")
+        );
+        assert_eq!(
+            hash_password(entry("sasl", "ana")).unwrap(),
+            entry("sasl", "ana")
+        );
+
+        for id in ["ana", "ana:", ":secret"] {
+            assert!(
+                !hash_password(entry("password", id))
+                    .unwrap_err()
+                    .to_string()
+                    .contains(id),
+                "{id}"
+            );
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Commit markers show whether a transaction was committed although the connection was lost.
+//!
+//! Each transaction also creates the znode `/zooscope/ops/ID`. To find out the outcome, the console tries to create the same znode
+//! with the data `void`. If that succeeds, the transaction was not committed and never can be. If the znode exists, its data shows
+//! the outcome. Reading is not enough, because the transaction could still be on its way.
+//!
+//! If an ACL or a hard quota prevents markers, the console can only check whether the deleted znodes are gone, which is not certain.
+
+use sha2::{Digest as _, Sha256};
+use zooscope_changes::marker_directory;
+use zooscope_cluster::zookeeper::{Error, SessionHandle, Write};
+use zooscope_model::Revision;
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::action::{CreateMode, Effect};
+
+use crate::clock;
+
+const COMMITTED: &[u8] = b"committed";
+const VOID: &[u8] = b"void";
+pub(super) const MARKER_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
+/// How many markers are checked for their age after each action.
+const MAX_PRUNED: usize = 50;
+
+/// The ID of an execution, in the audit log and in the name of its marker. It stays the same if the request is repeated.
+pub(in crate::actions) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
+    let mut hash = Sha256::new();
+    for part in [cluster, digest, key] {
+        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(part);
+    }
+    hex::encode(&hash.finalize()[..16])
+}
+
+/// Creates the parent of the markers. Returns `false` if an ACL or a quota prevents that.
+pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error> {
+    create_directory(session, marker_directory()).await
+}
+
+/// Like [`create_parent`], for any child of `/zooscope`.
+pub(super) async fn create_directory(
+    session: &SessionHandle,
+    directory: ZnodePath,
+) -> Result<bool, Error> {
+    if session.exists(&directory).await? {
+        return Ok(true);
+    }
+
+    for path in [
+        directory.parent().unwrap_or_else(ZnodePath::root),
+        directory,
+    ] {
+        match session.create(&path, b"").await {
+            Ok(()) | Err(Error::NodeExists) => {}
+            Err(Error::NoAuth | Error::QuotaExceeded) => return Ok(false),
+            Err(error) => return Err(error),
+        }
+    }
+
+    Ok(true)
+}
+
+/// Announces [`create_parent`] in a plan, unless the parent exists. The revision must not be redacted.
+pub(in crate::actions) fn parent_effect(revision: &Revision) -> Option<Effect> {
+    let is_missing = revision.tree.get(&marker_directory()).is_none();
+    is_missing.then_some(Effect::CreatesMarkerDirectory)
+}
+
+/// The write that adds the marker to a transaction.
+pub(super) fn create_marker(id: &str) -> Write {
+    Write::Create {
+        path: path(id),
+        data: Some(COMMITTED.to_vec()),
+        acl: None,
+        mode: CreateMode::Persistent,
+    }
+}
+
+/// Deletes some old markers. It starts after the marker `id`, so that later calls check other markers.
+pub(super) async fn prune(session: &SessionHandle, id: &str) {
+    let Ok(mut names) = session.children(&marker_directory()).await else {
+        return;
+    };
+
+    names.sort_unstable();
+    let next = names.partition_point(|name| name.as_str() <= id);
+    names.rotate_left(next);
+
+    let mut markers = Vec::new();
+    for path in
+        std::iter::once(path(id)).chain(names.iter().take(MAX_PRUNED).map(|name| path(name)))
+    {
+        if let Ok(Some(stat)) = session.stat(&path).await {
+            markers.push((path, stat));
+        }
+    }
+
+    // The newest marker shows the leader's clock. One wrong clock must not expire the markers of open actions.
+    let now = markers
+        .iter()
+        .map(|(_, stat)| stat.ctime)
+        .max()
+        .unwrap_or_default()
+        .min(clock::now());
+
+    for (path, stat) in markers {
+        if stat.ctime.millis_until(now) > MARKER_LIFETIME_MS {
+            session.delete(&path, stat.version).await.ok();
+        }
+    }
+}
+
+fn path(id: &str) -> ZnodePath {
+    // IDs are hexadecimal, so the path is always valid.
+    marker_directory()
+        .child(id)
+        .unwrap_or_else(|_| marker_directory())
+}
+
+/// Whether a transaction was committed. If not, it never will be.
+pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<bool, Error> {
+    if !create_parent(session).await? {
+        // The parent was deleted after the transaction, and its markers with it. Retry until an administrator has created it again.
+        return Err(Error::NoAuth);
+    }
+
+    match session.create(&path(id), VOID).await {
+        Ok(()) => Ok(false),
+        Err(Error::NodeExists) => {
+            session.sync().await?;
+            let (data, _) = session.data(&path(id)).await?;
+            Ok(data.as_deref() == Some(COMMITTED))
+        }
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,720 @@
+//! Executes plans. Only this module, `acl`, `transaction` and `commit_marker` write to ZooKeeper.
+//!
+//! Right before the transaction, a session of its own reads the planned znodes again and fails if they have changed. ZooKeeper can
+//! check data versions in a transaction, but not czxids or owners. Where these matter, the plan contains `Pin` and `Touch` steps.
+
+use std::time::{Duration, Instant};
+
+use zooscope_changes::{Payloads, Saving};
+use zooscope_cluster::Mirror;
+use zooscope_cluster::zookeeper::{CommitError, Error, Reaction, SessionHandle};
+use zooscope_host::error_chain;
+use zooscope_host::failpoint::reach;
+use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following};
+use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
+use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
+use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
+
+use super::acl::{AclChange, replace_acls, resolve_acls};
+use super::commit_marker::{self, MARKER_LIFETIME_MS};
+use super::snapshots::snapshots;
+use super::transaction::{Commit, Failure, Transaction, Verdict, VerifiedZnodes, read_znodes};
+use crate::access::Permit;
+use crate::access::permission::affected_paths;
+use crate::actions::ActionContext;
+use crate::actions::digest_key::without_undo;
+use crate::app::{App, MirroredCluster};
+use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_plan, user_name};
+use crate::clock;
+use crate::config::Cluster;
+
+const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long a request waits for an unknown outcome.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request waits until the mirror shows the result.
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a request waits until a holder has released its lock.
+const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to retry an action on a returning item. The plan shows this time.
+const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
+
+#[derive(Debug)]
+pub(in crate::actions) struct Execution {
+    pub(in crate::actions) plan: Plan,
+    permit: Permit,
+    /// The common part of its audit entries. Its ID is also the ID of the commit marker.
+    pub(in crate::actions) entry: AuditEntry,
+    pub(in crate::actions) payloads: Payloads,
+    /// A job uses one session for many transactions. Otherwise a new one is opened.
+    pub(in crate::actions) session: Option<SessionHandle>,
+    marker: Marker,
+}
+
+/// Without a commit marker, a lost outcome is decided by the znodes in the audit log, which are those of the first attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Marker {
+    /// The first attempt does without it if it cannot be created.
+    Preferred,
+    /// The first attempt did without it, so there is no second one.
+    Missing,
+    /// Later attempts have other znodes.
+    Required,
+}
+
+impl Execution {
+    pub(in crate::actions) fn new(
+        context: &ActionContext,
+        plan: Plan,
+        permit: Permit,
+        request: &ExecuteRequest,
+        audit_id: &str,
+    ) -> Self {
+        let ticket = request
+            .ticket
+            .as_deref()
+            .map(str::trim)
+            .filter(|ticket| !ticket.is_empty());
+        let entry = AuditEntry {
+            cluster: context.name().to_owned(),
+            reason: Some(request.reason.trim().to_owned()).filter(|reason| !reason.is_empty()),
+            ticket: ticket.map(str::to_owned),
+            undoes: match &plan.work.action {
+                Action::Restore(restore) => Some(restore.audit_id.clone()),
+                _ => None,
+            },
+            ..new_action(&context.principal, audit_id, plan.work.action.kind().into())
+        };
+
+        let mut execution = Self {
+            plan,
+            permit,
+            entry,
+            payloads: Payloads::default(),
+            session: None,
+            marker: Marker::Preferred,
+        };
+        execution.update_target();
+
+        execution
+    }
+
+    fn update_target(&mut self) {
+        let target = self.plan.work.action.target();
+        // A returning item may have a new znode since the review.
+        let znode = self
+            .plan
+            .work
+            .identities
+            .first()
+            .filter(|_| target.is_some())
+            .map(ExpectedZnode::target);
+
+        if let Some(target) = znode.as_ref().or(target) {
+            self.entry.path = Some(target.path.to_string());
+            self.entry.identity = Some(AuditIdentity {
+                czxid: target.czxid,
+                version: target.version,
+                session: target.session,
+            });
+        } else {
+            let path = match &self.plan.work.action {
+                Action::Restore(_) => Some(&self.plan.scope),
+                action => action.path(),
+            };
+            self.entry.path = path.map(ToString::to_string);
+        }
+    }
+
+    /// Executes the plan, and waits until the mirror shows the result.
+    pub(in crate::actions) async fn run(
+        mut self,
+        context: &ActionContext,
+    ) -> Result<ExecutionResult, Refusal> {
+        let (outcome, refusal, commit) = match self.execute(context).await? {
+            Ok(commit) => (Outcome::Done, None, commit),
+            Err(Failure::Refused { refusal, .. }) => {
+                (Outcome::Refused, Some(refusal), Commit::default())
+            }
+            Err(Failure::Unknown { .. } | Failure::Undecidable) => {
+                (Outcome::Unknown, None, Commit::default())
+            }
+        };
+        let is_mirrored =
+            |revision: &Revision| outcome != Outcome::Done || self.is_mirrored(revision, &commit);
+        let revision = context
+            .mirror
+            .wait_for(MIRROR_TIMEOUT, is_mirrored)
+            .await
+            .id;
+
+        let created = commit.created.into_iter().next().map(|(_, new)| new);
+        let audit_id = self.entry.audit_id;
+        Ok(ExecutionResult {
+            outcome,
+            refusal,
+            revision,
+            audit_id,
+            created,
+            gone: commit.gone,
+        })
+    }
+
+    /// Whether a revision shows the result of the transaction.
+    pub(super) fn is_mirrored(&self, revision: &Revision, commit: &Commit) -> bool {
+        let is_gone = |znode: &ExpectedZnode| !Mirror::contains(revision, &znode.path, znode.czxid);
+        let is_written = |step: &Step| match step {
+            Step::SetData { path, version, .. } => revision
+                .tree
+                .get(path)
+                .is_none_or(|znode| znode.stat().version != *version),
+            _ => true,
+        };
+
+        self.plan.work.deleted_znodes().all(is_gone)
+            && self.plan.work.steps.iter().all(is_written)
+            && commit
+                .created
+                .iter()
+                .all(|(_, created)| was_created(revision, &self.plan, created))
+    }
+
+    /// Executes the plan, with an audit entry before and after. Fails if the first entry cannot be written.
+    pub(super) async fn execute(&mut self, context: &ActionContext) -> Result<Verdict, Refusal> {
+        let ActionContext { app, cluster, .. } = context;
+        if app.config.read_only {
+            return Err(AccessRefusal::ReadOnlyMode.into());
+        }
+
+        reach("reviewed").await;
+        app.audit.record_intent(&self.entry, &self.plan).await?;
+        reach("intent").await;
+
+        let before = context.mirror.current();
+        let mut verdict = self.commit_when_free(context).await;
+        if let Ok(commit) = &mut verdict {
+            commit.gone = wait_for_revoke(context, &self.plan).await;
+        } else if let Err(Failure::Unknown { has_marker }) = verdict {
+            let action = OpenAction {
+                entry: self.entry.clone(),
+                plan: Some(self.plan.clone()),
+                has_marker,
+            };
+            match tokio::time::timeout(RESOLVE_TIMEOUT, action.resolve(&cluster.config)).await {
+                Ok(resolved) => verdict = self.with_likely_cause(resolved),
+                Err(_) => action.resolve_later(app, cluster),
+            }
+        }
+
+        if verdict.is_ok() {
+            let released = ReleasedHolder::of_plan(&before, &self.plan, clock::now());
+            context.mirror.add_released_holders(&released);
+        }
+
+        record_verdict(app, cluster, &self.entry, Some(&self.plan), &verdict).await;
+        reach("concluded").await;
+
+        if let Some(changes) = AclChange::all_of(&self.plan) {
+            context
+                .mirror
+                .read_again(
+                    changes
+                        .into_iter()
+                        .map(|change| change.znode.path)
+                        .collect(),
+                )
+                .await;
+        }
+
+        Ok(verdict)
+    }
+
+    /// A server gives no reason when it closes the connection after a request that is too large.
+    fn with_likely_cause(&self, verdict: Verdict) -> Verdict {
+        let is_lost = |refusal: &Refusal| *refusal == ExecutionRefusal::NotCommitted.into();
+
+        match verdict {
+            Err(Failure::Refused { refusal, .. })
+                if is_lost(&refusal) && has_large_data(&self.plan) =>
+            {
+                Err(Failure::refused(ExecutionRefusal::LikelyTooLarge))
+            }
+            verdict => verdict,
+        }
+    }
+
+    /// Commits the plan. For a returning item, it retries whenever the item is free.
+    async fn commit_when_free(&mut self, context: &ActionContext) -> Verdict {
+        let ActionContext {
+            app,
+            cluster,
+            principal,
+            ..
+        } = context;
+        let session = match self.session.clone() {
+            Some(session) => session,
+            None => open_session(&cluster.config).await?,
+        };
+        if is_item_free(&context.mirror.current(), &self.plan.work.action).is_none() {
+            return self.commit(&session, context).await;
+        }
+
+        let deadline = Instant::now() + FREE_ITEM_TIMEOUT;
+        loop {
+            let revision = context.mirror.current().id;
+            context.check_role()?;
+            self.permit = app.authorizer.transfer_permit(
+                principal,
+                &self.permit,
+                affected_paths(&self.plan),
+            )?;
+
+            let verdict = self.commit(&session, context).await;
+            let Err(Failure::Refused { refusal, .. }) = &verdict else {
+                return verdict;
+            };
+            if !matches!(refusal.code, RefusalCode::Taken | RefusalCode::Changed)
+                || self.marker == Marker::Missing
+            {
+                return verdict;
+            }
+
+            self.marker = Marker::Required;
+            self.plan = wait_until_free(context, &self.plan, revision, deadline).await?;
+            self.update_target();
+        }
+    }
+
+    /// Verifies the znodes of the plan, and commits its transaction.
+    async fn commit(&mut self, session: &SessionHandle, context: &ActionContext) -> Verdict {
+        let audit = &context.app.audit;
+        let plan = &self.plan;
+        let permit = &self.permit;
+        let entry = &self.entry;
+        if !permit.covers(&entry.cluster, &affected_paths(plan)) {
+            tracing::error!(
+                audit_id = entry.audit_id,
+                "the permit does not cover the plan"
+            );
+            return Err(Failure::refused(ExecutionRefusal::PermitForOtherPaths));
+        }
+
+        if let Some(changes) = AclChange::all_of(plan) {
+            return replace_acls(session, &changes, entry, context).await;
+        }
+
+        let znodes = read_znodes(session, plan).await?;
+        reach("read").await;
+        let mut has_marker =
+            commit_marker::create_parent(session).await? || self.marker == Marker::Required;
+        reach("prepared").await;
+
+        let mut transaction =
+            Transaction::build(session, plan, entry, &self.payloads, &znodes).await?;
+        if has_marker {
+            transaction.push(commit_marker::create_marker(&entry.audit_id), None);
+        } else {
+            audit
+                .record_missing_marker(&entry.audit_id)
+                .await
+                .map_err(Refusal::from)?;
+            self.marker = Marker::Missing;
+        }
+
+        self.save_changed(session, &transaction, &znodes, context)
+            .await?;
+        reach("kept").await;
+
+        // Other clients may have changed the znodes in the meantime.
+        transaction.verify_again(session, plan).await?;
+        reach("read_again").await;
+
+        let marker_index = has_marker.then(|| transaction.writes.len() - 1);
+        let mut result = session.commit(&transaction.writes).await;
+
+        // Deletions in the same transaction make no room below a hard quota.
+        if let Err(CommitError::Refused {
+            index,
+            source: Error::QuotaExceeded | Error::NoAuth,
+        }) = result
+            && Some(index) == marker_index
+            && self.marker == Marker::Preferred
+        {
+            audit
+                .record_missing_marker(&entry.audit_id)
+                .await
+                .map_err(Refusal::from)?;
+            self.marker = Marker::Missing;
+            has_marker = false;
+            transaction.pop();
+            transaction.verify_again(session, plan).await?;
+            result = session.commit(&transaction.writes).await;
+        }
+
+        match result {
+            Ok(created) => {
+                reach("committed").await;
+
+                // Each call deletes many markers, so a sixteenth of a job's transactions is enough.
+                if self.session.is_none() || entry.audit_id.starts_with('0') {
+                    let session = session.clone();
+                    let audit_id = entry.audit_id.clone();
+                    tokio::spawn(async move { commit_marker::prune(&session, &audit_id).await });
+                }
+
+                Ok(Commit {
+                    created: transaction.created_paths(plan, created),
+                    ..Commit::default()
+                })
+            }
+            // The marker exists, so an earlier request with the same key has already reached this point.
+            Err(CommitError::Refused {
+                index,
+                source: Error::NodeExists,
+            }) if Some(index) == marker_index => Err(Failure::Unknown { has_marker }),
+            Err(CommitError::Refused { index, source }) => {
+                Err(transaction.refusal(plan, index, &source))
+            }
+            Err(CommitError::Failed(error)) if error.is_refusal() => Err(error.into()),
+            Err(CommitError::Failed(error)) => {
+                tracing::warn!(audit_id = entry.audit_id, error = %error_chain(&error), "the outcome is unknown");
+                Err(Failure::Unknown { has_marker })
+            }
+        }
+    }
+
+    async fn save_changed(
+        &self,
+        session: &SessionHandle,
+        transaction: &Transaction,
+        znodes: &VerifiedZnodes,
+        context: &ActionContext,
+    ) -> Result<(), Failure> {
+        if self.payloads.saving == Saving::Nothing || returns_items(&self.plan.work.action) {
+            return Ok(());
+        }
+
+        let mut snapshots =
+            snapshots(session, &self.plan, transaction, znodes, &self.payloads).await?;
+        if snapshots.is_empty() {
+            return Ok(());
+        }
+
+        snapshots.extend(context.landmarks(session).await);
+        let saved = context
+            .app
+            .audit
+            .save_snapshots(&self.entry, snapshots)
+            .await;
+        saved.map_err(|error| Refusal::from(error).into())
+    }
+}
+
+/// Whether a plan writes data that needs a raised `jute.maxbuffer`.
+fn has_large_data(plan: &Plan) -> bool {
+    let size = |step: &Step| match step {
+        Step::Create { data, .. } => data.0.len(),
+        Step::SetData { size, .. } | Step::Recreate { size, .. } => *size as usize,
+        _ => 0,
+    };
+    plan.work
+        .steps
+        .iter()
+        .any(|step| size(step) > SetData::DEFAULT_MAX_DATA)
+}
+
+/// Repeats the plan as soon as no consumer has the item.
+async fn wait_until_free(
+    context: &ActionContext,
+    plan: &Plan,
+    tried: RevisionId,
+    deadline: Instant,
+) -> Result<Plan, Refusal> {
+    let is_free = |revision: &Revision| {
+        revision.id > tried && is_item_free(revision, &plan.work.action) != Some(false)
+    };
+    let timeout = deadline.saturating_duration_since(Instant::now());
+    let revision = context.mirror.wait_for(timeout, is_free).await;
+    if timeout.is_zero() || !is_free(&revision) {
+        return Err(ExecutionRefusal::ItemNeverFree {
+            seconds: FREE_ITEM_TIMEOUT.as_secs(),
+        }
+        .into());
+    }
+
+    let next = plan_following(&revision, &context.digest_salt(), &plan.work.action)?;
+    if next.digest != plan.digest && without_undo(&next.digest) != plan.digest {
+        return Err(ExecutionRefusal::QueueChanged.into());
+    }
+
+    let digest = plan.digest.clone();
+    Ok(Plan { digest, ..next })
+}
+
+/// After a `revoke`, returns whether the holder has released the lock.
+async fn wait_for_revoke(context: &ActionContext, plan: &Plan) -> Option<bool> {
+    let Action::Revoke(target) = &plan.work.action else {
+        return None;
+    };
+    let is_gone = |revision: &Revision| !Mirror::contains(revision, &target.path, target.czxid);
+    let revision = context.mirror.wait_for(REVOKE_TIMEOUT, is_gone).await;
+    Some(is_gone(&revision))
+}
+
+/// Whether the mirror has seen a new znode. A consumer may already have taken it.
+fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
+    if revision.tree.get(created).is_some() {
+        return true;
+    }
+
+    let is_sequential = |step: &Step| matches!(step, Step::Move { .. } | Step::Create { .. });
+    if !plan.work.steps.iter().any(is_sequential) {
+        // Only items that return to the head of their queue can be taken this fast.
+        return plan
+            .work
+            .deleted_znodes()
+            .any(|znode| znode.path.parent() == created.parent());
+    }
+
+    // Sequence numbers count the children that a directory has had.
+    let number = created
+        .name()
+        .get(created.name().len().saturating_sub(10)..)
+        .unwrap_or_default();
+    let directory = created
+        .parent()
+        .and_then(|directory| revision.tree.get(&directory));
+
+    directory.is_some_and(|directory| {
+        number
+            .parse()
+            .is_ok_and(|number| directory.stat().children_created() > number)
+    })
+}
+
+/// An action whose outcome is not known, because the connection was lost or the server crashed.
+struct OpenAction {
+    entry: AuditEntry,
+    /// `None` if the plan in the audit log cannot be parsed.
+    plan: Option<Plan>,
+    has_marker: bool,
+}
+
+impl OpenAction {
+    fn resolve_later(self, app: &App, cluster: &MirroredCluster) {
+        let app = app.clone();
+        let cluster = cluster.clone();
+        app.tasks.clone().spawn(async move {
+            // If the server stops, it continues after the next start.
+            if let Some(verdict) = app
+                .stop
+                .run_until_cancelled(self.resolve_in_same_tree(&app, &cluster.config))
+                .await
+            {
+                record_verdict(&app, &cluster, &self.entry, self.plan.as_ref(), &verdict).await;
+            }
+        });
+    }
+
+    /// Follows changes of the cluster's settings. It gives up if the name stands for no tree or for another, where the marker is missing.
+    async fn resolve_in_same_tree(&self, app: &App, original: &Cluster) -> Verdict {
+        let mut changes = app.clusters.subscribe();
+        let is_same_tree = |cluster: &MirroredCluster| {
+            let connect = &cluster.config.action_access.connect;
+            connect.names_same_tree(&original.action_access.connect)
+        };
+
+        while let Some(cluster) = app.cluster(&original.name).filter(is_same_tree) {
+            tokio::select! {
+                verdict = self.resolve_in_same_ensemble(&cluster), if !cluster.config.read_only => return verdict,
+                _ = changes.changed() => {}
+            }
+        }
+        Err(Failure::Undecidable)
+    }
+
+    /// After a restart, the address may lead to another ZooKeeper than the one that got the transaction.
+    async fn resolve_in_same_ensemble(&self, cluster: &MirroredCluster) -> Verdict {
+        if cluster.same_ensemble_since().await > self.entry.at {
+            return Err(Failure::Undecidable);
+        }
+        self.resolve(&cluster.config).await
+    }
+
+    /// Retries until ZooKeeper answers.
+    async fn resolve(&self, cluster: &Cluster) -> Verdict {
+        let mut pause = Duration::from_millis(100);
+        loop {
+            let error = match self.try_resolve(cluster).await {
+                Ok(verdict) => return verdict,
+                Err(error) => error_chain(&error),
+            };
+            tracing::warn!(audit_id = self.entry.audit_id, %error, "cannot find out the outcome yet");
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(Duration::from_secs(5));
+        }
+    }
+
+    async fn try_resolve(&self, cluster: &Cluster) -> Result<Verdict, Error> {
+        let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
+        if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
+            return resolve_acls(&session, &changes).await;
+        }
+        if self.has_marker {
+            let was_committed =
+                commit_marker::was_committed(&session, &self.entry.audit_id).await?;
+            return Ok(if was_committed {
+                Ok(Commit::default())
+            } else {
+                Err(Failure::refused(ExecutionRefusal::NotCommitted))
+            });
+        }
+
+        // A transaction deletes all of its znodes or none.
+        let Some(plan) = self
+            .plan
+            .as_ref()
+            .filter(|plan| plan.work.deleted_znodes().next().is_some())
+        else {
+            return Ok(Err(Failure::Undecidable));
+        };
+
+        session.sync().await?;
+        for ExpectedZnode { path, czxid, .. } in plan.work.deleted_znodes() {
+            let still_exists = match session.stat(path).await {
+                Ok(stat) => stat.is_some_and(|stat| stat.czxid == *czxid),
+                Err(Error::NoAuth) => true,
+                Err(error) => return Err(error),
+            };
+            if still_exists {
+                return Ok(Err(Failure::refused(
+                    ExecutionRefusal::LikelyNotCommitted { path: path.into() },
+                )));
+            }
+        }
+
+        Ok(Ok(Commit {
+            warning: Some(AuditDetail::OutcomeLikely),
+            ..Commit::default()
+        }))
+    }
+}
+
+/// Records how an execution ended in the audit log, the journal and the metrics.
+async fn record_verdict(
+    app: &App,
+    cluster: &MirroredCluster,
+    entry: &AuditEntry,
+    plan: Option<&Plan>,
+    verdict: &Verdict,
+) {
+    let (outcome, detail, created) = match verdict {
+        Ok(commit) => {
+            let gone = commit.gone.map(|gone| match gone {
+                true => AuditDetail::HolderReleased,
+                false => AuditDetail::HolderKeptLock,
+            });
+            let created = commit.created.first().map(|(_, new)| new);
+            let release = || app.audit.release_detail(plan?);
+            (
+                Outcome::Done,
+                commit.caveat().or(gone).or_else(release),
+                created,
+            )
+        }
+        Err(Failure::Refused { refusal, .. }) => {
+            let refusal = refusal.clone();
+            (
+                Outcome::Refused,
+                Some(AuditDetail::Refused { refusal }),
+                None,
+            )
+        }
+        Err(Failure::Unknown { .. }) => (Outcome::Unknown, Some(AuditDetail::OutcomePending), None),
+        Err(Failure::Undecidable) => (Outcome::Unknown, Some(AuditDetail::OutcomeUnknowable), None),
+    };
+    let outcome = AuditOutcome::from(outcome);
+    app.metrics.count_action(entry, outcome);
+
+    let paths = event_paths(entry, plan);
+    for path in &paths {
+        cluster.record_action(path.clone(), event_note(entry, Some(outcome)));
+    }
+
+    let skipped = verdict.iter().flat_map(|commit| &commit.skipped);
+    let unchanged = skipped.map(|(path, _)| path.clone()).collect();
+    app.audit
+        .conclude_action(entry, outcome, detail.map(Into::into), created, unchanged)
+        .await;
+
+    let deleted = plan
+        .filter(|_| verdict.is_ok())
+        .into_iter()
+        .flat_map(|plan| plan.work.deleted_znodes());
+    for znode in deleted.filter(|znode| paths.contains(&znode.path)) {
+        cluster.add_release_to_incidents(znode, user_name(entry));
+    }
+    for path in &paths {
+        cluster.add_action_to_incidents(path);
+    }
+}
+
+/// Finds out the outcomes of actions that were interrupted by a crash of the server.
+pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
+    app.audit.close_open_events().await?;
+    // This can write to ZooKeeper.
+    if app.config.read_only {
+        return Ok(());
+    }
+
+    for intent in app.audit.open_actions().await? {
+        let Some(cluster) = app.cluster(&intent.cluster) else {
+            let audit_id = &intent.audit_id;
+            let cluster = &intent.cluster;
+            tracing::warn!(
+                audit_id,
+                cluster,
+                "an outcome stays unknown, because the cluster is no longer configured"
+            );
+            continue;
+        };
+
+        let plan = recorded_plan(&intent);
+
+        // Old markers may have been deleted.
+        let has_marker = intent.has_marker == Some(true)
+            && intent.at.millis_until(clock::now()) < MARKER_LIFETIME_MS;
+        OpenAction {
+            entry: intent,
+            plan,
+            has_marker,
+        }
+        .resolve_later(app, &cluster);
+    }
+
+    Ok(())
+}
+
+/// Opens a session with the permissions for actions, on a writable server that is up to date with the leader.
+pub(in crate::actions) async fn open_session(cluster: &Cluster) -> Result<SessionHandle, Error> {
+    let mut attempts_left = cluster.action_access.connect.servers().len();
+    loop {
+        let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
+        attempts_left -= 1;
+        match session.sync().await {
+            // The server may have just lost its leader. The client picks the next one at random.
+            Err(error) if error.reaction() == Reaction::NewSession && attempts_left > 0 => {}
+            result => return result.map(|()| session),
+        }
+    }
+}
+
+/// Whether an action only deletes dead letters whose items return to their queue. They don't need to be saved.
+fn returns_items(action: &Action) -> bool {
+    match action {
+        Action::Replay(_) => true,
+        Action::Batch(batch) => batch.actions.first().is_some_and(returns_items),
+        _ => false,
+    }
+}

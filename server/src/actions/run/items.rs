@@ -1,0 +1,290 @@
+//! Runs a job on items batch by batch. Items that have changed are skipped. The job stops if too much fails.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use zooscope_cluster::zookeeper::{Error, SessionHandle};
+use zooscope_model::{Revision, plan};
+use zooscope_protocol::action::Batch;
+use zooscope_protocol::job::{JobAction, StopReason};
+use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
+
+use super::executor::{Execution, open_session};
+use super::job::{JobRun, RunState};
+use super::transaction::{Commit, Failure, pipelined, verify_identity};
+use crate::actions::plan::items::next_batch;
+use crate::actions::plan::job::JobItem;
+
+/// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the job waits for the mirror to show that items are deleted.
+const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What follows a transaction.
+enum Next {
+    Batch,
+    /// The item at this index has caused a refusal.
+    RetryWithout(usize),
+}
+
+impl JobRun {
+    pub(super) async fn run_items(&self, items: &[JobItem]) -> Result<(), StopReason> {
+        let mut queue: VecDeque<&JobItem> = items.iter().collect();
+        let mut state = RunState::new(Batch::MAX_ACTIONS);
+
+        while let Some(first) = queue.front() {
+            self.check_running()?;
+            let mut revision = self.context.fresh_revision(&first.action).await;
+            if !revision.info.status.allows_actions() {
+                revision = self.wait_until_live(&self.context.mirror).await?;
+            }
+
+            let count = next_batch(queue.iter().copied());
+            let batch: Vec<&JobItem> = queue.drain(..count.min(state.batch_limit)).collect();
+
+            let actions = batch.iter().map(|item| item.action.clone()).collect();
+            let postponed = self.run_batch(revision, actions, &mut state).await?;
+            self.attempt.announce_results();
+
+            for item in batch.into_iter().rev() {
+                if postponed.contains(&item.action) {
+                    queue.push_front(item);
+                }
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns the actions to try later.
+    /// Fails if the job must stop.
+    async fn run_batch(
+        &self,
+        mut revision: Arc<Revision>,
+        mut batch: Vec<Action>,
+        state: &mut RunState,
+    ) -> Result<Vec<Action>, StopReason> {
+        let mut postponed = Vec::new();
+
+        loop {
+            for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
+                self.record_failure(state, [&path], None, &refusal)?;
+            }
+
+            let Some(mut execution) = self.prepare(&revision, &batch, state).await? else {
+                return Ok(postponed);
+            };
+            let Next::RetryWithout(index) = self.execute(&mut execution, &batch, state).await?
+            else {
+                return Ok(postponed);
+            };
+
+            batch.remove(index);
+            state.batch_limit = (batch.len() / 2).max(1);
+            if batch.len() > state.batch_limit {
+                postponed.splice(0..0, batch.split_off(state.batch_limit));
+            }
+
+            if let Some(touched) = self.revision_after_touch(&execution.plan).await {
+                revision = touched;
+            }
+        }
+    }
+
+    /// Plans and authorizes one transaction. `None` if the batch is empty or was refused.
+    async fn prepare(
+        &self,
+        revision: &Revision,
+        batch: &[Action],
+        state: &mut RunState,
+    ) -> Result<Option<Execution>, StopReason> {
+        if batch.is_empty() {
+            return Ok(None);
+        }
+
+        let plan = match self.plan(revision, batch.to_vec()) {
+            Ok(plan) => plan,
+            Err(refusal) => {
+                self.record_failure(state, paths_of(batch), None, &refusal)?;
+                return Ok(None);
+            }
+        };
+
+        let checked = self.context.check_plan(&plan);
+        checked.map_err(|refusal| self.give_up(paths_of(batch), refusal))?;
+
+        match self.authorized(&self.context, plan, state).await {
+            Ok(execution) => Ok(Some(execution)),
+            Err(refusal) => Err(self.give_up(paths_of(batch), refusal)),
+        }
+    }
+
+    /// Executes one transaction, and records the results that it decides.
+    async fn execute(
+        &self,
+        execution: &mut Execution,
+        batch: &[Action],
+        state: &mut RunState,
+    ) -> Result<Next, StopReason> {
+        // If the audit log cannot be written, the next batch would fail too.
+        let verdict = execution.execute(&self.context).await;
+        let verdict = verdict.map_err(|refusal| self.give_up(paths_of(batch), refusal))?;
+        let audit_id = &execution.entry.audit_id;
+
+        match verdict {
+            Ok(commit) => {
+                state.consecutive_failures = 0;
+                state.batch_limit = (state.batch_limit * 2).min(Batch::MAX_ACTIONS);
+
+                self.add_committed(paths_of(batch), audit_id, &commit);
+                self.wait_for_mirror(execution, &commit).await;
+                Ok(Next::Batch)
+            }
+            Err(Failure::Refused { refusal, path }) => {
+                let index = path.and_then(|path| affected_index(batch, &path));
+                let refused = index.map_or(batch, |index| &batch[index..=index]);
+
+                self.record_failure(state, paths_of(refused), Some(audit_id), &refusal)?;
+                Ok(index.map_or(Next::Batch, Next::RetryWithout))
+            }
+            Err(failure) => Err(self.add_unknown(paths_of(batch), audit_id, &failure)),
+        }
+    }
+
+    /// An undo is planned from the mirror.
+    async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
+        if self.job.plan.work.action != (JobAction::Delete {}) {
+            return;
+        }
+
+        let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, commit);
+        let waiting = self.context.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
+        self.context.app.stop.run_until_cancelled(waiting).await;
+    }
+
+    fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
+        let action = Action::Batch(Batch { actions });
+        plan(revision, &self.context.digest_salt(), &action)
+    }
+
+    /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
+    async fn revision_after_touch(&self, plan: &Plan) -> Option<Arc<Revision>> {
+        let touches = plan.work.steps.iter().filter_map(|step| match step {
+            Step::Touch { path, version } => Some((path, *version)),
+            _ => None,
+        });
+        let touches: Vec<_> = touches.collect();
+        if touches.is_empty() {
+            return None;
+        }
+
+        // Steps after the failed one were not executed, so this can time out.
+        let is_mirrored = |revision: &Revision| {
+            touches.iter().all(|(path, version)| {
+                revision
+                    .tree
+                    .get(path)
+                    .is_none_or(|znode| znode.stat().version != *version)
+            })
+        };
+
+        Some(
+            self.context
+                .mirror
+                .wait_for(MIRROR_TIMEOUT, is_mirrored)
+                .await,
+        )
+    }
+
+    /// Removes the items that have changed since the plan, according to the mirror and to ZooKeeper itself, and returns them.
+    async fn remove_changed(
+        &self,
+        revision: &Revision,
+        batch: &mut Vec<Action>,
+    ) -> Vec<(ZnodePath, Refusal)> {
+        let mut changed = Vec::new();
+        let mut plans: Vec<Plan> = Vec::new();
+        batch.retain(|action| {
+            let Some(target) = action.target() else {
+                return true;
+            };
+
+            let planned = self.plan(revision, vec![action.clone()]);
+            let is_unchanged = planned.is_ok();
+
+            match planned {
+                Ok(plan) => plans.push(plan),
+                Err(refusal) => changed.push((target.path.clone(), refusal)),
+            }
+            is_unchanged
+        });
+
+        if !plans.is_empty()
+            && let Ok(session) = open_session(&self.context.cluster.config).await
+        {
+            for (path, refusal) in changed_znodes(&session, &plans).await {
+                let Some(index) = affected_index(batch, &path) else {
+                    continue;
+                };
+                batch.remove(index);
+                changed.push((path, refusal));
+            }
+        }
+
+        changed
+    }
+
+    /// Records that items were skipped, which counts as one failure. Fails if there were too many in a row.
+    fn record_failure<'a>(
+        &self,
+        state: &mut RunState,
+        paths: impl IntoIterator<Item = &'a ZnodePath>,
+        audit_id: Option<&str>,
+        refusal: &Refusal,
+    ) -> Result<(), StopReason> {
+        paths
+            .into_iter()
+            .for_each(|path| self.add_refused(path, audit_id, refusal));
+        state.count_failure(refusal)
+    }
+}
+
+fn paths_of(batch: &[Action]) -> impl Iterator<Item = &ZnodePath> {
+    batch.iter().filter_map(Action::path)
+}
+
+/// The planned znodes that have changed, with the refusals that this causes.
+async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
+    let znodes = plans.iter().flat_map(|plan| &plan.work.identities);
+    let checks = znodes.map(|znode| async move {
+        // Errors are ignored, because the execution checks the znode again.
+        let stat = session.stat(&znode.path).await.ok()?;
+        let failure = match stat {
+            None => Error::NoNode.into(),
+            Some(stat) => verify_identity(znode, &stat, znode.version).err()?,
+        };
+        let Failure::Refused { refusal, .. } = failure else {
+            return None;
+        };
+        Some((znode.path.clone(), refusal))
+    });
+
+    pipelined(checks.collect())
+        .filter_map(std::future::ready)
+        .collect()
+        .await
+}
+
+/// The action that a znode belongs to: the znode is the item, the lock of the item, which has the same name, or a child of the item.
+fn affected_index(batch: &[Action], znode: &ZnodePath) -> Option<usize> {
+    let parent = znode.parent();
+    let index_of = |matches: &dyn Fn(&ZnodePath) -> bool| {
+        batch
+            .iter()
+            .position(|action| action.target().is_some_and(|target| matches(&target.path)))
+    };
+    index_of(&|path| path == znode)
+        .or_else(|| index_of(&|path| path.name() == znode.name() || parent.as_ref() == Some(path)))
+}

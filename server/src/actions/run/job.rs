@@ -1,0 +1,334 @@
+//! The parts of a running job that do not depend on its work: its start, authorization, results, and the reasons to stop.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use zooscope_cluster::Mirror;
+use zooscope_host::failpoint::reach;
+use zooscope_model::Revision;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::job::{JobOutcome, JobResult, StopReason};
+use zooscope_protocol::operation::Operation;
+use zooscope_protocol::{Plan, Refusal, RefusalCode, Role, ZnodePath};
+
+use super::commit_marker::operation_id;
+use super::executor::Execution;
+use super::transaction::{Commit, Failure};
+use crate::access::{Permit, permission};
+use crate::actions::plan::job::{JobWork, PlannedJob};
+use crate::actions::review::state::{Event, Report};
+use crate::actions::review::store::Attempt;
+use crate::actions::{ActionContext, ExecuteError, approval_detail, check_live};
+use crate::clock;
+
+/// A single unknown outcome stops the job too.
+const MAX_CONSECUTIVE_FAILURES: u32 = 3;
+/// How long the job waits for the cluster to be live again.
+const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) struct JobRun {
+    pub(super) context: ActionContext,
+    pub(super) job: Arc<PlannedJob>,
+    pub(super) attempt: Attempt,
+    request: ExecuteRequest,
+    /// They cover the whole job. Each transaction uses a part of one.
+    permits: Vec<Permit>,
+    /// The policy's change count when they were given.
+    policy_version: u64,
+}
+
+#[derive(Default)]
+pub(super) struct RunState {
+    pub(super) consecutive_failures: u32,
+    /// The number of transactions so far.
+    attempts: u32,
+    /// The most items of a batch. It is halved after a transaction that was refused because of one item, and doubled after each
+    /// success. In large batches, one item that a client changes delays all others.
+    pub(super) batch_limit: usize,
+    /// The policy's change count when the job was last checked against it.
+    checked_policy: u64,
+}
+
+impl ActionContext {
+    /// Starts a reviewed job, and returns immediately.
+    pub(in crate::actions) async fn start_job(
+        &self,
+        mut attempt: Attempt,
+        job: Arc<PlannedJob>,
+        request: &ExecuteRequest,
+    ) -> Result<Operation, ExecuteError> {
+        let revision = self.mirror.outwait_lapse().await;
+        check_live(&revision)?;
+
+        let starting = self.actions.job_start.lock().await;
+        self.check_regions(&job).await?;
+
+        let policy_version = self.app.authorizer.change_count();
+        let permits = self.authorize(&mut attempt, request).await?;
+        drop(starting);
+
+        let started = attempt.operation.clone();
+
+        let run = JobRun {
+            context: self.clone(),
+            job,
+            attempt,
+            request: request.clone(),
+            permits,
+            policy_version,
+        };
+        self.app.tasks.spawn(run.run());
+
+        Ok(self.summary(&started)?)
+    }
+
+    /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the jobs of others.
+    ///
+    /// Fails if the job is unknown, hidden or not started.
+    pub async fn stop(&self, id: &str) -> Result<Operation, Refusal> {
+        if self.principal.role < Role::Operator {
+            return Err(OperationRefusal::StopNeedsOperator.into());
+        }
+
+        let job = self.find(id).filter(|known| known.job().is_some());
+        let job = job.ok_or(OperationRefusal::OperationMissing)?;
+        let job = self.actions.store.apply(&job.id, Event::Stop)?;
+
+        // The job stops even if this cannot be recorded.
+        let detail = AuditDetail::JobStopped {
+            job: Verbatim::new(&job.digest),
+            cluster: Verbatim::new(self.name()),
+            scope: (&job.scope).into(),
+        };
+        self.app
+            .audit
+            .record_event(&self.principal, AuditKind::Job, detail)
+            .await;
+
+        self.summary(&job)
+    }
+}
+
+impl JobRun {
+    async fn run(self) {
+        let result = match &self.job.work {
+            JobWork::Items(items) => self.run_items(items).await,
+            JobWork::Tree(tree) => self.run_tree(tree).await,
+        };
+        let stop_reason = result.err();
+
+        let ended = clock::now();
+        self.attempt.finish(Report::Job { ended, stop_reason });
+    }
+
+    /// Fails if a user has stopped the job, or if the server stops.
+    pub(super) fn check_running(&self) -> Result<(), StopReason> {
+        if self.attempt.is_stopping() {
+            return Err(StopReason::StoppedByUser);
+        }
+        if self.context.app.stop.is_cancelled() {
+            return Err(StopReason::ConsoleStopped);
+        }
+
+        Ok(())
+    }
+
+    pub(super) async fn wait_until_live(
+        &self,
+        mirror: &Mirror,
+    ) -> Result<Arc<Revision>, StopReason> {
+        let is_live = |revision: &Revision| revision.info.status.allows_actions();
+        let waiting = mirror.wait_for(LIVE_TIMEOUT, is_live);
+
+        let revision = self.context.app.stop.run_until_cancelled(waiting).await;
+        let revision = revision.ok_or(StopReason::ConsoleStopped)?;
+        is_live(&revision)
+            .then_some(revision)
+            .ok_or(StopReason::NotLive)
+    }
+
+    /// Records a refusal that the next batches would get too.
+    pub(super) fn give_up<'a>(
+        &self,
+        paths: impl Iterator<Item = &'a ZnodePath>,
+        refusal: Refusal,
+    ) -> StopReason {
+        paths.for_each(|path| self.add_refused(path, None, &refusal));
+        StopReason::Refused { refusal }
+    }
+
+    /// Prepares a transaction in the cluster of `context`. Fails if actions were frozen since the job started, or if the role of the
+    /// user or the policy no longer allows the job.
+    pub(super) async fn authorized(
+        &self,
+        context: &ActionContext,
+        plan: Plan,
+        state: &mut RunState,
+    ) -> Result<Execution, Refusal> {
+        let ActionContext { app, principal, .. } = context;
+        let cluster = context.name();
+        context.check_role()?;
+
+        for need in &self.job.needs {
+            app.authorizer
+                .check_anywhere(principal, &need.permissions, &need.cluster)?;
+        }
+
+        let policy_version = app.authorizer.change_count();
+        if policy_version > self.policy_version.max(state.checked_policy) {
+            app.authorizer.check_all(principal, &self.job.needs)?;
+            state.checked_policy = policy_version;
+        }
+        app.authorizer.check_unmasking(principal, &plan, cluster)?;
+
+        let permit = self.permits.iter().find(|permit| permit.is_for(cluster));
+        let permit = permit.ok_or(ExecutionRefusal::PermitForOtherPaths)?;
+        let paths = permission::affected_paths(&plan);
+        let permit = match permit.subset(cluster, &paths) {
+            Some(permit) => permit,
+            None => app.authorizer.transfer_permit(principal, permit, paths)?,
+        };
+
+        state.attempts += 1;
+        reach("batch").await;
+
+        let key = format!("{}/{}", self.request.idempotency_key, state.attempts);
+        let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
+        let audit_id = operation_id(cluster, &digests, &key);
+        let mut execution = Execution::new(context, plan, permit, &self.request, &audit_id);
+
+        execution.entry.job = Some(self.job.plan.digest.clone());
+        execution.entry.detail = approval_detail(&self.attempt);
+        execution.entry.path = Some(execution.plan.scope.to_string());
+        Ok(execution)
+    }
+
+    fn add_result(&self, result: JobResult) {
+        self.attempt.operation.results.add(result);
+    }
+
+    pub(super) fn add_committed<'a>(
+        &self,
+        paths: impl Iterator<Item = &'a ZnodePath>,
+        audit_id: &str,
+        commit: &Commit,
+    ) {
+        let skipped: HashMap<_, _> = commit
+            .skipped
+            .iter()
+            .map(|(path, why)| (path, why))
+            .collect();
+        let moved = commit.created.iter().filter(|(old, new)| old != new);
+        let moved: HashMap<_, _> = moved.map(|(old, new)| (old, new)).collect();
+
+        for path in paths {
+            if let Some(refusal) = skipped.get(path) {
+                self.add_refused(path, Some(audit_id), refusal);
+                continue;
+            }
+
+            let created = moved.get(path).map(|&new| new.clone());
+            let result = result(
+                path,
+                JobOutcome::Done,
+                commit.warning.clone(),
+                Some(audit_id),
+            );
+            self.add_result(JobResult { created, ..result });
+        }
+    }
+
+    pub(super) fn add_unknown<'a>(
+        &self,
+        paths: impl Iterator<Item = &'a ZnodePath>,
+        audit_id: &str,
+        failure: &Failure,
+    ) -> StopReason {
+        let detail = match failure {
+            Failure::Undecidable => AuditDetail::OutcomeUnknowable,
+            _ => AuditDetail::OutcomePending,
+        };
+
+        for path in paths {
+            let detail = Some(detail.clone());
+            self.add_result(result(path, JobOutcome::Unknown, detail, Some(audit_id)));
+        }
+        StopReason::OutcomeUnknown
+    }
+
+    pub(super) fn add_refused(&self, path: &ZnodePath, audit_id: Option<&str>, refusal: &Refusal) {
+        let detail = AuditDetail::Refused {
+            refusal: refusal.clone(),
+        };
+        let result = result(path, refused_outcome(refusal.code), Some(detail), audit_id);
+
+        self.add_result(JobResult {
+            code: Some(refusal.code),
+            ..result
+        });
+    }
+}
+
+impl RunState {
+    pub(super) fn new(batch_limit: usize) -> Self {
+        Self {
+            batch_limit,
+            ..Self::default()
+        }
+    }
+
+    /// Fails after too many failures in a row. A znode that has changed does not count.
+    pub(super) fn count_failure(&mut self, refusal: &Refusal) -> Result<(), StopReason> {
+        if refused_outcome(refusal.code) == JobOutcome::Changed {
+            return Ok(());
+        }
+
+        self.consecutive_failures += 1;
+        if self.consecutive_failures < MAX_CONSECUTIVE_FAILURES {
+            return Ok(());
+        }
+
+        Err(StopReason::RepeatedFailures {
+            count: MAX_CONSECUTIVE_FAILURES,
+            last: refusal.clone(),
+        })
+    }
+}
+
+fn result(
+    path: &ZnodePath,
+    outcome: JobOutcome,
+    detail: Option<AuditDetail>,
+    id: Option<&str>,
+) -> JobResult {
+    let audit_id = id.map(str::to_owned);
+    JobResult {
+        path: path.clone(),
+        outcome,
+        code: None,
+        detail: detail.map(Statement::from),
+        created: None,
+        audit_id,
+    }
+}
+
+/// Changed items are expected in a running queue, so they are not failures.
+fn refused_outcome(code: RefusalCode) -> JobOutcome {
+    match code {
+        RefusalCode::Changed
+        | RefusalCode::Taken
+        | RefusalCode::NotTaken
+        | RefusalCode::ConsumerAlive
+        | RefusalCode::NotItem
+        | RefusalCode::NoNode
+        | RefusalCode::NothingToRestore
+        | RefusalCode::NotEmpty
+        | RefusalCode::Exists
+        | RefusalCode::NoQueue => JobOutcome::Changed,
+        _ => JobOutcome::Failed,
+    }
+}

@@ -1,0 +1,185 @@
+//! Collects the znodes that the audit log saves before a transaction, so that it can be undone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::TryStreamExt as _;
+use zooscope_changes::{
+    Acl, Payloads, SavedChange, Saving, ZnodeSnapshot, data_hash, marker_directory,
+};
+use zooscope_cluster::Landmark;
+use zooscope_cluster::zookeeper::{SessionHandle, Write};
+use zooscope_model::check_reserved;
+use zooscope_protocol::action::refusal::ExecutionRefusal;
+use zooscope_protocol::{Plan, Stat, Step, ZnodePath, Zxid};
+
+use super::transaction::{
+    Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
+};
+use crate::actions::ActionContext;
+
+/// In the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are only named.
+pub(super) async fn snapshots(
+    session: &SessionHandle,
+    plan: &Plan,
+    transaction: &Transaction,
+    znodes: &VerifiedZnodes,
+    payloads: &Payloads,
+) -> Result<Vec<ZnodeSnapshot>, Failure> {
+    let mut snapshots = Vec::new();
+    let mut ephemerals = Vec::new();
+    let mut lacking_acl = Vec::new();
+    let no_acl = Acl::default();
+
+    for (step, write) in transaction.planned_writes(plan) {
+        let (path, change) = match (step, write) {
+            (Step::Delete { path, .. }, _) => (path, SavedChange::Deleted),
+            (Step::SetData { path, .. }, Write::Data(_, _, data)) => {
+                let written = data_hash(data.as_deref());
+                (path, SavedChange::DataReplaced { written })
+            }
+            (Step::Recreate { path, .. }, Write::Create { data, .. })
+                if payloads.saving == Saving::ChangedAndCreated =>
+            {
+                let written = data_hash(data.as_deref());
+                let change = SavedChange::Created { written };
+                snapshots.push(ZnodeSnapshot::bare(path.clone(), Stat::default(), change));
+                continue;
+            }
+            _ => continue,
+        };
+
+        let znode = znodes.get(path).ok_or_else(missing_identity)?;
+        if change == SavedChange::Deleted && znode.stat.owner().is_some() {
+            ephemerals.push(ZnodeSnapshot::bare(
+                path.clone(),
+                znode.stat,
+                SavedChange::DeletedEphemeral,
+            ));
+            continue;
+        }
+
+        let acl = match payloads.old_acls.get(path) {
+            Some((acl, version)) if *version == znode.stat.aversion => acl.clone(),
+            // The undo was checked with another ACL.
+            Some(_) => {
+                let refusal = ExecutionRefusal::AclOutdated { path: path.into() };
+                return Err(Failure::refused(refusal).with_path(path));
+            }
+            None => {
+                lacking_acl.push((snapshots.len(), path));
+                no_acl.clone()
+            }
+        };
+
+        snapshots.push(ZnodeSnapshot {
+            path: path.clone(),
+            data: znode.data.clone(),
+            acl,
+            stat: znode.stat,
+            change,
+        });
+    }
+
+    let reads = lacking_acl.iter().map(|(_, path)| read_acl(session, path));
+    let acls: Vec<_> = pipelined(reads.collect()).try_collect().await?;
+    for ((index, _), acl) in lacking_acl.into_iter().zip(acls) {
+        snapshots[index].acl = acl.into();
+    }
+
+    let parents = emptied_parents(session, plan, &snapshots).await;
+    snapshots.extend(parents);
+
+    // The release of a lock has nothing to undo.
+    if !snapshots.is_empty() {
+        snapshots.append(&mut ephemerals);
+    }
+    Ok(snapshots)
+}
+
+impl ActionContext {
+    /// The rows that show later on which ensemble an action ran.
+    pub(super) async fn landmarks(&self, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
+        let mut landmarks = self.mirror.landmarks();
+
+        // The first action has just created it.
+        let path = marker_directory().parent().unwrap_or_default();
+        if !landmarks.iter().any(|landmark| landmark.path == path)
+            && let Ok(Some(stat)) = session.stat(&path).await
+        {
+            landmarks.push(Landmark { path, stat });
+        }
+
+        let change = self.landmark_change();
+        let row = |Landmark { path, stat }| ZnodeSnapshot::bare(path, stat, change);
+        landmarks.into_iter().map(row).collect()
+    }
+
+    /// Whether this cluster is known to be the ensemble on which these znodes were saved, with the same chroot.
+    pub(in crate::actions) fn has_landmarks(&self, saved: &[ZnodeSnapshot]) -> bool {
+        let own = self.landmark_change();
+        let has_other_chroot = |znode: &ZnodeSnapshot| {
+            matches!(znode.change, SavedChange::Landmark { .. }) && znode.change != own
+        };
+
+        // An edited znode is a landmark too.
+        let revision = self.mirror.current();
+        let is_here = |ZnodeSnapshot { path, stat, .. }: &ZnodeSnapshot| {
+            let (path, stat) = (path.clone(), *stat);
+            stat.czxid != Zxid(0) && Landmark { path, stat }.is_in(&revision.tree)
+        };
+
+        !saved.iter().any(has_other_chroot) && saved.iter().any(is_here)
+    }
+
+    fn landmark_change(&self) -> SavedChange {
+        let chroot = self.cluster.config.action_access.connect.chroot();
+        let chroot = data_hash(Some(chroot.as_str().as_bytes()));
+        SavedChange::Landmark { chroot }
+    }
+}
+
+/// The ancestors that ZooKeeper deletes after the transaction if they are containers, the innermost first. Curator creates the parents
+/// of its locks and queues in this way. Those that cannot be read are left out.
+async fn emptied_parents(
+    session: &SessionHandle,
+    plan: &Plan,
+    saved: &[ZnodeSnapshot],
+) -> Vec<ZnodeSnapshot> {
+    if !saved
+        .iter()
+        .any(|znode| znode.change == SavedChange::Deleted)
+    {
+        return Vec::new();
+    }
+
+    let deleted: BTreeSet<&ZnodePath> = plan.work.steps.iter().filter_map(Step::deletes).collect();
+    // By depth, how many children each directory loses.
+    let mut losses = BTreeMap::<(usize, ZnodePath), i32>::new();
+    for parent in deleted.iter().filter_map(|path| path.parent()) {
+        if !deleted.contains(&parent) {
+            *losses.entry((parent.depth(), parent)).or_default() += 1;
+        }
+    }
+
+    let mut emptied = Vec::new();
+    while let Some(((depth, path), lost)) = losses.pop_last() {
+        if check_reserved(&path).is_ok()
+            && let Ok((acl, stat)) = session.acl_and_stat(&path).await
+            && stat.num_children == lost
+            && let Ok((data, _)) = session.data(&path).await
+        {
+            let parent = path.parent().unwrap_or_default();
+            *losses.entry((depth - 1, parent)).or_default() += 1;
+
+            emptied.push(ZnodeSnapshot {
+                path,
+                data,
+                acl: acl.into(),
+                stat,
+                change: SavedChange::EmptiedParent,
+            });
+        }
+    }
+
+    emptied
+}

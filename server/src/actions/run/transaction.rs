@@ -1,0 +1,693 @@
+//! Verifies the znodes of a plan and builds its transaction. The steps `Pin` and `Touch` are executed here, before the transaction.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use zooscope_changes::{Payloads, is_complete};
+use zooscope_cluster::zookeeper::{Error, Reaction, SessionHandle, Write};
+use zooscope_host::error_chain;
+use zooscope_host::secret::sha256_hex;
+use zooscope_model::RequestLimit;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
+use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
+use zooscope_protocol::audit::{AuditDetail, AuditEntry};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{
+    AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
+};
+
+/// The mirror keeps more data of each znode than this, so it always has the complete origin.
+const MAX_ORIGIN_BYTES: usize = 4_000;
+const MAX_PIPELINED: usize = 64;
+/// About how much data one answer may contain.
+const MAX_READ_BYTES: usize = 1024 * 1024;
+const MAX_READS: usize = 1_000;
+/// The child that is created and deleted to raise a counter. It is no member of any known lock or queue.
+pub(super) const COUNTER_CHILD: &str = "zooscope-counter";
+
+/// How an execution ended.
+pub(super) type Verdict = Result<Commit, Failure>;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Commit {
+    /// Pairs of old and new paths. For znodes that did not exist before, both are the same.
+    pub(super) created: Vec<(ZnodePath, ZnodePath)>,
+    pub(super) warning: Option<AuditDetail>,
+    /// Whether the holder has released the lock after a `revoke`.
+    pub(super) gone: Option<bool>,
+    /// The znodes whose ACLs were not replaced although others were.
+    pub(super) skipped: Vec<(ZnodePath, Refusal)>,
+}
+
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// Nothing was changed. Of several znodes, `path` is the one that caused the refusal.
+    Refused {
+        refusal: Refusal,
+        path: Option<ZnodePath>,
+    },
+    /// The connection was lost, so the outcome is not known yet.
+    Unknown { has_marker: bool },
+    /// The outcome will never be known.
+    Undecidable,
+}
+
+impl Commit {
+    /// A note about a partial or uncertain result.
+    pub(super) fn caveat(&self) -> Option<AuditDetail> {
+        let skipped = self
+            .skipped
+            .first()
+            .map(|(path, refusal)| AuditDetail::ZnodesSkipped {
+                count: self.skipped.len() as u64,
+                first: path.into(),
+                refusal: refusal.clone(),
+            });
+        self.warning.clone().or(skipped)
+    }
+}
+
+impl Failure {
+    pub(super) fn refused(reason: impl Into<Refusal>) -> Self {
+        Self::from(reason.into())
+    }
+
+    pub(super) fn with_path(self, path: &ZnodePath) -> Self {
+        match self {
+            Self::Refused { refusal, .. } => Self::Refused {
+                refusal,
+                path: Some(path.clone()),
+            },
+            other => other,
+        }
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused {
+            refusal,
+            path: None,
+        }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        request_refusal(error).into()
+    }
+}
+
+/// For a request that failed before anything was written.
+pub(in crate::actions) fn request_refusal(error: Error) -> Refusal {
+    if error.reaction() != Reaction::Accept {
+        tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
+    }
+
+    Refusal::from(match error {
+        Error::NoNode => ExecutionRefusal::ZnodeVanished,
+        Error::BadVersion => ExecutionRefusal::VersionOutdated,
+        Error::NoAuth => ExecutionRefusal::AclForbids,
+        error => ExecutionRefusal::RequestFailed {
+            code: error.refusal_code(),
+            error: Verbatim::new(error.to_string()),
+        },
+    })
+}
+
+/// A planned znode, as it was read right before the transaction.
+#[derive(Debug)]
+pub(super) struct VerifiedZnode {
+    expected: ExpectedZnode,
+    pub(super) data: Option<Vec<u8>>,
+    pub(super) stat: Stat,
+}
+
+pub(super) type VerifiedZnodes = BTreeMap<ZnodePath, VerifiedZnode>;
+
+/// Reads the planned znodes. Fails if one has changed.
+pub(super) async fn read_znodes(
+    session: &SessionHandle,
+    plan: &Plan,
+) -> Result<VerifiedZnodes, Failure> {
+    let mut znodes = VerifiedZnodes::new();
+    for (expected, read) in plan
+        .work
+        .identities
+        .iter()
+        .zip(read_identities(session, plan).await?)
+    {
+        let path = &expected.path;
+        let (data, stat) = read.map_err(|error| read_failure(path, error))?;
+        verify_identity(expected, &stat, expected.version)?;
+
+        let expected = expected.clone();
+        znodes.insert(
+            path.clone(),
+            VerifiedZnode {
+                expected,
+                data,
+                stat,
+            },
+        );
+    }
+
+    Ok(znodes)
+}
+
+pub(in crate::actions) type ZnodeRead = Result<(Option<Vec<u8>>, Stat), Error>;
+
+async fn read_identities(session: &SessionHandle, plan: &Plan) -> Result<Vec<ZnodeRead>, Error> {
+    let paths = plan.work.identities.iter().map(|znode| znode.path.clone());
+    session.read_all(&paths.collect::<Vec<_>>()).await
+}
+
+/// Reads znodes with answers of a bounded size, and passes each to `receive`, in order. The numbers are the expected sizes of their data.
+pub(in crate::actions) async fn read_in_chunks(
+    session: &SessionHandle,
+    mut znodes: &[(ZnodePath, i32)],
+    mut receive: impl FnMut(&ZnodePath, ZnodeRead),
+) -> Result<(), Error> {
+    while !znodes.is_empty() {
+        let mut bytes = 0;
+        let fitting = znodes.iter().take(MAX_READS).take_while(|(_, size)| {
+            bytes += usize::try_from(*size).unwrap_or(0);
+            bytes <= MAX_READ_BYTES
+        });
+
+        let (chunk, rest) = znodes.split_at(fitting.count().max(1));
+        let paths: Vec<_> = chunk.iter().map(|(path, _)| path.clone()).collect();
+        for (path, read) in paths.iter().zip(session.read_all(&paths).await?) {
+            receive(path, read);
+        }
+        znodes = rest;
+    }
+
+    Ok(())
+}
+
+fn read_failure(path: &ZnodePath, error: Error) -> Failure {
+    if error != Error::NoAuth {
+        return Failure::from(error).with_path(path);
+    }
+
+    Failure::refused(ExecutionRefusal::ReadPermissionNeeded { path: path.into() }).with_path(path)
+}
+
+pub(super) fn verify_identity(
+    znode: &ExpectedZnode,
+    stat: &Stat,
+    version: i32,
+) -> Result<(), Failure> {
+    if stat.czxid == znode.czxid && stat.owner() == znode.session && stat.version == version {
+        return Ok(());
+    }
+    let path = &znode.path;
+    Err(Failure::refused(ExecutionRefusal::IdentityChanged { path: path.into() }).with_path(path))
+}
+
+/// Sends a few requests at a time. The results are in the order of the requests.
+pub(super) fn pipelined<F: Future>(requests: Vec<F>) -> impl Stream<Item = F::Output> + Unpin {
+    stream::iter(requests).buffered(MAX_PIPELINED)
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Transaction {
+    pub(super) writes: Vec<Write>,
+    /// For each write, the index of its step in the plan.
+    steps: Vec<Option<usize>>,
+    /// The new data versions of the znodes that `Touch` steps have written to.
+    touched: BTreeMap<ZnodePath, i32>,
+}
+
+/// The data and the ACLs that the steps of a plan write.
+struct Sources<'a> {
+    plan: &'a Plan,
+    entry: &'a AuditEntry,
+    payloads: &'a Payloads,
+    znodes: &'a VerifiedZnodes,
+    acls: BTreeMap<ZnodePath, Vec<AclEntry>>,
+}
+
+impl Sources<'_> {
+    /// The writes of a step between the checks and the unlocking. `touched` has the versions after `Touch` steps.
+    fn writes(
+        &self,
+        step: &Step,
+        touched: &BTreeMap<ZnodePath, i32>,
+    ) -> Result<Vec<Write>, Failure> {
+        let write = match step {
+            Step::Pin { .. } | Step::Check { .. } | Step::Touch { .. } => return Ok(Vec::new()),
+            Step::Move { from, prefix } => return self.moved(from, prefix, CreateMode::Sequential),
+            Step::Rename { from, path } => return self.moved(from, path, CreateMode::Persistent),
+            // These are separate requests.
+            Step::SetAcl { .. } => return Err(missing_identity()),
+
+            Step::Delete { path, version } => {
+                Write::Delete(path.clone(), *touched.get(path).unwrap_or(version))
+            }
+            Step::RequestRelease { path, version } => Write::Data(
+                path.clone(),
+                *version,
+                Some(Step::REVOKE_MESSAGE.as_bytes().to_vec()),
+            ),
+            Step::TryLock { path } => create(path, Some(Vec::new()), None, CreateMode::Persistent),
+            Step::CreateDirectory { path, acl_of } => {
+                self.create_like(acl_of, path, Some(Vec::new()), CreateMode::Persistent)?
+            }
+            Step::CreateOrigin {
+                path,
+                of,
+                queue,
+                prefix,
+            } => {
+                let origin = dead_letter_origin(self.entry, self.verified(of)?, queue, prefix)?;
+                self.create_like(of, path, Some(origin), CreateMode::Persistent)?
+            }
+            Step::Create {
+                prefix,
+                data,
+                acl_of,
+                mode,
+            } => self.create_like(acl_of, prefix, Some(data.0.clone()), *mode)?,
+            Step::SetData {
+                path,
+                version,
+                sha256,
+                ..
+            } => Write::Data(path.clone(), *version, self.new_data(path, sha256)?),
+            Step::Recreate { path, .. } => {
+                let acl = self
+                    .payloads
+                    .new_acls
+                    .get(path)
+                    .ok_or_else(missing_identity)?;
+                create(
+                    path,
+                    self.payload(path)?,
+                    Some(acl.to_vec()),
+                    CreateMode::Persistent,
+                )
+            }
+            Step::RaiseCounter { path, by } => {
+                let child = path.child(COUNTER_CHILD).map_err(|_| missing_identity())?;
+                let pair = [
+                    create(&child, None, None, CreateMode::Persistent),
+                    Write::Delete(child, 0),
+                ];
+                return Ok(pair.into_iter().cycle().take(2 * *by as usize).collect());
+            }
+        };
+
+        Ok(vec![write])
+    }
+
+    fn moved(
+        &self,
+        from: &ZnodePath,
+        to: &ZnodePath,
+        mode: CreateMode,
+    ) -> Result<Vec<Write>, Failure> {
+        let znode = self.verified(from)?;
+
+        Ok(vec![
+            Write::Delete(from.clone(), znode.expected.version),
+            self.create_like(from, to, znode.data.clone(), mode)?,
+        ])
+    }
+
+    fn create_like(
+        &self,
+        acl_of: &ZnodePath,
+        path: &ZnodePath,
+        data: Option<Vec<u8>>,
+        mode: CreateMode,
+    ) -> Result<Write, Failure> {
+        let acl = self.acls.get(acl_of).ok_or_else(missing_identity)?;
+        Ok(create(path, data, Some(acl.clone()), mode))
+    }
+
+    /// Fails if the znode already has this data.
+    fn new_data(&self, path: &ZnodePath, sha256: &str) -> Result<Option<Vec<u8>>, Failure> {
+        let data = match &self.plan.work.action {
+            Action::SetData(SetData { data, .. }) if sha256_hex(&data.0) == sha256 => {
+                Some(data.0.clone())
+            }
+            _ => self.payload(path)?,
+        };
+
+        if self.verified(path)?.data == data {
+            let path = path.into();
+            return Err(Failure::refused(ExecutionRefusal::DataIdentical { path }));
+        }
+        Ok(data)
+    }
+
+    fn verified(&self, path: &ZnodePath) -> Result<&VerifiedZnode, Failure> {
+        self.znodes.get(path).ok_or_else(missing_identity)
+    }
+
+    fn payload(&self, path: &ZnodePath) -> Result<Option<Vec<u8>>, Failure> {
+        let data = self.payloads.data.get(path).ok_or_else(missing_identity)?;
+        Ok(data.as_deref().map(<[u8]>::to_vec))
+    }
+}
+
+impl Transaction {
+    /// Checks come first, then the steps in their order, then the deletions of try-locks.
+    pub(super) async fn build(
+        session: &SessionHandle,
+        plan: &Plan,
+        entry: &AuditEntry,
+        payloads: &Payloads,
+        znodes: &VerifiedZnodes,
+    ) -> Result<Self, Failure> {
+        let sources = Sources {
+            plan,
+            entry,
+            payloads,
+            znodes,
+            acls: read_acls(session, plan).await?,
+        };
+
+        let mut transaction = Self::default();
+        let mut checks = Vec::new();
+        let mut body = Vec::new();
+        let mut unlock = Vec::new();
+        let mut directories = BTreeSet::new();
+
+        for (index, step) in plan.work.steps.iter().enumerate() {
+            match step {
+                Step::Pin { path, czxid } => {
+                    checks.push((pin(session, path, *czxid).await?, index));
+                }
+                Step::Check { path, version } => {
+                    checks.push((Write::Check(path.clone(), *version), index));
+                }
+                Step::Touch { path, version } => {
+                    let znode = sources.verified(path)?;
+                    let stat = session
+                        .set_data(path, znode.data.as_deref(), *version)
+                        .await;
+                    let stat = stat.map_err(|error| Failure::from(error).with_path(path))?;
+
+                    verify_identity(&znode.expected, &stat, version + 1)?;
+                    transaction.touched.insert(path.clone(), stat.version);
+                }
+                Step::TryLock { path } => unlock.push((Write::Delete(path.clone(), 0), index)),
+                // A move may delete the directory of the claims, too.
+                Step::Delete { path, .. } => {
+                    let is_inside = |(write, _): &mut (Write, usize)| matches!(write, Write::Delete(claim, _) if claim.is_within(path));
+                    body.extend(unlock.extract_if(.., is_inside));
+                }
+                Step::CreateDirectory { path, .. }
+                    if session.exists(path).await? || !directories.insert(path) =>
+                {
+                    continue;
+                }
+                _ => {}
+            }
+
+            let writes = sources.writes(step, &transaction.touched)?;
+            body.extend(writes.into_iter().map(|write| (write, index)));
+        }
+
+        for (write, index) in checks.into_iter().chain(body).chain(unlock) {
+            transaction.push(write, Some(index));
+        }
+
+        transaction.check_size(session.limit())?;
+        Ok(transaction)
+    }
+
+    pub(super) fn push(&mut self, write: Write, step: Option<usize>) {
+        self.writes.push(write);
+        self.steps.push(step);
+    }
+
+    pub(super) fn pop(&mut self) {
+        self.writes.pop();
+        self.steps.pop();
+    }
+
+    pub(super) async fn verify_again(
+        &self,
+        session: &SessionHandle,
+        plan: &Plan,
+    ) -> Result<(), Failure> {
+        for (znode, read) in plan
+            .work
+            .identities
+            .iter()
+            .zip(read_identities(session, plan).await?)
+        {
+            let (_, stat) = read.map_err(|error| read_failure(&znode.path, error))?;
+            let version = self.touched.get(&znode.path).unwrap_or(&znode.version);
+            verify_identity(znode, &stat, *version)?;
+        }
+
+        Ok(())
+    }
+
+    /// The writes that belong to a step, with that step.
+    pub(super) fn planned_writes<'a>(
+        &'a self,
+        plan: &'a Plan,
+    ) -> impl Iterator<Item = (&'a Step, &'a Write)> {
+        let writes = self.writes.iter().enumerate();
+        writes.filter_map(|(index, write)| Some((self.step_of(plan, index)?, write)))
+    }
+
+    fn step_of<'a>(&self, plan: &'a Plan, write: usize) -> Option<&'a Step> {
+        plan.work
+            .steps
+            .get(self.steps.get(write).copied().flatten()?)
+    }
+
+    /// Maps each moved item to its new path, and each new item to itself. `created` are the paths of all created znodes.
+    pub(super) fn created_paths(
+        &self,
+        plan: &Plan,
+        created: Vec<ZnodePath>,
+    ) -> Vec<(ZnodePath, ZnodePath)> {
+        let creating = (0..self.writes.len())
+            .filter(|index| matches!(self.writes[*index], Write::Create { .. }));
+        creating
+            .zip(created)
+            .filter_map(|(index, new)| match self.step_of(plan, index)? {
+                Step::Move { from, .. } | Step::Rename { from, .. } => Some((from.clone(), new)),
+                Step::Create { .. } | Step::Recreate { .. } => Some((new.clone(), new)),
+                _ => None,
+            })
+            .collect()
+    }
+
+    /// Explains why ZooKeeper refused the transaction because of one write.
+    pub(super) fn refusal(&self, plan: &Plan, write: usize, error: &Error) -> Failure {
+        let step = self.step_of(plan, write);
+        Failure::Refused {
+            refusal: write_refusal(&self.writes[write], step, error),
+            path: step.and_then(|step| affected_item(plan, step)),
+        }
+    }
+
+    fn check_size(&self, limit: RequestLimit) -> Result<(), Failure> {
+        let size: usize = self.writes.iter().map(|write| write.size(limit)).sum();
+        if size <= limit.max_bytes {
+            return Ok(());
+        }
+        Err(Failure::refused(ExecutionRefusal::TransactionTooLarge {
+            bytes: size as u64,
+            max_bytes: limit.max_bytes as u64,
+        }))
+    }
+}
+
+fn create(
+    path: &ZnodePath,
+    data: Option<Vec<u8>>,
+    acl: Option<Vec<AclEntry>>,
+    mode: CreateMode,
+) -> Write {
+    Write::Create {
+        path: path.clone(),
+        data,
+        acl,
+        mode,
+    }
+}
+
+/// Reads the ACLs that new znodes take over from existing ones.
+async fn read_acls(
+    session: &SessionHandle,
+    plan: &Plan,
+) -> Result<BTreeMap<ZnodePath, Vec<AclEntry>>, Failure> {
+    let steps = plan.work.steps.iter().filter_map(|step| match step {
+        Step::Move { from, .. } | Step::Rename { from, .. } => Some(from),
+        Step::CreateDirectory { acl_of, .. } | Step::Create { acl_of, .. } => Some(acl_of),
+        Step::CreateOrigin { of, .. } => Some(of),
+        _ => None,
+    });
+    let paths: BTreeSet<ZnodePath> = steps.cloned().collect();
+    let reads = paths.into_iter().map(|path| async move {
+        let acl = read_acl(session, &path).await?;
+        check_acl_complete(&acl, &path)?;
+        Ok((path, acl))
+    });
+    pipelined(reads.collect()).try_collect().await
+}
+
+pub(super) async fn read_acl(
+    session: &SessionHandle,
+    path: &ZnodePath,
+) -> Result<Vec<AclEntry>, Failure> {
+    session
+        .acl(path)
+        .await
+        .map_err(|error| Failure::from(error).with_path(path))
+}
+
+fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure> {
+    if is_complete(acl) {
+        return Ok(());
+    }
+
+    Err(Failure::refused(ExecutionRefusal::AclIncomplete { path: path.into() }).with_path(path))
+}
+
+/// The data of the znode that records where a dead letter comes from. Long reasons are cut.
+fn dead_letter_origin(
+    entry: &AuditEntry,
+    item: &VerifiedZnode,
+    queue: &ZnodePath,
+    prefix: &ZnodePath,
+) -> Result<Vec<u8>, Failure> {
+    let mut origin = DeadLetterOrigin {
+        queue: queue.clone(),
+        origin: item.expected.path.clone(),
+        prefix: prefix.clone(),
+        czxid: item.stat.czxid,
+        created: item.stat.ctime,
+        at: entry.at,
+        by: entry.who.clone(),
+        reason: entry.reason.clone().unwrap_or_default(),
+        audit_id: entry.audit_id.clone(),
+    };
+
+    loop {
+        let json = serde_json::to_vec(&origin).unwrap_or_default();
+        if json.len() <= MAX_ORIGIN_BYTES {
+            return Ok(json);
+        }
+
+        let length = origin.reason.chars().count();
+        if length <= 2 {
+            return Err(
+                Failure::refused(ExecutionRefusal::OriginTooLong).with_path(&item.expected.path)
+            );
+        }
+
+        origin.reason = origin
+            .reason
+            .chars()
+            .take(length / 2)
+            .chain(['…'])
+            .collect();
+    }
+}
+
+/// Rewrites the data of a parent, so that the transaction can check by its version that it is still the same znode.
+async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<Write, Failure> {
+    // Retry if another client has written in between.
+    for _ in 0..5 {
+        let (data, stat) = session.data(path).await?;
+        if stat.czxid != czxid {
+            return Err(Failure::refused(ExecutionRefusal::ParentRecreated {
+                path: path.into(),
+            }));
+        }
+
+        match session.set_data(path, data.as_deref(), stat.version).await {
+            Ok(stat) => return Ok(Write::Check(path.clone(), stat.version)),
+            Err(Error::BadVersion) => {}
+            Err(Error::NoAuth) => {
+                return Err(Failure::refused(ExecutionRefusal::WritePermissionNeeded {
+                    path: path.into(),
+                }));
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Err(Failure::refused(ExecutionRefusal::ParentBusy {
+        path: path.into(),
+    }))
+}
+
+/// The item that a step is about. The lock of an item has the same name as the item.
+fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
+    let path = match step {
+        Step::Move { from, .. } | Step::Rename { from, .. } => from,
+        Step::CreateOrigin { of, .. } => of,
+        Step::Delete { path, .. }
+        | Step::Check { path, .. }
+        | Step::Touch { path, .. }
+        | Step::SetData { path, .. }
+        | Step::SetAcl { path, .. } => path,
+        Step::Recreate { path, .. } => path,
+        Step::RaiseCounter { path, .. } => return path.child(COUNTER_CHILD).ok(),
+        Step::TryLock { path } => {
+            // Items of several queues can have this name. Its own is deleted next.
+            let later = plan
+                .work
+                .steps
+                .iter()
+                .skip_while(|other| !std::ptr::eq(*other, step));
+            let identities = plan.work.identities.iter().map(|znode| &znode.path);
+            let mut items = later.take(2).filter_map(Step::deletes).chain(identities);
+            items
+                .find(|item| item.name() == path.name())
+                .unwrap_or(path)
+        }
+        _ => return None,
+    };
+    Some(path.clone())
+}
+
+fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
+    let (Write::Check(path, _)
+    | Write::Delete(path, _)
+    | Write::Data(path, ..)
+    | Write::Create { path, .. }) = write;
+    let path = path.into();
+    let mode = match write {
+        Write::Create { mode, .. } => Some(mode),
+        _ => None,
+    };
+    let is_try_lock = matches!(step, Some(Step::TryLock { .. }));
+
+    let reason = match (mode, error) {
+        (Some(_), Error::NodeExists) if is_try_lock => TransactionRefusal::TakenAtCommit { path },
+        (Some(CreateMode::Sequential), Error::NodeExists) => {
+            TransactionRefusal::SequenceExhausted { path }
+        }
+        (Some(_), Error::NodeExists) => TransactionRefusal::ExistsAtCommit { path },
+        (_, Error::NoNode | Error::BadVersion) => TransactionRefusal::ChangedAtCommit { path },
+        (_, Error::NoAuth) => TransactionRefusal::WriteForbidden { path },
+        (_, Error::NotEmpty) => TransactionRefusal::NewChildAtCommit { path },
+        (Some(CreateMode::Ttl(_)), Error::Unsupported) => TransactionRefusal::TtlUnsupported,
+        (Some(CreateMode::Container), Error::Unsupported) => {
+            TransactionRefusal::ContainerUnsupported
+        }
+        (_, error) => TransactionRefusal::WriteFailed {
+            path,
+            code: error.refusal_code(),
+            error: Verbatim::new(error.to_string()),
+        },
+    };
+    reason.into()
+}
+
+/// A step uses a znode that the plan doesn't identify.
+pub(super) fn missing_identity() -> Failure {
+    Failure::refused(ExecutionRefusal::IdentityMissing)
+}

@@ -1,0 +1,359 @@
+//! Runs the changes of a job batch by batch. A znode that has changed since the plan is skipped, with the changes that depend on it.
+//!
+//! The plan may be minutes old, so each batch first reads its sources again, and the copies of the znodes that it moves.
+
+pub(in crate::actions) mod evidence;
+mod move_notice;
+
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::time::Duration;
+
+use zooscope_changes::{Change, ChangeKind, MAX_BATCH_CHANGES, Part, TreeJob, batch_len};
+use zooscope_cluster::zookeeper::SessionHandle;
+use zooscope_protocol::action::refusal::TreeRefusal;
+use zooscope_protocol::job::StopReason;
+use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
+
+use self::evidence::{Evidence, Skipped, all_of, refused_changes};
+use self::move_notice::{CrossMove, PostedNotice};
+use super::executor::open_session;
+use super::job::{JobRun, RunState};
+use super::transaction::{Failure, request_refusal};
+use crate::actions::ActionContext;
+
+/// How long a finished job waits until the mirror shows its changes.
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(60);
+
+struct TreeRun<'a> {
+    run: &'a JobRun,
+    job: &'a TreeJob,
+    state: RunState,
+    /// By cluster. They are replaced after a failure.
+    sessions: HashMap<String, SessionHandle>,
+    cross_move: Option<&'a CrossMove>,
+    notice: Option<PostedNotice>,
+    /// The znodes that were not created or changed.
+    unwritten: HashSet<ZnodePath>,
+    /// Those of them that don't exist.
+    missing: HashSet<ZnodePath>,
+    /// The sources that were deleted by others.
+    vanished: HashSet<ZnodePath>,
+    /// The directories with a child that was not deleted.
+    not_empty: HashSet<ZnodePath>,
+}
+
+impl JobRun {
+    pub(super) async fn run_tree(&self, job: &TreeJob) -> Result<(), StopReason> {
+        let cross_move = CrossMove::of(job, &self.context.app);
+        let mut run = TreeRun {
+            run: self,
+            job,
+            state: RunState::new(MAX_BATCH_CHANGES),
+            sessions: HashMap::new(),
+            cross_move: cross_move.as_ref(),
+            notice: None,
+            unwritten: HashSet::new(),
+            missing: HashSet::new(),
+            vanished: HashSet::new(),
+            not_empty: HashSet::new(),
+        };
+
+        let result = run.run_parts().await;
+        if let Some(notice) = run.notice.take() {
+            notice.remove().await;
+        }
+
+        self.wait_for_mirrors(job).await;
+        result
+    }
+
+    /// Pages must not show a finished job beside a tree that lacks its changes.
+    async fn wait_for_mirrors(&self, job: &TreeJob) {
+        let clusters: BTreeSet<&str> = job.parts.iter().map(|part| &*part.cluster).collect();
+        for cluster in clusters {
+            if let Ok(context) = self.context.in_cluster(cluster) {
+                let waiting = context.mirror.catch_up(MIRROR_TIMEOUT);
+                context.app.stop.run_until_cancelled(waiting).await;
+            }
+        }
+    }
+}
+
+impl<'a> TreeRun<'a> {
+    async fn run_parts(&mut self) -> Result<(), StopReason> {
+        // A move that cannot delete must not begin to copy.
+        let announced = self.announce_move().await;
+        announced.map_err(|refusal| StopReason::Refused { refusal })?;
+
+        for part in &self.job.parts {
+            self.run_part(part).await?;
+        }
+        Ok(())
+    }
+
+    /// Does nothing while the session for the deletions has its notice.
+    async fn announce_move(&mut self) -> Result<(), Refusal> {
+        let Some(cross_move) = self.cross_move else {
+            return Ok(());
+        };
+
+        let source = self.session(&cross_move.source).await?;
+        if self
+            .notice
+            .as_ref()
+            .is_some_and(|notice| notice.session.id() == source.id())
+        {
+            return Ok(());
+        }
+
+        let target = self.session(&cross_move.target).await?;
+        self.notice = Some(cross_move.announce(&source, &target).await?);
+        Ok(())
+    }
+
+    async fn run_part(&mut self, part: &'a Part) -> Result<(), StopReason> {
+        let context = self.run.context.in_cluster(&part.cluster);
+        let context = context.map_err(|refusal| StopReason::Refused { refusal })?;
+
+        let mut queue: VecDeque<&Change> = part.changes.iter().collect();
+        while !queue.is_empty() {
+            if !part.completes_move {
+                self.run.check_running()?;
+            }
+            self.run.wait_until_live(&context.mirror).await?;
+
+            let count = batch_len(queue.iter().copied(), part.limit, self.state.batch_limit);
+            let mut batch: Vec<&Change> = queue.drain(..count).collect();
+            let result = self.try_batch(&context, part, &mut batch).await;
+            self.run.attempt.announce_results();
+            result?;
+
+            for change in batch.into_iter().rev() {
+                queue.push_front(change);
+            }
+        }
+
+        Ok(())
+    }
+
+    /// Removes the changes that are done or skipped from the batch, at least one. The others must be tried again.
+    async fn try_batch(
+        &mut self,
+        context: &ActionContext,
+        part: &Part,
+        batch: &mut Vec<&'a Change>,
+    ) -> Result<(), StopReason> {
+        self.remove_blocked(batch);
+        if batch.is_empty() {
+            return Ok(());
+        }
+
+        let (session, evidence) = match self.read_evidence(part, batch).await {
+            Ok(read) => read,
+            Err(error) => {
+                self.sessions.clear();
+                return self.skip(part, batch, all_of(batch, &error), None);
+            }
+        };
+        self.skip(part, batch, evidence.objections(batch), None)?;
+        self.remove_blocked(batch);
+        if batch.is_empty() {
+            return Ok(());
+        }
+
+        let run = self.run;
+        let mut steps = evidence.steps(batch);
+        let plan = part.plan(run.job.plan.digest.clone(), &mut steps);
+        let execution = run.authorized(context, plan, &mut self.state).await;
+        let mut execution = execution.map_err(|refusal| run.give_up(item_paths(batch), refusal))?;
+        execution.payloads = steps.payloads;
+        execution.payloads.saving = self.job.saving;
+        execution.session = Some(session.clone());
+
+        // If the audit log cannot be written, the next batch would fail too.
+        let verdict = execution.execute(context).await;
+        let verdict = verdict.map_err(|refusal| run.give_up(item_paths(batch), refusal))?;
+        let audit_id = execution.entry.audit_id;
+
+        match verdict {
+            Ok(commit) => {
+                self.state.consecutive_failures = 0;
+                self.state.batch_limit = (self.state.batch_limit * 2).min(MAX_BATCH_CHANGES);
+                run.add_committed(item_paths(batch), &audit_id, &commit);
+
+                let skipped = commit.skipped.into_iter().map(|(path, _)| path);
+                self.unwritten.extend(skipped);
+                batch.clear();
+                Ok(())
+            }
+            Err(Failure::Refused { refusal, path }) => {
+                match path {
+                    Some(_) => self.state.batch_limit = (batch.len() / 2).max(1),
+                    None => self.sessions.clear(),
+                }
+
+                let skipped = refused_changes(&session, batch, path, &refusal).await;
+                self.skip(part, batch, skipped, Some(&audit_id))
+            }
+            Err(failure) => Err(run.add_unknown(item_paths(batch), &audit_id, &failure)),
+        }
+    }
+
+    /// Also returns the session for the transaction.
+    async fn read_evidence(
+        &mut self,
+        part: &Part,
+        batch: &[&Change],
+    ) -> Result<(SessionHandle, Evidence), Refusal> {
+        self.announce_move().await?;
+        let own = self.session(&part.cluster).await?;
+        let other = match &part.other_cluster {
+            Some(cluster) => self.session(cluster).await?,
+            None => own.clone(),
+        };
+
+        let evidence = Evidence::read(batch, &own, &other, part.is_within_cluster()).await;
+        Ok((own, evidence.map_err(request_refusal)?))
+    }
+
+    async fn session(&mut self, cluster: &str) -> Result<SessionHandle, Refusal> {
+        if let Some(session) = self.sessions.get(cluster) {
+            return Ok(session.clone());
+        }
+
+        let context = self.run.context.in_cluster(cluster)?;
+        let session = open_session(&context.cluster.config).await;
+        let session = session.map_err(request_refusal)?;
+
+        self.sessions.insert(cluster.to_owned(), session.clone());
+        Ok(session)
+    }
+
+    /// Skips the changes that depend on a skipped one. They don't count as failures.
+    fn remove_blocked(&mut self, batch: &mut Vec<&Change>) {
+        if self.unwritten.is_empty() && self.not_empty.is_empty() {
+            return;
+        }
+
+        batch.retain(|change| {
+            let Some(refusal) = self.blocker(change) else {
+                return true;
+            };
+
+            self.note_skipped(change, &refusal);
+            if change.is_item() {
+                self.run.add_refused(&change.path, None, &refusal);
+            }
+            false
+        });
+    }
+
+    fn blocker(&self, change: &Change) -> Option<Refusal> {
+        let path = &change.path;
+        let parent_missing = |parent: ZnodePath| {
+            let is_missing = self.missing.contains(&parent);
+            is_missing.then(|| TreeRefusal::ParentLeftOut {
+                parent: parent.into(),
+            })
+        };
+        let is_uncopied = || {
+            let copy = change.moved_to();
+            copy.is_some_and(|copy| self.unwritten.contains(&copy.path))
+        };
+
+        let refusal = match &change.kind {
+            ChangeKind::Create { .. } => parent_missing(path.parent()?)?,
+            ChangeKind::RaiseCounter { .. } => parent_missing(path.clone())?,
+            ChangeKind::Delete { .. } if change.copy.is_some() && self.vanished.contains(path) => {
+                TreeRefusal::AlreadyDeleted { path: path.into() }
+            }
+            ChangeKind::Delete { .. } if self.not_empty.contains(path) => {
+                TreeRefusal::HasOtherChildren { path: path.into() }
+            }
+            _ if is_uncopied() => TreeRefusal::NotCopied { path: path.into() },
+            _ => return None,
+        };
+        Some(refusal.into())
+    }
+
+    fn note_skipped(&mut self, change: &Change, refusal: &Refusal) {
+        let path = &change.path;
+        match change.kind {
+            ChangeKind::Delete { .. } if refusal.code == RefusalCode::NoNode => {}
+            ChangeKind::Delete { .. } => self.not_empty.extend(path.parent()),
+            ChangeKind::RaiseCounter { .. } => {}
+            ChangeKind::Create { .. } if refusal.code != RefusalCode::Exists => {
+                self.missing.insert(path.clone());
+                self.unwritten.insert(path.clone());
+            }
+            _ => drop(self.unwritten.insert(path.clone())),
+        }
+
+        if let Some(source) = &change.source
+            && *refusal == source.deleted()
+        {
+            self.vanished.insert(source.path.clone());
+        }
+    }
+
+    /// Removes changes from the batch, and records why. Fails after too many failures in a row.
+    fn skip(
+        &mut self,
+        part: &Part,
+        batch: &mut Vec<&Change>,
+        skipped: Skipped,
+        audit_id: Option<&str>,
+    ) -> Result<(), StopReason> {
+        let mut skipped = with_consequences(part, batch, skipped);
+        let mut last = None;
+        let mut index = 0;
+
+        batch.retain(|change| {
+            index += 1;
+            let Some(refusal) = skipped.remove(&(index - 1)) else {
+                return true;
+            };
+
+            self.note_skipped(change, &refusal);
+            if change.is_item() {
+                self.run.add_refused(&change.path, audit_id, &refusal);
+            }
+            last = Some(refusal);
+            false
+        });
+
+        last.map_or(Ok(()), |refusal| self.state.count_failure(&refusal))
+    }
+}
+
+/// A znode that is moved in one transaction is not copied either if it cannot be deleted. If its copy was written before, the
+/// refusal says so, because a consumer may have taken the source in between.
+fn with_consequences(part: &Part, batch: &[&Change], skipped: Skipped) -> HashMap<usize, Refusal> {
+    let mut all = HashMap::new();
+    for (index, mut refusal) in skipped {
+        let change = batch[index];
+        let previous = index.checked_sub(1);
+
+        if let Some(previous) = previous.filter(|previous| change.is_tied_to(batch[*previous])) {
+            all.entry(previous).or_insert_with(|| refusal.clone());
+        } else if let Some(copy) = change.moved_to().filter(|copy| copy.must_be_equal)
+            && is_about_source(change, &refusal)
+            && !(part.is_within_cluster() && batch.iter().any(|other| other.writes(&copy.path)))
+        {
+            let copy = (&copy.path).into();
+            refusal = TreeRefusal::AlreadyCopied { copy, refusal }.into();
+        }
+        all.insert(index, refusal);
+    }
+    all
+}
+
+fn is_about_source(deletion: &Change, refusal: &Refusal) -> bool {
+    let path = (&deletion.path).into();
+    refusal.code != RefusalCode::NotEmpty && *refusal != TreeRefusal::CopyChanged { path }.into()
+}
+
+fn item_paths<'a>(batch: &[&'a Change]) -> impl Iterator<Item = &'a ZnodePath> {
+    let items = batch.iter().filter(|change| change.is_item());
+    items.map(|change| &change.path)
+}

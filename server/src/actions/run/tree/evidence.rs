@@ -1,0 +1,257 @@
+//! Reads what a batch depends on: before its transaction the sources and the copies, and after a refusal its own znodes.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use zooscope_changes::{Change, ChangeKind, Data, MovedTo, Source, Steps};
+use zooscope_cluster::zookeeper::{Error, SessionHandle};
+use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
+use zooscope_protocol::{Refusal, Stat, Step, ZnodePath};
+
+use crate::actions::run::transaction::{COUNTER_CHILD, ZnodeRead, read_in_chunks};
+
+/// The znodes on the other side of a transfer, as they are now.
+pub(super) struct Evidence {
+    /// The sources of new data, and the copies of moved znodes.
+    others: HashMap<ZnodePath, ZnodeRead>,
+    /// The moved znodes whose copies were read, and the directories that must be unused.
+    own: HashMap<ZnodePath, ZnodeRead>,
+    is_within_cluster: bool,
+}
+
+/// Changes that are skipped, by their index in the batch.
+pub(super) type Skipped = Vec<(usize, Refusal)>;
+
+impl Evidence {
+    /// `own` is the session of the batch's cluster. A copy that the batch itself writes needs no evidence.
+    pub(super) async fn read(
+        batch: &[&Change],
+        own: &SessionHandle,
+        other: &SessionHandle,
+        is_within_cluster: bool,
+    ) -> Result<Self, Error> {
+        let mut written = HashSet::new();
+        let mut others = Vec::new();
+        let mut deleted = Vec::new();
+
+        for change in batch {
+            if let Some(Source { path, stat, .. }) = change.source.as_deref() {
+                others.push((path.clone(), stat.data_length));
+            }
+            if is_within_cluster && change.new_data().is_some() {
+                written.insert(&change.path);
+            }
+
+            if let Some((copy, stat)) = change.moved_to().zip(change.expected())
+                && !written.contains(&copy.path)
+            {
+                others.push((copy.path.clone(), stat.data_length));
+                deleted.push((change.path.clone(), stat.data_length));
+            }
+            if let Some(stat) = change.expected().filter(|_| change.must_be_unused) {
+                deleted.push((change.path.clone(), stat.data_length));
+            }
+        }
+
+        Ok(Self {
+            others: read_current(other, &others).await?,
+            own: read_current(own, &deleted).await?,
+            is_within_cluster,
+        })
+    }
+
+    /// The changes that must not be made.
+    pub(super) fn objections(&self, batch: &[&Change]) -> Skipped {
+        let objection = |change: &Change| match change.source.as_deref() {
+            Some(source) => self.check_source(source),
+            None if change.must_be_unused => self.check_unused(change),
+            None => self.check_copy(change, change.moved_to()?),
+        };
+
+        let changes = batch.iter().enumerate();
+        changes
+            .filter_map(|(index, change)| Some((index, objection(change)?)))
+            .collect()
+    }
+
+    fn check_source(&self, source: &Source) -> Option<Refusal> {
+        match self.others.get(&source.path) {
+            Some(Ok((_, stat))) if source.is_unchanged(stat) => None,
+            Some(Err(Error::NoNode)) => Some(source.deleted()),
+            _ => {
+                let path = (&source.path).into();
+                Some(TreeRefusal::SourceChanged { path }.into())
+            }
+        }
+    }
+
+    /// A transaction cannot check for children that came and went. It does fail if there is one now.
+    fn check_unused(&self, deletion: &Change) -> Option<Refusal> {
+        let (_, stat) = self.own.get(&deletion.path)?.as_ref().ok()?;
+        let is_used = stat.children_created() != deletion.expected()?.children_created();
+
+        let path = (&deletion.path).into();
+        is_used.then(|| TreeRefusal::DirectoryUsed { path }.into())
+    }
+
+    fn check_copy(&self, deletion: &Change, copy: &MovedTo) -> Option<Refusal> {
+        let read = self.own.get(&deletion.path)?;
+
+        // The transaction finds out whether it has other children.
+        let stat = read.as_ref().map(|(_, stat)| stat);
+        if let Some(refusal) = conflict(deletion, stat, i32::MAX) {
+            return Some(refusal);
+        }
+
+        let has_copy = match (read, self.others.get(&copy.path)) {
+            (Ok((data, _)), Some(Ok((copied, stat)))) => {
+                stat.owner().is_none() && (!copy.must_be_equal || data == copied)
+            }
+            _ => false,
+        };
+        let path = (&deletion.path).into();
+        (!has_copy).then(|| TreeRefusal::CopyChanged { path }.into())
+    }
+
+    /// The steps of changes without an objection. Within a cluster, they check that each copy is still as it was read.
+    pub(super) fn steps(&self, batch: &[&Change]) -> Steps {
+        let other = |path| self.others.get(path)?.as_ref().ok();
+
+        let mut steps = Steps::default();
+        for change in batch {
+            if let Some(copy) = change.moved_to().filter(|_| self.is_within_cluster)
+                && self.own.contains_key(&change.path)
+                && let Some((_, stat)) = other(&copy.path)
+            {
+                steps.steps.push(Step::Check {
+                    path: copy.path.clone(),
+                    version: stat.version,
+                });
+            }
+
+            let data = match (change.new_data(), &change.source) {
+                (Some(Data::Known(data)), _) => data.clone(),
+                (Some(Data::Long(_)), Some(source)) => {
+                    other(&source.path).and_then(|(data, _)| data.as_deref().map(Arc::from))
+                }
+                _ => None,
+            };
+            steps.add(change, data);
+        }
+        steps
+    }
+}
+
+/// Includes all confirmed writes, also on a follower. The numbers are the expected sizes of the data.
+async fn read_current(
+    session: &SessionHandle,
+    znodes: &[(ZnodePath, i32)],
+) -> Result<HashMap<ZnodePath, ZnodeRead>, Error> {
+    let mut reads = HashMap::with_capacity(znodes.len());
+    if znodes.is_empty() {
+        return Ok(reads);
+    }
+
+    session.sync().await?;
+    let add = |path: &ZnodePath, read| drop(reads.insert(path.clone(), read));
+    read_in_chunks(session, znodes, add).await?;
+    Ok(reads)
+}
+
+/// Finds all changes of a refused batch that cannot succeed, so that it is not repeated for each of them.
+pub(super) async fn refused_changes(
+    session: &SessionHandle,
+    batch: &[&Change],
+    blocker: Option<ZnodePath>,
+    refusal: &Refusal,
+) -> Skipped {
+    let Some(blocker) = blocker else {
+        return all_of(batch, refusal);
+    };
+
+    let mut deleted_children = HashMap::<ZnodePath, i32>::new();
+    let deleted = batch
+        .iter()
+        .filter(|change| matches!(change.kind, ChangeKind::Delete { .. }));
+    for parent in deleted.filter_map(|change| change.path.parent()) {
+        *deleted_children.entry(parent).or_default() += 1;
+    }
+
+    let sized = |change: &&Change| {
+        let size = change.expected().map_or(0, |stat| stat.data_length);
+        (change.path.clone(), size)
+    };
+    let paths: Vec<_> = batch.iter().map(sized).collect();
+
+    let mut skipped = Vec::new();
+    let mut changes = batch.iter().enumerate();
+    let check = |path: &ZnodePath, read: ZnodeRead| {
+        let deleted = deleted_children.get(path).copied().unwrap_or(0);
+        if let Some((index, change)) = changes.next()
+            && let Some(refusal) = conflict(change, read.as_ref().map(|(_, stat)| stat), deleted)
+        {
+            skipped.push((index, refusal));
+        }
+    };
+    // Without an answer, the blocker alone is skipped.
+    read_in_chunks(session, &paths, check).await.ok();
+
+    let is_blocker = |change: &&Change| match &change.kind {
+        ChangeKind::RaiseCounter { .. } => {
+            change.path.child(COUNTER_CHILD).as_ref() == Ok(&blocker)
+        }
+        ChangeKind::Create {
+            claim: Some(claim), ..
+        } if *claim == blocker => true,
+        _ => change.path == blocker || change.moved_to().is_some_and(|copy| copy.path == blocker),
+    };
+    match batch.iter().position(is_blocker) {
+        _ if !skipped.is_empty() => skipped,
+        Some(index) if batch[index].moved_to().is_some() && batch[index].path != blocker => {
+            let path = (&batch[index].path).into();
+            vec![(index, TreeRefusal::CopyChanged { path }.into())]
+        }
+        Some(index) => vec![(index, refusal.clone())],
+        None => all_of(batch, refusal),
+    }
+}
+
+/// Why a change cannot be applied to a znode with this stat. `deleted_children` are deleted in the same batch.
+pub(in crate::actions) fn conflict(
+    change: &Change,
+    stat: Result<&Stat, &Error>,
+    deleted_children: i32,
+) -> Option<Refusal> {
+    let path = (&change.path).into();
+    let Some(expected) = change.expected() else {
+        let exists = change.is_item() && matches!(stat, Ok(_) | Err(Error::NoAuth));
+        return exists.then(|| TransactionRefusal::ExistsAtCommit { path }.into());
+    };
+
+    let stat = match stat {
+        Ok(stat) => stat,
+        Err(Error::NoNode) => return Some(TreeRefusal::AlreadyDeleted { path }.into()),
+        Err(_) => return None,
+    };
+
+    let is_same = stat.czxid == expected.czxid
+        && match &change.kind {
+            ChangeKind::SetAcl { .. } => stat.aversion == expected.aversion,
+            ChangeKind::Delete { acl: Some(_), .. } if stat.aversion != expected.aversion => false,
+            _ => stat.version == expected.version,
+        };
+
+    if !is_same {
+        return Some(ExecutionRefusal::IdentityChanged { path }.into());
+    }
+
+    let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
+    (is_deletion && stat.num_children > deleted_children)
+        .then(|| TreeRefusal::HasOtherChildren { path }.into())
+}
+
+pub(super) fn all_of(batch: &[&Change], refusal: &Refusal) -> Skipped {
+    (0..batch.len())
+        .map(|index| (index, refusal.clone()))
+        .collect()
+}
