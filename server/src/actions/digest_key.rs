@@ -5,21 +5,12 @@ use std::path::Path;
 
 use zooscope_host::secret::{Secret, sha256_hex};
 
-use super::ActionContext;
-
 const FILE: &str = "digest-key";
 
 /// Reads the key from the data folder, or creates it. It outlives a restart, because the commit marker of a repeated request is derived
 /// from its digest.
 pub fn load_digest_key(data_dir: &Path) -> Secret {
     Secret::load_or_create(&data_dir.join(FILE))
-}
-
-impl ActionContext {
-    /// The `salt` of all plans in this cluster.
-    pub(super) fn digest_salt(&self) -> String {
-        format!("{}/{}", self.app.digest_key.expose(), self.name())
-    }
 }
 
 /// The digest of a plan that cannot be undone.

@@ -1,8 +1,243 @@
-//! Makes the plans of actions and jobs, and checks them against the policy.
+//! Makes the plans of actions and jobs, and checks them against the policy. The plans themselves come from `zooscope-model` and
+//! `zooscope-changes`; this module gathers their input. It knows no operations, and changes no znodes.
 
+pub(super) mod conflict;
+mod defaults;
+mod effects;
 pub(super) mod items;
 pub(super) mod job;
+pub(super) mod passwords;
+pub(super) mod permissions;
 mod preview;
-mod region;
-mod revision;
-pub(super) mod tree;
+pub(super) mod region;
+pub(super) mod revision;
+mod tree;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use zooscope_changes::Payloads;
+use zooscope_cluster::Reread;
+use zooscope_model::{Revision, plan_following};
+use zooscope_protocol::action::refusal::OperationRefusal;
+use zooscope_protocol::action::{Batch, Confirmation};
+use zooscope_protocol::job::{
+    JobAction, JobRequest, LeftOverFilter, SelectedJob, SelectedTree, SelectedTrees, Selection,
+};
+use zooscope_protocol::operation::Requirements;
+use zooscope_protocol::{Action, Plan, Refusal, Step, Target, ZnodePath, Zxid};
+
+use self::defaults::{resolve_defaults, resolve_job_defaults};
+use self::effects::marker_directory_effect;
+use self::items::plan_item_job;
+use self::job::PlannedJob;
+use self::permissions::{check_plan, check_selection, require_permission};
+use self::preview::preview;
+use self::revision::{catch_up, check_acl_version, live_revision, refresh_watchers};
+use self::tree::promise::add_promise;
+use self::tree::selection::{plan_left_over, plan_selected_trees};
+use self::tree::subtree::{needs_job, plan_subtree};
+use self::tree::transfer::plan_transfer;
+use self::tree::undo::{PlannedUndo, plan_job_undo, plan_undo};
+use super::caller::Caller;
+use crate::access::{Need, permission};
+
+/// The plan that a user reviews and confirms. It is not redacted.
+#[derive(Debug, Clone)]
+pub(super) enum ReviewedPlan {
+    Action(Arc<Plan>, Requirements),
+    Job(Arc<PlannedJob>),
+}
+
+impl ReviewedPlan {
+    /// `cluster` is that of the operation.
+    pub(super) fn needs(&self, cluster: &str) -> Cow<'_, [Need]> {
+        match self {
+            Self::Action(plan, _) => Cow::Owned(vec![Need {
+                cluster: cluster.to_owned(),
+                permissions: plan.work.action.permissions(),
+                paths: permission::affected_paths(plan),
+            }]),
+            Self::Job(job) => Cow::Borrowed(&job.needs),
+        }
+    }
+
+    /// The znode that the audit log names if the execution is denied.
+    pub(super) fn path(&self) -> Option<&ZnodePath> {
+        match self {
+            Self::Action(plan, _) => plan.work.action.path(),
+            Self::Job(job) => Some(&job.plan.scope),
+        }
+    }
+
+    pub(super) fn confirmation(&self) -> &Confirmation {
+        match self {
+            Self::Action(plan, _) => &plan.confirm,
+            Self::Job(job) => &job.plan.confirm,
+        }
+    }
+}
+
+/// Plans a single action. An action on a tree becomes a job if it needs several transactions.
+pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<ReviewedPlan, Refusal> {
+    // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+    require_permission(caller, action).await?;
+
+    catch_up(caller, znodes_to_reread(action)).await?;
+    refresh_watchers(caller, action).await;
+
+    let revision = live_revision(caller, action).await?;
+    let action = resolve_defaults(caller, &revision, action)?;
+
+    // Again, because the configuration may have added a path.
+    require_permission(caller, &action).await?;
+
+    let job = match &action {
+        Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => {
+            plan_transfer(caller, &action, transfer).await
+        }
+        Action::DeleteTree(target) if needs_job(caller, &revision, &target.path) => {
+            plan_subtree(caller, &revision, target, JobAction::Delete {}).await
+        }
+        Action::Restore(restore) => match plan_undo(caller, restore).await {
+            Ok(PlannedUndo::Transaction(plan, _)) => {
+                return with_requirements(caller, *plan).await;
+            }
+            Ok(PlannedUndo::Job(job)) => Ok(*job),
+            Err(refusal) => Err(refusal),
+        },
+        _ => {
+            let (plan, _) = make_plan(caller, &revision, &action).await?;
+            return with_requirements(caller, plan).await;
+        }
+    };
+
+    let kind = action.kind().into();
+    let job = caller.record_if_denied(kind, action.path(), job).await?;
+    Ok(ReviewedPlan::Job(Arc::new(job)))
+}
+
+pub(super) async fn plan_job(
+    caller: &Caller,
+    request: JobRequest,
+) -> Result<ReviewedPlan, Refusal> {
+    let kind = request.action.kind().into();
+    let planned = plan_by_selection(caller, request).await;
+
+    let job = caller.record_if_denied(kind, None, planned).await?;
+    Ok(ReviewedPlan::Job(Arc::new(job)))
+}
+
+/// The plan of one transaction, and the data that it writes but does not contain.
+pub(super) async fn make_plan(
+    caller: &Caller,
+    revision: &Revision,
+    action: &Action,
+) -> Result<(Plan, Payloads), Refusal> {
+    if let Action::Restore(restore) = action {
+        return match plan_undo(caller, restore).await? {
+            PlannedUndo::Transaction(plan, payloads) => Ok((*plan, payloads)),
+            PlannedUndo::Job(_) => Err(OperationRefusal::PlanMissing.into()),
+        };
+    }
+
+    let mut plan = plan_following(revision, &caller.digest_salt(), action)?;
+    if let [
+        Step::SetAcl {
+            path, acl_version, ..
+        },
+    ] = plan.work.steps.as_slice()
+    {
+        check_acl_version(caller, path, *acl_version).await?;
+    }
+
+    plan.work.preview = preview(caller, revision, &plan).await;
+    add_promise(caller, revision, &mut plan).await?;
+
+    // ACLs are replaced without a transaction, and so without a marker.
+    if !matches!(plan.work.action, Action::SetAcl(_)) {
+        let markers = marker_directory_effect(revision);
+        plan.effects.extend(markers.map(Into::into));
+    }
+
+    Ok((plan, Payloads::default()))
+}
+
+/// Fails if the policy forbids the plan.
+pub(super) async fn with_requirements(
+    caller: &Caller,
+    plan: Plan,
+) -> Result<ReviewedPlan, Refusal> {
+    let action = &plan.work.action;
+    let checked = check_plan(caller, &plan);
+    let requirements = caller
+        .record_if_denied(action.kind().into(), action.path(), checked)
+        .await?;
+
+    Ok(ReviewedPlan::Action(Arc::new(plan), requirements.into()))
+}
+
+async fn plan_by_selection(
+    caller: &Caller,
+    mut request: JobRequest,
+) -> Result<PlannedJob, Refusal> {
+    request.action = resolve_job_defaults(request.action)?;
+    // Any item shows which permission and which data the action needs.
+    let item = Target {
+        path: ZnodePath::root(),
+        czxid: Zxid(0),
+        version: 0,
+        session: None,
+    };
+    let sample = match (&request.select, request.action.for_item(item)) {
+        (Selection::Job(SelectedJob { job }), None)
+            if request.action == (JobAction::Restore {}) =>
+        {
+            return plan_job_undo(caller, job).await;
+        }
+        (Selection::Trees(SelectedTrees { trees }), Some(Action::Delete(_))) => {
+            return plan_selected_trees(caller, trees).await;
+        }
+        (Selection::LeftOver(LeftOverFilter { left_over_in }), Some(Action::Delete(_))) => {
+            return plan_left_over(caller, left_over_in).await;
+        }
+        (Selection::Tree(_), Some(sample @ (Action::Delete(_) | Action::SetAcl(_)))) => sample,
+        (Selection::Items(_) | Selection::Queue(_), Some(sample))
+            if !matches!(sample, Action::SetAcl(_)) =>
+        {
+            sample
+        }
+        _ => return Err(OperationRefusal::UnsupportedSelection.into()),
+    };
+    let sample = Action::Batch(Batch {
+        actions: vec![sample],
+    });
+
+    // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+    check_selection(caller, &sample.permissions(), &request.select)?;
+
+    let reread = match &request.select {
+        Selection::Queue(filter) => Reread::subtree(&filter.queue),
+        Selection::Tree(SelectedTree { tree }) => Reread::subtree(&tree.path),
+        Selection::Items(_) | Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => {
+            Reread::Nothing
+        }
+    };
+    catch_up(caller, reread).await?;
+
+    let revision = live_revision(caller, &sample).await?;
+    if let Selection::Tree(SelectedTree { tree }) = &request.select {
+        return plan_subtree(caller, &revision, tree, request.action).await;
+    }
+
+    plan_item_job(caller, revision, request, sample.permissions()).await
+}
+
+fn znodes_to_reread(action: &Action) -> Reread<'_> {
+    match action {
+        Action::DeleteTree(target) => Reread::subtree(&target.path),
+        // Their comparison reads both sides.
+        Action::Import(_) | Action::Copy(_) | Action::Move(_) => Reread::Nothing,
+        action => action.path().map_or(Reread::Nothing, Reread::Znode),
+    }
+}

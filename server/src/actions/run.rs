@@ -1,10 +1,210 @@
-//! Executes reviewed plans.
+//! Executes reviewed plans. An action is one [`Execution`], and a job has one for each batch. No other module changes znodes.
 
-pub(super) mod acl;
-pub(super) mod commit_marker;
+mod acl;
+mod commit_marker;
 pub(super) mod executor;
 mod items;
 mod job;
 mod snapshots;
-pub(super) mod transaction;
-pub(super) mod tree;
+mod transaction;
+mod tree;
+
+use std::sync::Arc;
+
+use tokio::sync::Mutex;
+use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::audit::{AuditDetail, AuditOutcome};
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::operation::{self as api, ExecutionBody};
+use zooscope_protocol::{Outcome, Plan, Refusal};
+
+use self::executor::Execution;
+use self::job::JobRun;
+use super::ExecuteError;
+use super::caller::Caller;
+use super::plan::job::{JobWork, PlannedJob};
+use super::plan::permissions::require_permission;
+use super::plan::region::overlap;
+use super::plan::revision::{check_live, live_revision};
+use super::plan::{make_plan, with_requirements};
+use super::review::Reviews;
+use super::review::approvals::approval_detail;
+use super::review::operation::Operation;
+use super::review::state::{Report, State};
+use super::review::store::Attempt;
+use super::review::views::{operation_summary, redact_plan, result_body};
+use crate::clock;
+
+/// Executes the reviewed plans of one user in one cluster.
+#[derive(Debug)]
+pub struct Runner {
+    pub(super) reviews: Reviews,
+    /// All runners share it. It is held from the check that a job overlaps no running one until that job runs itself.
+    job_start: Arc<Mutex<()>>,
+}
+
+impl Runner {
+    pub(super) fn new(reviews: Reviews, job_start: Arc<Mutex<()>>) -> Self {
+        Self { reviews, job_start }
+    }
+
+    /// Repeats the plan on the newest revision, and executes it if it is still the same.
+    pub(super) async fn execute_action(
+        &self,
+        mut attempt: Attempt,
+        reviewed: &Plan,
+        request: &ExecuteRequest,
+    ) -> Result<ExecutionResult, ExecuteError> {
+        let caller = &self.reviews.caller;
+        let action = &reviewed.work.action;
+        require_permission(caller, action).await?;
+
+        let revision = live_revision(caller, action).await?;
+        let (mut plan, payloads) = make_plan(caller, &revision, action).await?;
+        let current = with_requirements(caller, plan.clone()).await?;
+
+        if plan.digest != reviewed.digest {
+            self.reviews.add(current)?;
+            redact_plan(caller, &mut plan);
+            return Err(ExecuteError::PlanChanged(Box::new(plan)));
+        }
+
+        attempt.plan = current;
+        let permit = self.reviews.authorize(&mut attempt, request).await?.pop();
+        let permit = permit.ok_or(Refusal::from(ExecutionRefusal::PermitForOtherPaths))?;
+
+        // The keys of different people are independent.
+        let key = format!("{}/{}", caller.principal.subject, request.idempotency_key);
+        let audit_id = commit_marker::operation_id(caller.name(), &plan.digest, &key);
+        let mut execution = Execution::new(caller, plan, permit, request, &audit_id);
+        execution.payloads = payloads;
+        execution.entry.detail = approval_detail(&attempt);
+
+        let result = execution.run(caller).await?;
+        attempt.finish(Report::Action(result.clone()));
+        Ok(result)
+    }
+
+    /// Starts a reviewed job, and returns immediately.
+    pub(super) async fn start_job(
+        &self,
+        mut attempt: Attempt,
+        job: Arc<PlannedJob>,
+        request: &ExecuteRequest,
+    ) -> Result<api::Operation, ExecuteError> {
+        let caller = &self.reviews.caller;
+        let revision = caller.mirror.outwait_lapse().await;
+        check_live(&revision)?;
+
+        let starting = self.job_start.lock().await;
+        self.check_regions(&job).await?;
+
+        let policy_version = caller.app.authorizer.change_count();
+        let permits = self.reviews.authorize(&mut attempt, request).await?;
+        drop(starting);
+
+        let started = attempt.operation.clone();
+
+        let run = JobRun::new(
+            caller.clone(),
+            job,
+            attempt,
+            request.clone(),
+            permits,
+            policy_version,
+        );
+        caller.app.tasks.spawn(run_job(run));
+
+        Ok(operation_summary(caller, &started)?)
+    }
+
+    /// Fails if the job would get in the way of a running one. Hold `job_start` while calling this.
+    async fn check_regions(&self, job: &PlannedJob) -> Result<(), Refusal> {
+        let caller = &self.reviews.caller;
+        let running = self.reviews.running();
+        let mut taken = Vec::new();
+        for other in running.iter().filter_map(|operation| operation.job()) {
+            taken.extend(&other.regions);
+        }
+
+        for own in &job.regions {
+            for other in &taken {
+                if (own.is_written || other.is_written) && overlap(caller, own, other).await? {
+                    let path = (&own.top).into();
+                    return Err(OperationRefusal::JobsOverlap { path }.into());
+                }
+            }
+        }
+
+        Ok(())
+    }
+}
+
+async fn run_job(run: JobRun) {
+    let result = match &run.job.work {
+        JobWork::Items(items) => run.run_items(items).await,
+        JobWork::Tree(tree) => run.run_tree(tree).await,
+    };
+    let stop_reason = result.err();
+
+    let ended = clock::now();
+    run.attempt.finish(Report::Job { ended, stop_reason });
+}
+
+/// The answer to a request whose idempotency key has already finished this action, or started this job.
+pub(super) async fn earlier_answer(
+    caller: &Caller,
+    operation: &Operation,
+) -> Result<ExecutionBody, Refusal> {
+    Ok(match &operation.state {
+        State::Finished(_, Report::Action(result)) => {
+            result_body(caller, with_final_outcome(caller, result.clone()).await)
+        }
+        _ => ExecutionBody::Job(Box::new(operation_summary(caller, operation)?)),
+    })
+}
+
+/// Replaces an unknown outcome by the one that was determined later.
+async fn with_final_outcome(caller: &Caller, result: ExecutionResult) -> ExecutionResult {
+    if result.outcome != Outcome::Unknown {
+        return result;
+    }
+
+    let action = caller
+        .app
+        .audit
+        .action(&result.audit_id)
+        .await
+        .ok()
+        .flatten();
+    let last = action.and_then(|action| {
+        action
+            .lines
+            .into_iter()
+            .rfind(|entry| entry.outcome.is_some())
+    });
+
+    let Some(last) = last else { return result };
+
+    match last.outcome {
+        Some(AuditOutcome::Done) => ExecutionResult {
+            outcome: Outcome::Done,
+            ..result
+        },
+        Some(AuditOutcome::Refused) => {
+            let refusal = match last.detail.as_ref().and_then(Statement::fact) {
+                Some(AuditDetail::Refused { refusal }) => refusal.clone(),
+                _ => ExecutionRefusal::NotCommitted.into(),
+            };
+
+            ExecutionResult {
+                outcome: Outcome::Refused,
+                refusal: Some(refusal),
+                ..result
+            }
+        }
+        _ => result,
+    }
+}

@@ -18,7 +18,7 @@ use zooscope_protocol::fact::Verbatim;
 use super::HttpError;
 use super::middleware::RequestIdentity;
 use crate::access::Principal;
-use crate::actions::{ActionContext, Actions};
+use crate::actions::{Actions, Reviews, Runner};
 use crate::app::read::invalid_path;
 use crate::app::{App, ClusterContext, VisibleCluster};
 
@@ -76,21 +76,38 @@ impl FromRequestParts<App> for ClusterContext {
     }
 }
 
-impl FromRequestParts<App> for ActionContext {
+impl FromRequestParts<App> for Reviews {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, HttpError> {
-        let ClusterContext {
-            cluster, principal, ..
-        } = ClusterContext::from_request_parts(parts, app).await?;
-        let Some(actions) = parts.extensions.get::<Arc<Actions>>() else {
-            tracing::error!("a route is missing the extension with the actions");
-            return Err(HttpError::internal());
-        };
-
-        let context = actions.context(&cluster.config.name, principal);
-        Ok(context.ok_or(ClusterRefusal::ClustersChanged)?)
+        from_actions(parts, app, Actions::reviews).await
     }
+}
+
+impl FromRequestParts<App> for Runner {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, HttpError> {
+        from_actions(parts, app, Actions::runner).await
+    }
+}
+
+/// Calls `get` with the cluster and the caller of a request.
+async fn from_actions<T>(
+    parts: &mut Parts,
+    app: &App,
+    get: fn(&Actions, &str, Principal) -> Option<T>,
+) -> Result<T, HttpError> {
+    let ClusterContext {
+        cluster, principal, ..
+    } = ClusterContext::from_request_parts(parts, app).await?;
+    let Some(actions) = parts.extensions.get::<Arc<Actions>>() else {
+        tracing::error!("a route is missing the extension with the actions");
+        return Err(HttpError::internal());
+    };
+
+    let found = get(actions, &cluster.config.name, principal);
+    Ok(found.ok_or(ClusterRefusal::ClustersChanged)?)
 }
 
 impl FromRequestParts<App> for VisibleCluster {

@@ -20,7 +20,7 @@ use super::HttpError;
 use super::extractors::{Body, Query};
 use crate::VERSION;
 use crate::access::Principal;
-use crate::actions::ActionContext;
+use crate::actions::{Reviews, Runner};
 use crate::app::read::{ConsoleRead, Read, read_console};
 use crate::app::{App, ClusterContext, VisibleCluster};
 
@@ -339,7 +339,8 @@ pub(super) trait Describe {
     fn describe(_: &mut Operation<'_>) {}
 }
 
-impl Describe for ActionContext {}
+impl Describe for Reviews {}
+impl Describe for Runner {}
 impl Describe for ClusterContext {}
 impl Describe for VisibleCluster {}
 impl Describe for Principal {}

@@ -15,13 +15,13 @@ use zooscope_protocol::request::{
 
 use super::HttpError;
 use super::extractors::{Body, MAX_LONG_BODY_BYTES, Query};
-use crate::actions::{ActionContext, ExecuteError, Verdict};
+use crate::actions::{ExecuteError, Reviews, Runner, Verdict, execute_operation, plan_operation};
 use crate::app::App;
 use crate::app::read::check_limit;
 
 const DEFAULT_RESULTS: u32 = 100;
 
-/// [`ActionContext`] redacts operations, because a job can have the rules of two clusters.
+/// [`Reviews`] redacts operations, because a job can have the rules of two clusters.
 type Answer<R> = Result<Json<<R as Request>::Answer>, HttpError>;
 
 /// The ID of an operation, or the digest of its plan.
@@ -31,51 +31,51 @@ pub(super) struct Id {
 }
 
 pub(super) async fn create(
-    context: ActionContext,
+    reviews: Reviews,
     Body(request): Body<PlanRequest, MAX_LONG_BODY_BYTES>,
 ) -> Result<Json<OperationPlanBody>, HttpError> {
-    Ok(Json(context.plan(request).await?))
+    Ok(Json(plan_operation(&reviews, request).await?))
 }
 
-pub(super) async fn list(context: ActionContext) -> Answer<OperationsRequest> {
-    Ok(Json(context.list()))
+pub(super) async fn list(reviews: Reviews) -> Answer<OperationsRequest> {
+    Ok(Json(reviews.list()))
 }
 
 pub(super) async fn get(
-    context: ActionContext,
+    reviews: Reviews,
     Query(request): Query<OperationRequest>,
 ) -> Answer<OperationRequest> {
     let after = request.after.unwrap_or(0) as usize;
     let limit = check_limit(request.limit, DEFAULT_RESULTS)?;
 
-    Ok(Json(context.get(&request.id, after, limit).await?))
+    Ok(Json(reviews.get(&request.id, after, limit).await?))
 }
 
 pub(super) async fn changes(
-    context: ActionContext,
+    reviews: Reviews,
     Query(request): Query<PlannedChangesRequest>,
 ) -> Answer<PlannedChangesRequest> {
     let after = request.after.unwrap_or(0) as usize;
     let limit = check_limit(request.limit, DEFAULT_RESULTS)?;
 
-    Ok(Json(context.changes(&request.id, after, limit)?))
+    Ok(Json(reviews.changes(&request.id, after, limit)?))
 }
 
 pub(super) async fn change(
-    context: ActionContext,
+    reviews: Reviews,
     Query(ChangeContentRequest { id, index }): Query<ChangeContentRequest>,
 ) -> Answer<ChangeContentRequest> {
-    Ok(Json(context.change_content(&id, index as usize).await?))
+    Ok(Json(reviews.change_content(&id, index as usize).await?))
 }
 
 /// The execution continues if the client disconnects.
 pub(super) async fn execute(
     State(app): State<App>,
-    context: ActionContext,
+    runner: Runner,
     Path(Id { id }): Path<Id>,
     Body(request): Body<ExecuteRequest>,
 ) -> Result<Response, HttpError> {
-    let execution = async move { context.execute(&id, &request).await };
+    let execution = async move { execute_operation(&runner, &id, &request).await };
     let result = app.tasks.spawn(execution).await;
 
     match result.map_err(|error| HttpError::log("an execution failed unexpectedly", &error))? {
@@ -90,26 +90,26 @@ pub(super) async fn execute(
 }
 
 pub(super) async fn approve(
-    context: ActionContext,
+    reviews: Reviews,
     Path(Id { id }): Path<Id>,
     Body(decision): Body<ApprovalDecision>,
 ) -> Result<Json<Operation>, HttpError> {
     Ok(Json(
-        context.decide(&id, Verdict::Approve, &decision).await?,
+        reviews.decide(&id, Verdict::Approve, &decision).await?,
     ))
 }
 
 pub(super) async fn reject(
-    context: ActionContext,
+    reviews: Reviews,
     Path(Id { id }): Path<Id>,
     Body(decision): Body<ApprovalDecision>,
 ) -> Result<Json<Operation>, HttpError> {
-    Ok(Json(context.decide(&id, Verdict::Reject, &decision).await?))
+    Ok(Json(reviews.decide(&id, Verdict::Reject, &decision).await?))
 }
 
 pub(super) async fn stop(
-    context: ActionContext,
+    reviews: Reviews,
     Path(Id { id }): Path<Id>,
 ) -> Result<Json<Operation>, HttpError> {
-    Ok(Json(context.stop(&id).await?))
+    Ok(Json(reviews.stop(&id).await?))
 }

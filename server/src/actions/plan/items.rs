@@ -1,9 +1,9 @@
-//! Plans a job: selects the items and plans each of them. Refused items are left out.
+//! Plans a job on the items of a queue: selects the items and plans each of them. Refused items are left out.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use zooscope_changes::{common_ancestor, to_u32};
-use zooscope_cluster::Reread;
 use zooscope_host::secret::sha256_hex;
 use zooscope_model::{Revision, plan, views};
 use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
@@ -12,23 +12,19 @@ use zooscope_protocol::action::{
 };
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::job::{
-    Job, JobAction, JobPlan, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob,
-    SelectedTree, SelectedTrees, Selection,
+    Job, JobAction, JobPlan, JobRequest, QueueFilter, SelectedItems, Selection,
 };
-use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath, Zxid};
+use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath};
 
+use super::defaults::resolve_defaults;
+use super::effects::marker_directory_effect;
 use super::job::{JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob};
+use super::permissions::{check_action, check_plan};
 use super::region::Region;
-use super::revision::resolve_due;
 use super::tree::promise::promise_steps;
-use super::tree::selection::{plan_left_over, plan_selected_trees};
-use super::tree::subtree::plan_subtree;
-use super::tree::undo::plan_job_undo;
 use crate::access::policy::Requirements;
 use crate::access::{Need, Permission, Visibility, permission};
-use crate::actions::ActionContext;
-use crate::actions::run::acl::hash_passwords;
-use crate::actions::run::commit_marker::parent_effect;
+use crate::actions::caller::Caller;
 
 /// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
@@ -48,249 +44,155 @@ struct JobDraft {
     steps: Vec<Step>,
 }
 
-impl ActionContext {
-    pub(in crate::actions) async fn plan_job(
-        &self,
-        mut request: JobRequest,
-    ) -> Result<PlannedJob, Refusal> {
-        request.action = resolve_action(request.action)?;
-        // Any item shows which permission and which data the action needs.
-        let item = Target {
-            path: ZnodePath::root(),
-            czxid: Zxid(0),
-            version: 0,
-            session: None,
-        };
-        let sample = match (&request.select, request.action.for_item(item)) {
-            (Selection::Job(SelectedJob { job }), None)
-                if request.action == (JobAction::Restore {}) =>
-            {
-                return plan_job_undo(self, job).await;
-            }
-            (Selection::Trees(SelectedTrees { trees }), Some(Action::Delete(_))) => {
-                return plan_selected_trees(self, trees).await;
-            }
-            (Selection::LeftOver(LeftOverFilter { left_over_in }), Some(Action::Delete(_))) => {
-                return plan_left_over(self, left_over_in).await;
-            }
-            (Selection::Tree(_), Some(sample @ (Action::Delete(_) | Action::SetAcl(_)))) => sample,
-            (Selection::Items(_) | Selection::Queue(_), Some(sample))
-                if !matches!(sample, Action::SetAcl(_)) =>
-            {
-                sample
-            }
-            _ => return Err(OperationRefusal::UnsupportedSelection.into()),
-        };
-        let sample = Action::Batch(Batch {
-            actions: vec![sample],
-        });
+/// The caller must have the `permissions` for the queue or for one of the items.
+pub(super) async fn plan_item_job(
+    caller: &Caller,
+    revision: Arc<Revision>,
+    request: JobRequest,
+    permissions: BTreeSet<Permission>,
+) -> Result<PlannedJob, Refusal> {
+    let (owner, planned) = (caller.clone(), revision.clone());
+    let planning = tokio::task::spawn_blocking(move || plan_items(&owner, &planned, &request));
+    let mut draft = planning.await.unwrap_or_else(|error| {
+        tracing::error!(%error, "the planning of a job crashed");
+        Err(RequestRefusal::InternalError.into())
+    })?;
 
-        // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
-        self.check_selection(&sample.permissions(), &request.select)?;
+    if draft.action == (JobAction::Delete {}) {
+        let promise = promise_steps(caller, &revision, &draft.steps, SavedContent::Znodes);
+        let (warnings, effects) = promise.await?;
+        draft.warnings.splice(0..0, Statement::all(warnings));
+        draft.effects.extend(effects);
+    }
+    Ok(new_job(caller, draft, permissions))
+}
 
-        let reread = match &request.select {
-            Selection::Queue(filter) => Reread::subtree(&filter.queue),
-            Selection::Tree(SelectedTree { tree }) => Reread::subtree(&tree.path),
-            Selection::Items(_)
-            | Selection::Trees(_)
-            | Selection::LeftOver(_)
-            | Selection::Job(_) => Reread::Nothing,
+fn plan_items(
+    caller: &Caller,
+    revision: &Revision,
+    request: &JobRequest,
+) -> Result<JobDraft, Refusal> {
+    let visibility = caller.visibility();
+    let max_items = caller.app.config.limits.job_items;
+    let targets = select_targets(revision, &request.select, max_items, &visibility)?;
+    let action = request.action.clone();
+    let mut items = Vec::new();
+    let mut refused = Vec::new();
+    let mut scope = None;
+    let mut steps = Vec::new();
+    let mut warnings = Vec::new();
+    let mut affected_paths = BTreeSet::new();
+    let mut requirements = Requirements::default();
+
+    for target in targets {
+        let path = target.path.clone();
+        let Some(item) = action.for_item(target) else {
+            continue;
         };
-        self.catch_up(reread).await?;
 
-        let revision = self.live_revision(&sample).await?;
-        if let Selection::Tree(SelectedTree { tree }) = &request.select {
-            return plan_subtree(self, &revision, tree, request.action).await;
+        match plan_item(caller, revision, &item) {
+            Ok((action, plan, required)) => {
+                affected_paths.extend(permission::affected_paths(&plan));
+                requirements.merge(&required);
+                scope = common_ancestor(scope.iter().chain([&plan.scope]));
+                steps.extend(plan.work.steps);
+                merge_warnings(&mut warnings, plan.warnings);
+                items.push(JobItem {
+                    action,
+                    bytes: estimated_bytes(revision, &path),
+                });
+            }
+            // Hidden items are not even mentioned.
+            Err(_) if !visibility.can_see(&path) => {}
+            Err(refusal) => refused.push(ExcludedZnode { path, refusal }),
         }
-
-        let context = self.clone();
-        let planned = revision.clone();
-        let planning = tokio::task::spawn_blocking(move || context.plan_items(&planned, &request));
-        let mut draft = planning.await.unwrap_or_else(|error| {
-            tracing::error!(%error, "the planning of a job crashed");
-            Err(RequestRefusal::InternalError.into())
-        })?;
-
-        if draft.action == (JobAction::Delete {}) {
-            let promise = promise_steps(self, &revision, &draft.steps, SavedContent::Znodes);
-            let (warnings, effects) = promise.await?;
-            draft.warnings.splice(0..0, Statement::all(warnings));
-            draft.effects.extend(effects);
-        }
-        Ok(self.new_job(draft, sample.permissions()))
     }
 
-    fn plan_items(&self, revision: &Revision, request: &JobRequest) -> Result<JobDraft, Refusal> {
-        let visibility = self.visibility();
-        let max_items = self.app.config.limits.job_items;
-        let targets = select_targets(revision, &request.select, max_items, &visibility)?;
-        let action = request.action.clone();
-        let mut items = Vec::new();
-        let mut refused = Vec::new();
-        let mut scope = None;
-        let mut steps = Vec::new();
-        let mut warnings = Vec::new();
-        let mut affected_paths = BTreeSet::new();
-        let mut requirements = Requirements::default();
-
-        for target in targets {
-            let path = target.path.clone();
-            let Some(item) = action.for_item(target) else {
-                continue;
-            };
-
-            match self.plan_item(revision, &item) {
-                Ok((action, plan, required)) => {
-                    affected_paths.extend(permission::affected_paths(&plan));
-                    requirements.merge(&required);
-                    scope = common_ancestor(scope.iter().chain([&plan.scope]));
-                    steps.extend(plan.work.steps);
-                    merge_warnings(&mut warnings, plan.warnings);
-                    items.push(JobItem {
-                        action,
-                        bytes: estimated_bytes(revision, &path),
-                    });
-                }
-                // Hidden items are not even mentioned.
-                Err(_) if !visibility.can_see(&path) => {}
-                Err(refusal) => refused.push(ExcludedZnode { path, refusal }),
-            }
-        }
-
-        let Some(scope) = scope else {
-            let refusal = match refused.into_iter().next() {
-                Some(ExcludedZnode { path, refusal }) => OperationRefusal::AllItemsRefused {
-                    first: path.into(),
-                    refusal,
-                },
-                None => OperationRefusal::EmptySelection,
-            };
-            return Err(refusal.into());
-        };
-
-        Ok(JobDraft {
-            effects: Vec::from_iter(Effect::of_job(&action)),
-            notes: revision.declarations().notes(&affected_paths),
-            action,
-            scope,
-            items,
-            requirements,
-            affected_paths,
-            refused,
-            warnings,
-            steps,
-        })
-    }
-
-    fn new_job(&self, mut draft: JobDraft, permissions: BTreeSet<Permission>) -> PlannedJob {
-        let items = draft.items;
-        let batches = batch_count(&items);
-        draft.effects.push(Effect::InBatches {
-            transactions: batches,
-            unit: JobUnit::Items,
-        });
-        let markers = parent_effect(&self.mirror.current());
-        draft.effects.extend(markers);
-
-        let salt = self.digest_salt();
-        let plan = JobPlan {
-            digest: plan_digest((&salt, &self.principal.subject), &draft.action, &items),
-            scope: draft.scope,
-            warnings: draft.warnings,
-            notes: draft.notes,
-            effects: Statement::all(draft.effects),
-            confirm: Confirmation::by_count(Prompt::ItemCount, items.len()),
-            work: Job {
-                action: draft.action,
-                count: to_u32(items.len()),
-                batches,
-                selected: first_paths(&items),
-                excluded_count: to_u32(draft.refused.len()),
-                transfer: None,
+    let Some(scope) = scope else {
+        let refusal = match refused.into_iter().next() {
+            Some(ExcludedZnode { path, refusal }) => OperationRefusal::AllItemsRefused {
+                first: path.into(),
+                refusal,
             },
-            excluded: draft.refused,
+            None => OperationRefusal::EmptySelection,
         };
+        return Err(refusal.into());
+    };
 
-        let need = Need {
-            cluster: self.name().to_owned(),
-            permissions,
-            paths: draft.affected_paths,
-        };
-        let regions = vec![Region::written(self.name(), &plan.scope)];
-        PlannedJob::new(
-            plan,
-            JobWork::Items(items),
-            vec![need],
-            draft.requirements,
-            regions,
-        )
-    }
+    Ok(JobDraft {
+        effects: Vec::from_iter(Effect::of_job(&action)),
+        notes: revision.declarations().notes(&affected_paths),
+        action,
+        scope,
+        items,
+        requirements,
+        affected_paths,
+        refused,
+        warnings,
+        steps,
+    })
+}
 
-    fn plan_item(
-        &self,
-        revision: &Revision,
-        action: &Action,
-    ) -> Result<(Action, Plan, Requirements), Refusal> {
-        let action = self.resolve_defaults(revision, action)?;
-        // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
-        self.check_action(&action)?;
-        let plan = plan(revision, &self.digest_salt(), &action)?;
-        let requirements = self.check_plan(&plan)?;
-        Ok((action, plan, requirements))
-    }
+fn new_job(caller: &Caller, mut draft: JobDraft, permissions: BTreeSet<Permission>) -> PlannedJob {
+    let items = draft.items;
+    let batches = batch_count(&items);
+    draft.effects.push(Effect::InBatches {
+        transactions: batches,
+        unit: JobUnit::Items,
+    });
+    let markers = marker_directory_effect(&caller.mirror.current());
+    draft.effects.extend(markers);
 
-    /// Requires the permission for the queue or for at least one selected item.
-    fn check_selection(
-        &self,
-        permissions: &BTreeSet<Permission>,
-        selection: &Selection,
-    ) -> Result<(), Refusal> {
-        let check = |path: &ZnodePath| {
-            let paths = BTreeSet::from([path.clone()]);
-            self.app
-                .authorizer
-                .check(&self.principal, permissions, &paths, self.name())
-                .map(drop)
-        };
+    let salt = caller.digest_salt();
+    let plan = JobPlan {
+        digest: plan_digest((&salt, &caller.principal.subject), &draft.action, &items),
+        scope: draft.scope,
+        warnings: draft.warnings,
+        notes: draft.notes,
+        effects: Statement::all(draft.effects),
+        confirm: Confirmation::by_count(Prompt::ItemCount, items.len()),
+        work: Job {
+            action: draft.action,
+            count: to_u32(items.len()),
+            batches,
+            selected: first_paths(&items),
+            excluded_count: to_u32(draft.refused.len()),
+            transfer: None,
+        },
+        excluded: draft.refused,
+    };
 
-        match selection {
-            Selection::Queue(filter) => check(&filter.queue),
-            Selection::Tree(SelectedTree { tree }) => check(&tree.path),
-            Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => Ok(()),
-            Selection::Items(SelectedItems { targets }) => {
-                let mut checked = targets.iter().map(|target| check(&target.path));
-                let first = checked.next().unwrap_or(Ok(()));
-                if first.is_err() && checked.any(|result| result.is_ok()) {
-                    Ok(())
-                } else {
-                    first
-                }
-            }
-        }
-    }
+    let need = Need {
+        cluster: caller.name().to_owned(),
+        permissions,
+        paths: draft.affected_paths,
+    };
+    let regions = vec![Region::written(caller.name(), &plan.scope)];
+    PlannedJob::new(
+        plan,
+        JobWork::Items(items),
+        vec![need],
+        draft.requirements,
+        regions,
+    )
+}
+
+fn plan_item(
+    caller: &Caller,
+    revision: &Revision,
+    action: &Action,
+) -> Result<(Action, Plan, Requirements), Refusal> {
+    let action = resolve_defaults(caller, revision, action)?;
+    // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+    check_action(caller, &action)?;
+    let plan = plan(revision, &caller.digest_salt(), &action)?;
+    let requirements = check_plan(caller, &plan)?;
+    Ok((action, plan, requirements))
 }
 
 fn first_paths(items: &[JobItem]) -> Vec<ZnodePath> {
     let paths = items.iter().filter_map(|item| item.action.path());
     paths.take(MAX_SELECTED_LISTED).cloned().collect()
-}
-
-/// Hashes passwords, and resolves `now` once for all items.
-fn resolve_action(action: JobAction) -> Result<JobAction, Refusal> {
-    Ok(match action {
-        JobAction::Requeue {
-            priority,
-            not_before,
-        } => JobAction::Requeue {
-            priority,
-            not_before: not_before.map(resolve_due),
-        },
-        JobAction::SetAcl { acl_version, acl } => JobAction::SetAcl {
-            acl_version,
-            acl: hash_passwords(acl)?,
-        },
-        other => other,
-    })
 }
 
 fn select_targets(
@@ -410,6 +312,8 @@ fn plan_digest(salt_and_subject: (&str, &str), action: &JobAction, items: &[JobI
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::Zxid;
+
     use super::*;
 
     fn item(path: &str, czxid: i64, bytes: usize) -> JobItem {

@@ -28,7 +28,7 @@ pub(in crate::actions) struct PlannedJob {
     pub(in crate::actions) work: JobWork,
     pub(in crate::actions) needs: Vec<Need>,
     pub(in crate::actions) requirements: Requirements,
-    pub(super) regions: Vec<Region>,
+    pub(in crate::actions) regions: Vec<Region>,
     /// The rules of its owner, with which the comparison of a transfer was made.
     pub(super) planned_with: Visibility,
     /// The number of items that it keeps in memory, refused ones included.

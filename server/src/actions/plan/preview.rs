@@ -5,58 +5,58 @@ use zooscope_protocol::action::{Create, Preview, SetData};
 use zooscope_protocol::compare::ShownData;
 use zooscope_protocol::{Action, Bytes, Plan, Step, ZnodePath};
 
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
 
-impl ActionContext {
-    /// For an action on the data of one znode. The result is not redacted.
-    pub(super) async fn preview(&self, revision: &Revision, plan: &Plan) -> Option<Box<Preview>> {
-        let whole = |data: &Bytes| Some(ShownData::whole(Some(&data.0)));
-        let readable = |path| revision.tree.get(path).filter(|znode| znode.readable());
+/// For an action on the data of one znode. The result is not redacted.
+pub(super) async fn preview(
+    caller: &Caller,
+    revision: &Revision,
+    plan: &Plan,
+) -> Option<Box<Preview>> {
+    let whole = |data: &Bytes| Some(ShownData::whole(Some(&data.0)));
+    let readable = |path| revision.tree.get(path).filter(|znode| znode.readable());
 
-        let (path, before, after) = match &plan.work.action {
-            Action::SetData(SetData { target, data }) => {
-                let before = self.whole_data(&target.path, readable(&target.path)?).await;
-                (&target.path, Some(before), whole(data))
-            }
-            Action::Create(Create { path, data, .. }) => (path, None, whole(data)),
-            Action::Put(put) => (
-                plan.work.steps.iter().find_map(item_prefix)?,
-                None,
-                whole(&put.data),
-            ),
-            Action::Delete(_)
-            | Action::Requeue(_)
-            | Action::GiveBack(_)
-            | Action::DeadLetter(_)
-            | Action::Replay(_) => {
-                // A returning item may have another znode than the action names.
-                let path = &plan.work.identities.first()?.path;
-                (path, Some(mirrored_data(readable(path)?)), None)
-            }
-            _ => return None,
-        };
-
-        let path = path.clone();
-        Some(Box::new(Preview {
-            path,
-            before,
-            after,
-        }))
-    }
-
-    /// A diff needs all data. If this version of it cannot be read, the result is the start that the mirror has.
-    async fn whole_data(&self, path: &ZnodePath, znode: &Znode) -> ShownData {
-        let mirrored = mirrored_data(znode);
-        let Some(reader) = self.mirror.reader().filter(|_| mirrored.is_truncated()) else {
-            return mirrored;
-        };
-
-        match reader.data(path).await {
-            Ok((data, stat)) if stat.mzxid == znode.stat().mzxid => {
-                ShownData::whole(data.as_deref())
-            }
-            _ => mirrored,
+    let (path, before, after) = match &plan.work.action {
+        Action::SetData(SetData { target, data }) => {
+            let before = whole_data(caller, &target.path, readable(&target.path)?).await;
+            (&target.path, Some(before), whole(data))
         }
+        Action::Create(Create { path, data, .. }) => (path, None, whole(data)),
+        Action::Put(put) => (
+            plan.work.steps.iter().find_map(item_prefix)?,
+            None,
+            whole(&put.data),
+        ),
+        Action::Delete(_)
+        | Action::Requeue(_)
+        | Action::GiveBack(_)
+        | Action::DeadLetter(_)
+        | Action::Replay(_) => {
+            // A returning item may have another znode than the action names.
+            let path = &plan.work.identities.first()?.path;
+            (path, Some(mirrored_data(readable(path)?)), None)
+        }
+        _ => return None,
+    };
+
+    let path = path.clone();
+    Some(Box::new(Preview {
+        path,
+        before,
+        after,
+    }))
+}
+
+/// A diff needs all data. If this version of it cannot be read, the result is the start that the mirror has.
+async fn whole_data(caller: &Caller, path: &ZnodePath, znode: &Znode) -> ShownData {
+    let mirrored = mirrored_data(znode);
+    let Some(reader) = caller.mirror.reader().filter(|_| mirrored.is_truncated()) else {
+        return mirrored;
+    };
+
+    match reader.data(path).await {
+        Ok((data, stat)) if stat.mzxid == znode.stat().mzxid => ShownData::whole(data.as_deref()),
+        _ => mirrored,
     }
 }
 

@@ -5,125 +5,80 @@ use std::collections::BTreeSet;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::operation::{self as api, ApprovalDecision, OperationBody};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::operation::OperationBody;
 
 use super::operation::Operation;
-use super::state::{Decision, Event, Request, Verdict};
-use super::store::{Asked, Attempt};
+use super::state::{Event, Request, Verdict};
+use super::store::{Asked, Attempt, Store};
+use super::views::operation_body;
 use crate::access::{Permission, Principal};
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
+use crate::actions::plan::revision::fresh_revision;
+use crate::actions::plan::{ReviewedPlan, make_plan};
 
-const MAX_REASON_CHARS: usize = 500;
+/// Makes a request for approval, or returns the same request if it was made before.
+pub(super) async fn request_approval(
+    caller: &Caller,
+    store: &Store,
+    attempt: &mut Attempt,
+    request: Request,
+) -> Result<OperationBody, Refusal> {
+    let reason = Verbatim::new(&request.reason);
+    let operation = match attempt.ask(request)? {
+        Asked::Before(operation) => return operation_body(caller, &operation),
+        Asked::New(operation) => operation,
+    };
 
-impl ActionContext {
-    /// Makes a request for approval, or returns the same request if it was made before.
-    pub(in crate::actions) async fn request_approval(
-        &self,
-        attempt: &mut Attempt,
-        request: Request,
-    ) -> Result<OperationBody, Refusal> {
-        let reason = Verbatim::new(&request.reason);
-        let operation = match attempt.ask(request)? {
-            Asked::Before(operation) => return self.body(&operation),
-            Asked::New(operation) => operation,
-        };
+    let detail = AuditDetail::ApprovalRequested {
+        action: operation.kind,
+        digest: Verbatim::new(&operation.digest),
+        reason,
+    };
 
-        let detail = AuditDetail::ApprovalRequested {
-            action: operation.kind,
-            digest: Verbatim::new(&operation.digest),
-            reason,
-        };
-
-        let audit = &self.app.audit;
-        match audit
-            .record_event_intent(&self.principal, AuditKind::Approval, detail)
-            .await
-        {
-            Ok(event) => audit.record_event_outcome(event, None).await,
-            Err(refusal) => {
-                self.actions.store.apply(&operation.id, Event::Discard).ok();
-                return Err(refusal);
-            }
+    let audit = &caller.app.audit;
+    match audit
+        .record_event_intent(&caller.principal, AuditKind::Approval, detail)
+        .await
+    {
+        Ok(event) => audit.record_event_outcome(event, None).await,
+        Err(refusal) => {
+            store.apply(&operation.id, Event::Discard).ok();
+            return Err(refusal);
         }
-
-        self.body(&operation)
     }
 
-    /// Approves or rejects a request, with an entry in the audit log before and after.
-    ///
-    /// Fails for the caller's own request, for one that is decided or hidden, and for an action whose plan has changed.
-    pub async fn decide(
-        &self,
-        id: &str,
-        verdict: Verdict,
-        decision: &ApprovalDecision,
-    ) -> Result<api::Operation, Refusal> {
-        let reason = decision.reason.trim();
-        if reason.chars().count() > MAX_REASON_CHARS {
-            return Err(OperationRefusal::DecisionReasonTooLong.into());
-        }
+    operation_body(caller, &operation)
+}
 
-        let principal = &self.principal;
-        self.app
-            .authorize_change(principal, Permission::Approve, AuditKind::Approval)
-            .await?;
+/// Rules of the policy can deny `approve` at some paths.
+pub(super) async fn check_approver_rules(
+    caller: &Caller,
+    request: &Operation,
+) -> Result<(), Refusal> {
+    let plan = request
+        .plan
+        .as_ref()
+        .ok_or(OperationRefusal::ApprovalRequestMissing)?;
+    let permissions = BTreeSet::from([Permission::Approve]);
 
-        let request = self
-            .find(id)
-            .filter(|known| known.id == id && known.state.is_request());
-        let request = request.ok_or(OperationRefusal::ApprovalRequestMissing)?;
-        self.check_approver_rules(&request).await?;
+    let authorizer = &caller.app.authorizer;
+    let checked = plan.needs(caller.name()).iter().try_for_each(|need| {
+        let checked = authorizer.check(&caller.principal, &permissions, &need.paths, &need.cluster);
+        checked.map(drop)
+    });
 
-        if verdict == Verdict::Approve && self.has_changed(&request).await {
-            return Err(OperationRefusal::ApprovalRequestOutdated.into());
-        }
-
-        let audit = &self.app.audit;
-        let detail = decision_detail(&request, verdict, reason);
-        let event = audit
-            .record_event_intent(principal, AuditKind::Approval, detail)
-            .await?;
-
-        let decided = check_decision(&request, principal, &decision.digest).and_then(|()| {
-            let decision = Decision {
-                by: principal.name.clone(),
-                reason: Some(reason.to_owned()).filter(|reason| !reason.is_empty()),
-            };
-            self.actions
-                .store
-                .apply(id, Event::Decide(verdict, decision))
-        });
-
-        let failure = decided.clone().err();
-        let failure = failure.map(|refusal| AuditDetail::Refused { refusal });
-        audit.record_event_outcome(event, failure).await;
-
-        self.summary(&*decided?)
-    }
-
-    /// Rules of the policy can deny `approve` at some paths.
-    async fn check_approver_rules(&self, request: &Operation) -> Result<(), Refusal> {
-        let plan = request
-            .plan
-            .as_ref()
-            .ok_or(OperationRefusal::ApprovalRequestMissing)?;
-        let permissions = BTreeSet::from([Permission::Approve]);
-
-        let authorizer = &self.app.authorizer;
-        let checked = plan.needs(self.name()).iter().try_for_each(|need| {
-            let checked =
-                authorizer.check(&self.principal, &permissions, &need.paths, &need.cluster);
-            checked.map(drop)
-        });
-
-        self.record_if_denied(AuditKind::Approval, None, checked)
-            .await
-    }
+    caller
+        .record_if_denied(AuditKind::Approval, None, checked)
+        .await
 }
 
 /// `digest` is that of the plan that the approver has read.
-fn check_decision(request: &Operation, approver: &Principal, digest: &str) -> Result<(), Refusal> {
+pub(super) fn check_decision(
+    request: &Operation,
+    approver: &Principal,
+    digest: &str,
+) -> Result<(), Refusal> {
     let refusal = if !approver.can_approve() {
         OperationRefusal::NotApprover
     } else if approver.subject == request.owner {
@@ -137,7 +92,7 @@ fn check_decision(request: &Operation, approver: &Principal, digest: &str) -> Re
     Err(refusal.into())
 }
 
-fn decision_detail(request: &Operation, verdict: Verdict, reason: &str) -> AuditDetail {
+pub(super) fn decision_detail(request: &Operation, verdict: Verdict, reason: &str) -> AuditDetail {
     let digest = Verbatim::new(&request.digest);
     let requested_by = Verbatim::new(&request.owner_name);
     let reason = Verbatim::new(reason);
@@ -154,6 +109,26 @@ fn decision_detail(request: &Operation, verdict: Verdict, reason: &str) -> Audit
             reason,
         },
     }
+}
+
+/// Whether a requested action has another plan by now. A job skips changed items instead.
+pub(super) async fn has_changed(caller: &Caller, operation: &Operation) -> bool {
+    let Some(ReviewedPlan::Action(plan, _)) = &operation.plan else {
+        return false;
+    };
+    if !operation.state.is_request() {
+        return false;
+    }
+
+    let revision = fresh_revision(caller, &plan.work.action).await;
+    let now = make_plan(caller, &revision, &plan.work.action).await;
+    !now.is_ok_and(|(now, _)| now.digest == plan.digest)
+}
+
+/// Names the approver in the audit entries of an execution.
+pub(in crate::actions) fn approval_detail(attempt: &Attempt) -> Option<Statement<AuditDetail>> {
+    let user = Verbatim::new(attempt.approver()?);
+    Some(AuditDetail::ApprovedBy { user }.into())
 }
 
 #[cfg(test)]

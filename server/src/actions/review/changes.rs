@@ -9,75 +9,77 @@ use zooscope_protocol::{Action, Node, Refusal, ZnodePath};
 
 use crate::access::Visibility;
 use crate::access::visibility::redact_acl;
-use crate::actions::ActionContext;
-use crate::actions::run::tree::evidence::conflict;
+use crate::actions::caller::Caller;
+use crate::actions::plan::conflict::conflict;
 use crate::app::read_refusal;
 
-impl ActionContext {
-    /// `visibility` has the reader's rules for all clusters of the job.
-    pub(super) async fn change_content_of(
-        &self,
-        job: &TreeJob,
-        index: usize,
-        visibility: &Visibility,
-    ) -> Result<ChangeContent, Refusal> {
-        let (part, change) = job
-            .items()
-            .nth(index)
-            .ok_or(OperationRefusal::NoSuchChange)?;
-        let current = self.read_node(&part.cluster, &change.path).await?;
+/// `visibility` has the reader's rules for all clusters of the job.
+pub(super) async fn change_content_of(
+    caller: &Caller,
+    job: &TreeJob,
+    index: usize,
+    visibility: &Visibility,
+) -> Result<ChangeContent, Refusal> {
+    let (part, change) = job
+        .items()
+        .nth(index)
+        .ok_or(OperationRefusal::NoSuchChange)?;
+    let current = read_node(caller, &part.cluster, &change.path).await?;
 
-        let stat = current.as_ref().map(|node| &node.stat);
-        let mut is_outdated = conflict(change, stat.ok_or(&Error::NoNode), i32::MAX).is_some();
+    let stat = current.as_ref().map(|node| &node.stat);
+    let mut is_outdated = conflict(change, stat.ok_or(&Error::NoNode), i32::MAX).is_some();
 
-        let mut source_data = None;
-        if let Some((source, cluster)) = change.source.as_ref().zip(part.other_cluster.as_ref()) {
-            let node = self.read_node(cluster, &source.path).await?;
-            let node = node.filter(|node| node.readable && source.is_unchanged(&node.stat));
+    let mut source_data = None;
+    if let Some((source, cluster)) = change.source.as_ref().zip(part.other_cluster.as_ref()) {
+        let node = read_node(caller, cluster, &source.path).await?;
+        let node = node.filter(|node| node.readable && source.is_unchanged(&node.stat));
 
-            is_outdated |= node.is_none();
-            source_data = node.as_ref().and_then(shown_data);
-        }
-
-        let mut before = current.map(|node| ZnodeContent {
-            data: shown_data(&node),
-            path: node.path,
-            acl: node.acl,
-        });
-        let mut after = written_content(change, before.as_ref(), source_data);
-
-        if let (Action::Restore(_), Some(after)) = (&part.action, &mut after) {
-            after
-                .data
-                .take_if(|_| self.is_masked_in_audit(&change.path));
-        }
-
-        let sources = change.source.iter().map(|source| &source.path);
-        let is_masked = sources
-            .chain([&change.path])
-            .any(|path| !visibility.can_see_data(path));
-        for content in before.iter_mut().chain(&mut after) {
-            content.data.take_if(|_| is_masked);
-            redact_acl(
-                content.acl.as_deref_mut().unwrap_or_default(),
-                self.principal.role,
-            );
-        }
-
-        Ok(ChangeContent {
-            before,
-            after,
-            is_outdated,
-        })
+        is_outdated |= node.is_none();
+        source_data = node.as_ref().and_then(shown_data);
     }
 
-    /// `None` if it does not exist. It is not redacted.
-    async fn read_node(&self, cluster: &str, path: &ZnodePath) -> Result<Option<Node>, Refusal> {
-        match self.in_cluster(cluster)?.mirror.read_node(path).await {
-            Ok(node) => Ok(Some(node)),
-            Err(Error::NoNode) => Ok(None),
-            Err(error) => Err(read_refusal(&error).into()),
-        }
+    let mut before = current.map(|node| ZnodeContent {
+        data: shown_data(&node),
+        path: node.path,
+        acl: node.acl,
+    });
+    let mut after = written_content(change, before.as_ref(), source_data);
+
+    if let (Action::Restore(_), Some(after)) = (&part.action, &mut after) {
+        after
+            .data
+            .take_if(|_| caller.is_masked_in_audit(&change.path));
+    }
+
+    let sources = change.source.iter().map(|source| &source.path);
+    let is_masked = sources
+        .chain([&change.path])
+        .any(|path| !visibility.can_see_data(path));
+    for content in before.iter_mut().chain(&mut after) {
+        content.data.take_if(|_| is_masked);
+        redact_acl(
+            content.acl.as_deref_mut().unwrap_or_default(),
+            caller.principal.role,
+        );
+    }
+
+    Ok(ChangeContent {
+        before,
+        after,
+        is_outdated,
+    })
+}
+
+/// `None` if it does not exist. It is not redacted.
+async fn read_node(
+    caller: &Caller,
+    cluster: &str,
+    path: &ZnodePath,
+) -> Result<Option<Node>, Refusal> {
+    match caller.in_cluster(cluster)?.mirror.read_node(path).await {
+        Ok(node) => Ok(Some(node)),
+        Err(Error::NoNode) => Ok(None),
+        Err(error) => Err(read_refusal(&error).into()),
     }
 }
 

@@ -6,9 +6,9 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::operation::Requirements;
 use zooscope_protocol::{Action, ActionKind, Permission};
 
-use super::operation::ReviewedPlan;
 use crate::access::policy::Policy;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
+use crate::actions::plan::ReviewedPlan;
 
 /// The parts that the plans of actions and jobs have in common.
 struct Outline<'a> {
@@ -52,107 +52,107 @@ impl<'a> Outline<'a> {
     }
 }
 
-impl ActionContext {
-    /// The requirements of the policy, and those that follow from the risk.
-    pub(in crate::actions) fn requirements(&self, plan: &ReviewedPlan) -> Requirements {
-        let mut required: Requirements = match plan {
-            ReviewedPlan::Action(_, requirements) => requirements.clone(),
-            ReviewedPlan::Job(job) => job.requirements.clone().into(),
+/// The requirements of the policy, and those that follow from the risk.
+pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements {
+    let mut required: Requirements = match plan {
+        ReviewedPlan::Action(_, requirements) => requirements.clone(),
+        ReviewedPlan::Job(job) => job.requirements.clone().into(),
+    };
+    required.typed |= is_final(caller, plan);
+    required.reason |= required.approvals > 0;
+
+    let outline = Outline::of(plan);
+    let is_harmless = outline.kind == ActionKind::Restore || copies_to_empty_path(plan);
+    let is_plain = outline.warnings.is_empty() && outline.is_complete;
+    required.one_click = is_harmless && is_plain && required == Requirements::default();
+
+    // A replay undoes the move of one item to the dead letters.
+    let is_dead_letter = matches!(plan, ReviewedPlan::Action(plan, _) if plan.work.action.kind() == ActionKind::DeadLetter);
+    required.undo = can_undo(caller, plan) || is_dead_letter && !is_final(caller, plan);
+    required
+}
+
+/// Whether the user could not take the plan back, and so must type its confirmation.
+pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
+    let outline = Outline::of(plan);
+    if outline.warns(WarningCode::NoUndo) {
+        return true;
+    }
+
+    match outline.kind {
+        // It destroys nothing.
+        ActionKind::Create => false,
+        // One item can be moved again by hand. The order of many is lost.
+        ActionKind::Requeue | ActionKind::Replay => !outline.is_single,
+        ActionKind::DeadLetter => !is_allowed_instead(caller, plan, Permission::Replay),
+        ActionKind::Restore => outline.warns(WarningCode::OriginalsGone),
+        // An undo does not bring ephemeral znodes back.
+        _ => outline.warns(WarningCode::ContainsEphemerals) || !can_undo(caller, plan),
+    }
+}
+
+fn can_undo(caller: &Caller, plan: &ReviewedPlan) -> bool {
+    let outline = Outline::of(plan);
+    let mut effects = outline.effects.iter();
+
+    effects.any(|effect| effect.code() == EffectCode::CanBeRestored)
+        && !outline.warns(WarningCode::NoUndo)
+        && is_allowed_instead(caller, plan, Permission::Restore)
+}
+
+/// Whether the policy grants the user this permission wherever the plan writes.
+fn is_allowed_instead(caller: &Caller, plan: &ReviewedPlan, permission: Permission) -> bool {
+    let policy = caller.app.authorizer.configured_policy();
+    let decide = || allows_at_writes(caller, &policy, plan, permission);
+
+    match plan {
+        ReviewedPlan::Action(..) => decide(),
+        ReviewedPlan::Job(job) => {
+            job.cached_decision(&policy, caller.principal.role, permission, decide)
+        }
+    }
+}
+
+fn allows_at_writes(
+    caller: &Caller,
+    policy: &Policy,
+    plan: &ReviewedPlan,
+    permission: Permission,
+) -> bool {
+    let role = caller.principal.role;
+    // Protected znodes need a rule that names the permission.
+    let is_protected = Outline::of(plan).warns(WarningCode::Protection);
+
+    // The undo of a job applies the protection of one subtree to all of them.
+    if is_protected && let ReviewedPlan::Job(job) = plan {
+        let mut paths = job.item_paths();
+        if !paths.all(|path| {
+            caller
+                .app
+                .authorizer
+                .allows_by_name(policy, role, permission, caller.name(), path)
+        }) {
+            return false;
+        }
+    }
+
+    let needs = plan.needs(caller.name());
+    let mut writes = needs
+        .iter()
+        .filter(|need| need.permissions.iter().any(|needed| needed.writes()));
+
+    writes.all(|need| {
+        let mut paths = need.paths.iter();
+        let is_named = |path| {
+            caller
+                .app
+                .authorizer
+                .allows_by_name(policy, role, permission, &need.cluster, path)
         };
-        required.typed |= self.is_final(plan);
-        required.reason |= required.approvals > 0;
 
-        let outline = Outline::of(plan);
-        let is_harmless = outline.kind == ActionKind::Restore || copies_to_empty_path(plan);
-        let is_plain = outline.warnings.is_empty() && outline.is_complete;
-        required.one_click = is_harmless && is_plain && required == Requirements::default();
-
-        // A replay undoes the move of one item to the dead letters.
-        let is_dead_letter = matches!(plan, ReviewedPlan::Action(plan, _) if plan.work.action.kind() == ActionKind::DeadLetter);
-        required.undo = self.can_undo(plan) || is_dead_letter && !self.is_final(plan);
-        required
-    }
-
-    /// Whether the user could not take the plan back, and so must type its confirmation.
-    pub(in crate::actions) fn is_final(&self, plan: &ReviewedPlan) -> bool {
-        let outline = Outline::of(plan);
-        if outline.warns(WarningCode::NoUndo) {
-            return true;
-        }
-
-        match outline.kind {
-            // It destroys nothing.
-            ActionKind::Create => false,
-            // One item can be moved again by hand. The order of many is lost.
-            ActionKind::Requeue | ActionKind::Replay => !outline.is_single,
-            ActionKind::DeadLetter => !self.is_allowed_instead(plan, Permission::Replay),
-            ActionKind::Restore => outline.warns(WarningCode::OriginalsGone),
-            // An undo does not bring ephemeral znodes back.
-            _ => outline.warns(WarningCode::ContainsEphemerals) || !self.can_undo(plan),
-        }
-    }
-
-    fn can_undo(&self, plan: &ReviewedPlan) -> bool {
-        let outline = Outline::of(plan);
-        let mut effects = outline.effects.iter();
-
-        effects.any(|effect| effect.code() == EffectCode::CanBeRestored)
-            && !outline.warns(WarningCode::NoUndo)
-            && self.is_allowed_instead(plan, Permission::Restore)
-    }
-
-    /// Whether the policy grants the user this permission wherever the plan writes.
-    fn is_allowed_instead(&self, plan: &ReviewedPlan, permission: Permission) -> bool {
-        let policy = self.app.authorizer.configured_policy();
-        let decide = || self.allows_at_writes(&policy, plan, permission);
-
-        match plan {
-            ReviewedPlan::Action(..) => decide(),
-            ReviewedPlan::Job(job) => {
-                job.cached_decision(&policy, self.principal.role, permission, decide)
-            }
-        }
-    }
-
-    fn allows_at_writes(
-        &self,
-        policy: &Policy,
-        plan: &ReviewedPlan,
-        permission: Permission,
-    ) -> bool {
-        let role = self.principal.role;
-        // Protected znodes need a rule that names the permission.
-        let is_protected = Outline::of(plan).warns(WarningCode::Protection);
-
-        // The undo of a job applies the protection of one subtree to all of them.
-        if is_protected && let ReviewedPlan::Job(job) = plan {
-            let mut paths = job.item_paths();
-            if !paths.all(|path| {
-                self.app
-                    .authorizer
-                    .allows_by_name(policy, role, permission, self.name(), path)
-            }) {
-                return false;
-            }
-        }
-
-        let needs = plan.needs(self.name());
-        let mut writes = needs
-            .iter()
-            .filter(|need| need.permissions.iter().any(|needed| needed.writes()));
-
-        writes.all(|need| {
-            let mut paths = need.paths.iter();
-            let is_named = |path| {
-                self.app
-                    .authorizer
-                    .allows_by_name(policy, role, permission, &need.cluster, path)
-            };
-
-            paths.all(|path| policy.check(role, permission, &need.cluster, path).is_ok())
-                && (!is_protected || need.paths.iter().any(is_named))
-        })
-    }
+        paths.all(|path| policy.check(role, permission, &need.cluster, path).is_ok())
+            && (!is_protected || need.paths.iter().any(is_named))
+    })
 }
 
 fn copies_to_empty_path(plan: &ReviewedPlan) -> bool {

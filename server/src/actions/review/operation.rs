@@ -1,17 +1,16 @@
 //! An operation: a reviewed plan of one user, with its state.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zooscope_host::secret::random_id;
-use zooscope_protocol::action::{Confirmation, WarningCode};
-use zooscope_protocol::operation::Requirements;
-use zooscope_protocol::{ActionKind, Plan, Timestamp, ZnodePath};
+use zooscope_protocol::action::WarningCode;
+use zooscope_protocol::{ActionKind, Timestamp, ZnodePath};
 
 use super::results::JobResults;
 use super::state::State;
-use crate::access::{Need, Principal, permission};
+use crate::access::Principal;
+use crate::actions::plan::ReviewedPlan;
 use crate::actions::plan::job::PlannedJob;
 use crate::clock;
 
@@ -38,13 +37,6 @@ pub(in crate::actions) struct Operation {
     pub(super) lifetime: Lifetime,
     /// The lifetime of the first request for this plan. Later requests end with it, so that they cannot keep an old plan alive.
     pub(super) first_request: Option<Lifetime>,
-}
-
-/// Not redacted.
-#[derive(Debug, Clone)]
-pub(in crate::actions) enum ReviewedPlan {
-    Action(Arc<Plan>, Requirements),
-    Job(Arc<PlannedJob>),
 }
 
 /// The time in which an operation can be started.
@@ -77,7 +69,7 @@ impl Operation {
             scope: scope.clone(),
             results: Arc::default(),
             state: State::Planned,
-            lifetime: plan.lifetime(),
+            lifetime: Lifetime::of(&plan),
             first_request: None,
             plan: Some(plan),
         }
@@ -89,7 +81,7 @@ impl Operation {
             id: random_id(),
             results: Arc::default(),
             state: State::Planned,
-            lifetime: self.plan.as_ref()?.lifetime().min(self.lifetime),
+            lifetime: Lifetime::of(self.plan.as_ref()?).min(self.lifetime),
             ..self.clone()
         })
     }
@@ -131,44 +123,15 @@ impl Operation {
     }
 }
 
-impl ReviewedPlan {
-    /// `cluster` is that of the operation.
-    pub(in crate::actions) fn needs(&self, cluster: &str) -> Cow<'_, [Need]> {
-        match self {
-            Self::Action(plan, _) => Cow::Owned(vec![Need {
-                cluster: cluster.to_owned(),
-                permissions: plan.work.action.permissions(),
-                paths: permission::affected_paths(plan),
-            }]),
-            Self::Job(job) => Cow::Borrowed(&job.needs),
-        }
-    }
-
-    /// The znode that the audit log names if the execution is denied.
-    pub(in crate::actions) fn path(&self) -> Option<&ZnodePath> {
-        match self {
-            Self::Action(plan, _) => plan.work.action.path(),
-            Self::Job(job) => Some(&job.plan.scope),
-        }
-    }
-
-    pub(in crate::actions) fn confirmation(&self) -> &Confirmation {
-        match self {
-            Self::Action(plan, _) => &plan.confirm,
-            Self::Job(job) => &job.plan.confirm,
-        }
-    }
-
-    /// Starts now.
-    pub(super) fn lifetime(&self) -> Lifetime {
-        Lifetime::starting_now(match self {
-            Self::Action(..) => ACTION_LIFETIME,
-            Self::Job(_) => JOB_LIFETIME,
+impl Lifetime {
+    /// The lifetime of a plan that was made just now.
+    pub(super) fn of(plan: &ReviewedPlan) -> Self {
+        Self::starting_now(match plan {
+            ReviewedPlan::Action(..) => ACTION_LIFETIME,
+            ReviewedPlan::Job(_) => JOB_LIFETIME,
         })
     }
-}
 
-impl Lifetime {
     pub(super) fn starting_now(duration: Duration) -> Self {
         let since = clock::now();
         let millis = i64::try_from(duration.as_millis()).unwrap_or_default();

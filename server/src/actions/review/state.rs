@@ -36,7 +36,7 @@ pub(in crate::actions) enum State {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::actions) enum Event {
+pub(super) enum Event {
     Execute(IdempotencyKey),
     /// The execution has ended without a result, so its key can be used again.
     Abort,
@@ -67,10 +67,10 @@ pub enum Verdict {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::actions) struct Decision {
+pub(super) struct Decision {
     /// The display name.
-    pub(in crate::actions) by: String,
-    pub(in crate::actions) reason: Option<String>,
+    pub(super) by: String,
+    pub(super) reason: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -174,7 +174,7 @@ impl State {
         }
     }
 
-    pub(in crate::actions) fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         matches!(self, Self::Running(_) | Self::Stopping(_))
     }
 

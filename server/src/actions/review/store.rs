@@ -13,8 +13,9 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::job::StopReason;
 use zooscope_protocol::{Outcome, Refusal};
 
-use super::operation::{Lifetime, Operation, REQUEST_LIFETIME, ReviewedPlan};
+use super::operation::{Lifetime, Operation, REQUEST_LIFETIME};
 use super::state::{Event, Report, Request, State, transition};
+use crate::actions::plan::ReviewedPlan;
 use crate::clock;
 
 // Above these limits, the operation that has not changed for the longest time is removed.
@@ -59,7 +60,7 @@ struct Entry {
 
 /// The user who executes a plan, and the cluster.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::actions) struct Caller<'a> {
+pub(in crate::actions) struct Owner<'a> {
     pub(in crate::actions) subject: &'a str,
     pub(in crate::actions) cluster: &'a str,
 }
@@ -97,19 +98,12 @@ impl Store {
         });
     }
 
-    pub(in crate::actions) fn matching(
-        &self,
-        matches: impl Fn(&Operation) -> bool,
-    ) -> Vec<Arc<Operation>> {
+    pub(super) fn matching(&self, matches: impl Fn(&Operation) -> bool) -> Vec<Arc<Operation>> {
         self.with(|operations| operations.matching(matches).cloned().collect())
     }
 
     /// Fails if the operation does not exist, or if its state does not allow the event.
-    pub(in crate::actions) fn apply(
-        &self,
-        id: &str,
-        event: Event,
-    ) -> Result<Arc<Operation>, Refusal> {
+    pub(super) fn apply(&self, id: &str, event: Event) -> Result<Arc<Operation>, Refusal> {
         self.with(|operations| operations.apply(id, event))
     }
 
@@ -141,7 +135,7 @@ impl Store {
     /// Fails if the operation is unknown or rejected, or if the idempotency key is in use or belongs to another plan.
     pub(in crate::actions) fn begin(
         self: &Arc<Self>,
-        caller: Caller<'_>,
+        owner: Owner<'_>,
         id: &str,
         request: &ExecuteRequest,
     ) -> Result<Admission, Refusal> {
@@ -149,16 +143,16 @@ impl Store {
 
         self.with(|operations| {
             let named = operations.by_id.get(id).map(|entry| &entry.operation);
-            let named = named.filter(|operation| operation.owner == caller.subject);
+            let named = named.filter(|operation| operation.owner == owner.subject);
             let digest = named.map_or(id, |operation| &operation.digest).to_owned();
 
             if let Some(earlier) = operations
-                .find(|known| known.owner == caller.subject && known.state.key() == Some(key))
+                .find(|known| known.owner == owner.subject && known.state.key() == Some(key))
             {
-                return repeated(earlier, caller.cluster, &digest);
+                return repeated(earlier, owner.cluster, &digest);
             }
 
-            let chosen = operations.choose(caller, &digest, &request.into())?;
+            let chosen = operations.choose(owner, &digest, &request.into())?;
             let operation = operations.apply(&chosen.id, Event::Execute(key.clone()));
 
             // Its owner now knows of the rejection, and can ask again.
@@ -227,15 +221,15 @@ impl Operations {
     /// The operation for an execution: the decided request with the same reason and ticket, or else the plain plan.
     fn choose(
         &mut self,
-        caller: Caller<'_>,
+        owner: Owner<'_>,
         digest: &str,
         request: &Request,
     ) -> Result<Arc<Operation>, Refusal> {
         let own = |matches: &dyn Fn(&Operation) -> bool| {
             self.find(|known| {
                 known.digest == digest
-                    && known.owner == caller.subject
-                    && known.cluster == caller.cluster
+                    && known.owner == owner.subject
+                    && known.cluster == owner.cluster
                     && matches(known)
             })
         };
@@ -288,7 +282,7 @@ impl Operations {
                 };
             }
             (State::Planned, Some(plan)) => {
-                operation.lifetime = plan.lifetime().min(operation.lifetime);
+                operation.lifetime = Lifetime::of(plan).min(operation.lifetime);
             }
             (State::Finished(_, Report::Action(_)), _) => operation.plan = None,
             _ => {}
@@ -446,13 +440,13 @@ impl Operations {
 
 impl Attempt {
     /// The display name of the user who approved exactly this plan, reason and ticket.
-    pub(in crate::actions) fn approver(&self) -> Option<&str> {
+    pub(super) fn approver(&self) -> Option<&str> {
         let approval = self.operation.state.decided_request()?;
         Some(&approval.decision.by)
     }
 
     /// Fails if too many jobs are running.
-    pub(in crate::actions) fn check_room(&self) -> Result<(), Refusal> {
+    pub(super) fn check_room(&self) -> Result<(), Refusal> {
         self.store
             .with(|operations| operations.check_room_to_start(&self.operation))
     }
@@ -484,7 +478,7 @@ impl Attempt {
     }
 
     /// Uses up the plan and its approval. Fails if too many jobs are running, or if the operation was discarded.
-    pub(in crate::actions) fn start(&mut self) -> Result<(), Refusal> {
+    pub(super) fn start(&mut self) -> Result<(), Refusal> {
         self.operation = self.store.with(|operations| {
             operations.check_room_to_start(&self.operation)?;
             let started = operations.apply(&self.operation.id, Event::Start(clock::now()))?;

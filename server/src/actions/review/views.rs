@@ -1,22 +1,25 @@
 //! Operations as a user may see them, for HTTP and for the stream.
 
-use std::cmp::Reverse;
-use std::sync::Arc;
-
-use tokio::sync::watch;
 use zooscope_changes::TreeJob;
-use zooscope_protocol::Refusal;
+use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::job::{ChangeContent, JobProgress, PlannedChanges};
-use zooscope_protocol::operation::{self as api, OperationBody, OperationState};
+use zooscope_protocol::job::JobProgress;
+use zooscope_protocol::operation::{
+    self as api, ExecutionBody, OperationBody, OperationPlanBody, OperationState,
+};
+use zooscope_protocol::redact::Redact as _;
+use zooscope_protocol::{Plan, Refusal, Role};
 
-use super::operation::{Operation, ReviewedPlan};
+use super::confirmation::requirements;
+use super::operation::Operation;
 use super::results::ResultSelection;
 use super::state::State;
+use super::store::Store;
 use crate::access::permission::affected_paths;
 use crate::access::{Principal, Visibility};
+use crate::actions::caller::Caller;
+use crate::actions::plan::ReviewedPlan;
 use crate::actions::plan::job::PlannedJob;
-use crate::actions::{ActionContext, Actions};
 use crate::app::App;
 
 /// How much of an operation a user may see.
@@ -55,12 +58,12 @@ fn access(operation: &Operation, reader: &Principal, visibility: &Visibility) ->
     }
 }
 
-fn tree_job(operation: &Operation) -> Result<&TreeJob, OperationRefusal> {
+pub(super) fn tree_job(operation: &Operation) -> Result<&TreeJob, OperationRefusal> {
     let job = operation.job().and_then(PlannedJob::tree);
     job.ok_or(OperationRefusal::NoSuchChange)
 }
 
-fn visibility_of(operation: &Operation, app: &App, reader: &Principal) -> Visibility {
+pub(super) fn visibility_of(operation: &Operation, app: &App, reader: &Principal) -> Visibility {
     match operation.job() {
         Some(job) => job.visibility(app, reader),
         None => app.authorizer.visibility(reader, &operation.cluster),
@@ -68,7 +71,7 @@ fn visibility_of(operation: &Operation, app: &App, reader: &Principal) -> Visibi
 }
 
 /// `None` if the operation is hidden.
-fn summary(
+fn visible_summary(
     operation: &Operation,
     reader: &Principal,
     visibility: &Visibility,
@@ -98,7 +101,7 @@ fn summary(
     })
 }
 
-fn progress(
+pub(super) fn progress(
     operation: &Operation,
     visibility: &Visibility,
     results: ResultSelection,
@@ -121,158 +124,124 @@ fn public_state(state: &State) -> Option<OperationState> {
     })
 }
 
-impl Actions {
-    /// The requests for approval and the started jobs of all clusters, ordered by ID. With `id` only that one, with the first results.
-    pub fn visible_operations(&self, reader: &Principal, id: Option<&str>) -> Vec<api::Operation> {
-        let listed = self
-            .store
-            .matching(|known| known.is_listed() && id.is_none_or(|id| known.id == id));
+/// The requests for approval and the started jobs of all clusters, ordered by ID. With `id` only that one, with the first results.
+pub(in crate::actions) fn visible_operations(
+    store: &Store,
+    app: &App,
+    reader: &Principal,
+    id: Option<&str>,
+) -> Vec<api::Operation> {
+    let listed = store.matching(|known| known.is_listed() && id.is_none_or(|id| known.id == id));
 
-        let results = match id {
-            Some(_) => ResultSelection::ProblemsFirst,
-            None => ResultSelection::None,
-        };
+    let results = match id {
+        Some(_) => ResultSelection::ProblemsFirst,
+        None => ResultSelection::None,
+    };
 
-        let visible = listed.iter().filter_map(|operation| {
-            let visibility = visibility_of(operation, &self.app, reader);
-            summary(operation, reader, &visibility, results)
-        });
-        visible.collect()
-    }
+    let visible = listed.iter().filter_map(|operation| {
+        let visibility = visibility_of(operation, app, reader);
+        visible_summary(operation, reader, &visibility, results)
+    });
+    visible.collect()
+}
 
-    /// Increases whenever [`Self::visible_operations`] may have changed.
-    pub fn change_count(&self) -> u64 {
-        self.store.change_count()
-    }
+pub(super) fn is_visible(caller: &Caller, operation: &Operation) -> bool {
+    let visibility = visibility_of(operation, &caller.app, &caller.principal);
+    access(operation, &caller.principal, &visibility).is_some()
+}
 
-    /// Receives [`Self::change_count`].
-    pub fn changes(&self) -> watch::Receiver<u64> {
-        self.store.changes()
+/// Whether the caller may read the plan, with all of its paths.
+pub(super) fn is_readable(caller: &Caller, operation: &Operation) -> bool {
+    let visibility = visibility_of(operation, &caller.app, &caller.principal);
+    let job = operation.job();
+
+    access(operation, &caller.principal, &visibility) == Some(Access::Full)
+        && job.is_none_or(|job| operation.results.shows_all_paths(job, &visibility))
+}
+
+pub(in crate::actions) fn operation_summary(
+    caller: &Caller,
+    operation: &Operation,
+) -> Result<api::Operation, Refusal> {
+    let visibility = visibility_of(operation, &caller.app, &caller.principal);
+    let summary = visible_summary(
+        operation,
+        &caller.principal,
+        &visibility,
+        ResultSelection::None,
+    );
+    summary.ok_or_else(|| OperationRefusal::OperationMissing.into())
+}
+
+pub(super) fn operation_body(
+    caller: &Caller,
+    operation: &Operation,
+) -> Result<OperationBody, Refusal> {
+    let visibility = visibility_of(operation, &caller.app, &caller.principal);
+    let access = access(operation, &caller.principal, &visibility);
+    let plan = operation
+        .plan
+        .as_ref()
+        .filter(|_| access == Some(Access::Full));
+    let plan = plan.map(|plan| redacted_plan(caller, plan));
+    let (plan, requirements) = plan.map(|body| (body.plan, body.requirements)).unzip();
+
+    Ok(OperationBody {
+        operation: operation_summary(caller, operation)?,
+        plan,
+        requirements: requirements.unwrap_or_default(),
+        changed: false,
+    })
+}
+
+pub(in crate::actions) fn result_body(
+    caller: &Caller,
+    mut result: ExecutionResult,
+) -> ExecutionBody {
+    result.refusal.redact(&caller.visibility());
+    ExecutionBody::Action(result)
+}
+
+pub(in crate::actions) fn redacted_refusal(caller: &Caller, mut refusal: Refusal) -> Refusal {
+    refusal.redact(&caller.visibility());
+    refusal
+}
+
+pub(in crate::actions) fn redacted_plan(caller: &Caller, plan: &ReviewedPlan) -> OperationPlanBody {
+    let requirements = requirements(caller, plan);
+
+    match plan {
+        ReviewedPlan::Action(plan, _) => {
+            let mut plan = Plan::clone(plan);
+            redact_plan(caller, &mut plan);
+
+            OperationPlanBody {
+                plan: plan.into(),
+                requirements,
+            }
+        }
+        ReviewedPlan::Job(job) => OperationPlanBody {
+            plan: job
+                .redacted_plan(&job.visibility(&caller.app, &caller.principal))
+                .into(),
+            requirements,
+        },
     }
 }
 
-impl ActionContext {
-    /// The requests for approval and the started jobs, the newest first.
-    pub fn list(&self) -> Vec<api::Operation> {
-        let mut visible = self.actions.visible_operations(&self.principal, None);
-        visible.retain(|operation| operation.cluster == self.name());
-        visible.sort_by_key(|operation| Reverse(operation.requested_at));
-        visible
-    }
+pub(in crate::actions) fn redact_plan(caller: &Caller, plan: &mut Plan) {
+    plan.redact(&caller.visibility());
 
-    /// An operation with its plan, and up to `limit` results of a job from number `after`. Fails if it is unknown or hidden.
-    pub async fn get(
-        &self,
-        id: &str,
-        after: usize,
-        limit: usize,
-    ) -> Result<OperationBody, Refusal> {
-        let operation = self.find(id).ok_or(OperationRefusal::OperationMissing)?;
-        let mut body = self.body(&operation)?;
-
-        let page = ResultSelection::Page { after, limit };
-        body.operation.progress = progress(&operation, &self.visibility_of(&operation), page);
-        body.changed = self.has_changed(&operation).await;
-
-        Ok(body)
-    }
-
-    /// Up to `limit` changes of a job on trees, from number `after`. Fails unless the caller may read its plan.
-    pub fn changes(&self, id: &str, after: usize, limit: usize) -> Result<PlannedChanges, Refusal> {
-        let operation = self.readable(id)?;
-        Ok(tree_job(&operation)?.page(after, limit))
-    }
-
-    /// The data and the ACL that the change with this number will write. Fails like [`Self::changes`].
-    pub async fn change_content(&self, id: &str, index: usize) -> Result<ChangeContent, Refusal> {
-        let operation = self.readable(id)?;
-        let visibility = self.visibility_of(&operation);
-        self.change_content_of(tree_job(&operation)?, index, &visibility)
-            .await
-    }
-
-    /// An operation whose plan the caller may read, with all of its paths.
-    fn readable(&self, id: &str) -> Result<Arc<Operation>, Refusal> {
-        let is_readable = |operation: &Arc<Operation>| {
-            let visibility = self.visibility_of(operation);
-            let job = operation.job();
-
-            access(operation, &self.principal, &visibility) == Some(Access::Full)
-                && job.is_none_or(|job| operation.results.shows_all_paths(job, &visibility))
-        };
-
-        let operation = self.find(id).filter(is_readable);
-        Ok(operation.ok_or(OperationRefusal::OperationMissing)?)
-    }
-
-    /// The visible operation with this ID. A digest stands for the last job that was started with it, or else for an own plan.
-    pub(in crate::actions) fn find(&self, id: &str) -> Option<Arc<Operation>> {
-        let mut candidates = self.actions.store.matching(|known| {
-            let may_use_digest = known.is_started_job() || known.owner == self.principal.subject;
-            known.cluster == self.name()
-                && (known.id == id || (known.digest == id && may_use_digest))
-        });
-
-        candidates
-            .retain(|known| access(known, &self.principal, &self.visibility_of(known)).is_some());
-
-        candidates.into_iter().max_by_key(|known| {
-            let began = known.state.run().map(|run| run.began);
-            (began, known.state.is_request(), known.lifetime.since)
-        })
-    }
-
-    fn visibility_of(&self, operation: &Operation) -> Visibility {
-        visibility_of(operation, &self.app, &self.principal)
-    }
-
-    pub(in crate::actions) fn summary(
-        &self,
-        operation: &Operation,
-    ) -> Result<api::Operation, Refusal> {
-        summary(
-            operation,
-            &self.principal,
-            &self.visibility_of(operation),
-            ResultSelection::None,
-        )
-        .ok_or_else(|| OperationRefusal::OperationMissing.into())
-    }
-
-    pub(super) fn body(&self, operation: &Operation) -> Result<OperationBody, Refusal> {
-        let access = access(operation, &self.principal, &self.visibility_of(operation));
-        let plan = operation
-            .plan
-            .as_ref()
-            .filter(|_| access == Some(Access::Full));
-        let plan = plan.map(|plan| self.redacted_plan(plan));
-        let (plan, requirements) = plan.map(|body| (body.plan, body.requirements)).unzip();
-
-        Ok(OperationBody {
-            operation: self.summary(operation)?,
-            plan,
-            requirements: requirements.unwrap_or_default(),
-            changed: false,
-        })
-    }
-
-    /// Whether a requested action has another plan by now. A job skips changed items instead.
-    pub(super) async fn has_changed(&self, operation: &Operation) -> bool {
-        let Some(ReviewedPlan::Action(plan, _)) = &operation.plan else {
-            return false;
-        };
-        if !operation.state.is_request() {
-            return false;
-        }
-
-        let revision = self.fresh_revision(&plan.work.action).await;
-        let now = self.make_plan(&revision, &plan.work.action).await;
-        !now.is_ok_and(|(now, _)| now.digest == plan.digest)
+    // As in the ACL of a znode, the hashes are for administrators.
+    if caller.principal.role < Role::Admin {
+        plan.work.remove_password_hashes();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use zooscope_protocol::{Role, Timestamp};
 
     use super::*;
@@ -329,7 +298,7 @@ mod tests {
                 let what = format!("{} in {:?}, {visibility:?}", reader.name, operation.state);
                 assert_eq!(access(&operation, reader, visibility), expected, "{what}");
 
-                let shown = summary(&operation, reader, visibility, ResultSelection::None);
+                let shown = visible_summary(&operation, reader, visibility, ResultSelection::None);
                 let has_reason = shown.is_some_and(|shown| shown.reason.is_some());
                 assert_eq!(
                     has_reason,

@@ -1,20 +1,18 @@
 //! Replaces ACLs. ZooKeeper has no transactions for that, so each is a request of its own, without a commit marker.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
-use sha1::{Digest as _, Sha1};
 use zooscope_changes::{SavedChange, ZnodeSnapshot, acl_hash};
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint::reach;
 use zooscope_protocol::action::ExpectedZnode;
-use zooscope_protocol::action::refusal::{ExecutionRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::audit::AuditEntry;
-use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step, ZnodePath};
+use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step};
 
 use super::transaction::{Commit, Failure, Verdict, pipelined};
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
+use crate::actions::landmarks::read_landmarks;
 
 #[derive(Debug)]
 pub(super) struct AclChange {
@@ -30,7 +28,7 @@ pub(super) async fn replace_acls(
     session: &SessionHandle,
     changes: &[AclChange],
     entry: &AuditEntry,
-    context: &ActionContext,
+    caller: &Caller,
 ) -> Verdict {
     let mut unchanged = Vec::new();
     let mut saved = Vec::new();
@@ -65,8 +63,8 @@ pub(super) async fn replace_acls(
     }
 
     if !saved.is_empty() {
-        saved.extend(context.landmarks(session).await);
-        context
+        saved.extend(read_landmarks(caller, session).await);
+        caller
             .app
             .audit
             .save_snapshots(entry, saved)
@@ -170,7 +168,9 @@ impl AclChange {
         if stat.czxid == self.znode.czxid && stat.aversion == self.version {
             return Ok(());
         }
-        Err(acl_changed(&self.znode.path))
+
+        let path = (&self.znode.path).into();
+        Err(ExecutionRefusal::AclOutdated { path }.into())
     }
 
     async fn read_old(&self, session: &SessionHandle) -> Result<ZnodeSnapshot, Failure> {
@@ -251,76 +251,8 @@ impl AclChange {
     }
 }
 
-pub(in crate::actions) fn acl_changed(path: &ZnodePath) -> Refusal {
-    ExecutionRefusal::AclOutdated { path: path.into() }.into()
-}
-
 fn without_hashes(acl: &[AclEntry]) -> Vec<AclEntry> {
     let mut acl = acl.to_vec();
     acl.iter_mut().for_each(AclEntry::remove_password_hash);
     acl
-}
-
-/// ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
-pub fn digest_id(user: &str, password: &str) -> String {
-    let hash = Sha1::digest(format!("{user}:{password}"));
-    format!("{user}:{}", STANDARD.encode(hash))
-}
-
-/// Replaces passwords by their hashes, so that they are in no plan and no log.
-pub(in crate::actions) fn hash_passwords(acl: Vec<AclEntry>) -> Result<Vec<AclEntry>, Refusal> {
-    acl.into_iter().map(hash_password).collect()
-}
-
-fn hash_password(entry: AclEntry) -> Result<AclEntry, Refusal> {
-    if entry.scheme != "password" {
-        return Ok(entry);
-    }
-
-    match entry.id.split_once(':') {
-        Some((user, password)) if !user.is_empty() && !password.is_empty() => {
-            let id = digest_id(user, password);
-            Ok(AclEntry {
-                scheme: "digest".to_owned(),
-                id,
-                ..entry
-            })
-        }
-        _ => Err(RequestRefusal::InvalidPasswordId.into()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn password_is_hashed_like_zookeeper_does() {
-        let entry = |scheme: &str, id: &str| AclEntry {
-            scheme: scheme.to_owned(),
-            id: id.to_owned(),
-            permissions: 1,
-        };
-
-        // The example of ZooKeeper's programmer's guide.
-        let hashed = hash_password(entry("password", "super:admin")).unwrap();
-        assert_eq!(
-            hashed,
-            entry("digest", "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=")
-        );
-        assert_eq!(
-            hash_password(entry("sasl", "ana")).unwrap(),
-            entry("sasl", "ana")
-        );
-
-        for id in ["ana", "ana:", ":secret"] {
-            assert!(
-                !hash_password(entry("password", id))
-                    .unwrap_err()
-                    .to_string()
-                    .contains(id),
-                "{id}"
-            );
-        }
-    }
 }

@@ -9,9 +9,8 @@
 use sha2::{Digest as _, Sha256};
 use zooscope_changes::marker_directory;
 use zooscope_cluster::zookeeper::{Error, SessionHandle, Write};
-use zooscope_model::Revision;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::action::{CreateMode, Effect};
+use zooscope_protocol::action::CreateMode;
 
 use crate::clock;
 
@@ -22,7 +21,7 @@ pub(super) const MARKER_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 const MAX_PRUNED: usize = 50;
 
 /// The ID of an execution, in the audit log and in the name of its marker. It stays the same if the request is repeated.
-pub(in crate::actions) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
+pub(super) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
     let mut hash = Sha256::new();
     for part in [cluster, digest, key] {
         hash.update((part.len() as u64).to_be_bytes());
@@ -57,12 +56,6 @@ pub(super) async fn create_directory(
     }
 
     Ok(true)
-}
-
-/// Announces [`create_parent`] in a plan, unless the parent exists. The revision must not be redacted.
-pub(in crate::actions) fn parent_effect(revision: &Revision) -> Option<Effect> {
-    let is_missing = revision.tree.get(&marker_directory()).is_none();
-    is_missing.then_some(Effect::CreatesMarkerDirectory)
 }
 
 /// The write that adds the marker to a transaction.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use zooscope_changes::{Payloads, Saving};
 use zooscope_cluster::Mirror;
-use zooscope_cluster::zookeeper::{CommitError, Error, Reaction, SessionHandle};
+use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint::reach;
 use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following};
@@ -23,14 +23,15 @@ use super::snapshots::snapshots;
 use super::transaction::{Commit, Failure, Transaction, Verdict, VerifiedZnodes, read_znodes};
 use crate::access::Permit;
 use crate::access::permission::affected_paths;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
 use crate::actions::digest_key::without_undo;
+use crate::actions::landmarks::read_landmarks;
+use crate::actions::session::{SESSION_TIMEOUT, open_session};
 use crate::app::{App, MirroredCluster};
 use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_plan, user_name};
 use crate::clock;
 use crate::config::Cluster;
 
-const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long a request waits for an unknown outcome.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits until the mirror shows the result.
@@ -41,14 +42,14 @@ const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
 const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
-pub(in crate::actions) struct Execution {
-    pub(in crate::actions) plan: Plan,
+pub(super) struct Execution {
+    pub(super) plan: Plan,
     permit: Permit,
     /// The common part of its audit entries. Its ID is also the ID of the commit marker.
-    pub(in crate::actions) entry: AuditEntry,
-    pub(in crate::actions) payloads: Payloads,
+    pub(super) entry: AuditEntry,
+    pub(super) payloads: Payloads,
     /// A job uses one session for many transactions. Otherwise a new one is opened.
-    pub(in crate::actions) session: Option<SessionHandle>,
+    pub(super) session: Option<SessionHandle>,
     marker: Marker,
 }
 
@@ -64,8 +65,8 @@ enum Marker {
 }
 
 impl Execution {
-    pub(in crate::actions) fn new(
-        context: &ActionContext,
+    pub(super) fn new(
+        caller: &Caller,
         plan: Plan,
         permit: Permit,
         request: &ExecuteRequest,
@@ -77,14 +78,14 @@ impl Execution {
             .map(str::trim)
             .filter(|ticket| !ticket.is_empty());
         let entry = AuditEntry {
-            cluster: context.name().to_owned(),
+            cluster: caller.name().to_owned(),
             reason: Some(request.reason.trim().to_owned()).filter(|reason| !reason.is_empty()),
             ticket: ticket.map(str::to_owned),
             undoes: match &plan.work.action {
                 Action::Restore(restore) => Some(restore.audit_id.clone()),
                 _ => None,
             },
-            ..new_action(&context.principal, audit_id, plan.work.action.kind().into())
+            ..new_action(&caller.principal, audit_id, plan.work.action.kind().into())
         };
 
         let mut execution = Self {
@@ -128,11 +129,8 @@ impl Execution {
     }
 
     /// Executes the plan, and waits until the mirror shows the result.
-    pub(in crate::actions) async fn run(
-        mut self,
-        context: &ActionContext,
-    ) -> Result<ExecutionResult, Refusal> {
-        let (outcome, refusal, commit) = match self.execute(context).await? {
+    pub(super) async fn run(mut self, caller: &Caller) -> Result<ExecutionResult, Refusal> {
+        let (outcome, refusal, commit) = match self.execute(caller).await? {
             Ok(commit) => (Outcome::Done, None, commit),
             Err(Failure::Refused { refusal, .. }) => {
                 (Outcome::Refused, Some(refusal), Commit::default())
@@ -143,11 +141,7 @@ impl Execution {
         };
         let is_mirrored =
             |revision: &Revision| outcome != Outcome::Done || self.is_mirrored(revision, &commit);
-        let revision = context
-            .mirror
-            .wait_for(MIRROR_TIMEOUT, is_mirrored)
-            .await
-            .id;
+        let revision = caller.mirror.wait_for(MIRROR_TIMEOUT, is_mirrored).await.id;
 
         let created = commit.created.into_iter().next().map(|(_, new)| new);
         let audit_id = self.entry.audit_id;
@@ -181,8 +175,8 @@ impl Execution {
     }
 
     /// Executes the plan, with an audit entry before and after. Fails if the first entry cannot be written.
-    pub(super) async fn execute(&mut self, context: &ActionContext) -> Result<Verdict, Refusal> {
-        let ActionContext { app, cluster, .. } = context;
+    pub(super) async fn execute(&mut self, caller: &Caller) -> Result<Verdict, Refusal> {
+        let Caller { app, cluster, .. } = caller;
         if app.config.read_only {
             return Err(AccessRefusal::ReadOnlyMode.into());
         }
@@ -191,10 +185,10 @@ impl Execution {
         app.audit.record_intent(&self.entry, &self.plan).await?;
         reach("intent").await;
 
-        let before = context.mirror.current();
-        let mut verdict = self.commit_when_free(context).await;
+        let before = caller.mirror.current();
+        let mut verdict = self.commit_when_free(caller).await;
         if let Ok(commit) = &mut verdict {
-            commit.gone = wait_for_revoke(context, &self.plan).await;
+            commit.gone = wait_for_revoke(caller, &self.plan).await;
         } else if let Err(Failure::Unknown { has_marker }) = verdict {
             let action = OpenAction {
                 entry: self.entry.clone(),
@@ -209,14 +203,14 @@ impl Execution {
 
         if verdict.is_ok() {
             let released = ReleasedHolder::of_plan(&before, &self.plan, clock::now());
-            context.mirror.add_released_holders(&released);
+            caller.mirror.add_released_holders(&released);
         }
 
         record_verdict(app, cluster, &self.entry, Some(&self.plan), &verdict).await;
         reach("concluded").await;
 
         if let Some(changes) = AclChange::all_of(&self.plan) {
-            context
+            caller
                 .mirror
                 .read_again(
                     changes
@@ -245,32 +239,32 @@ impl Execution {
     }
 
     /// Commits the plan. For a returning item, it retries whenever the item is free.
-    async fn commit_when_free(&mut self, context: &ActionContext) -> Verdict {
-        let ActionContext {
+    async fn commit_when_free(&mut self, caller: &Caller) -> Verdict {
+        let Caller {
             app,
             cluster,
             principal,
             ..
-        } = context;
+        } = caller;
         let session = match self.session.clone() {
             Some(session) => session,
             None => open_session(&cluster.config).await?,
         };
-        if is_item_free(&context.mirror.current(), &self.plan.work.action).is_none() {
-            return self.commit(&session, context).await;
+        if is_item_free(&caller.mirror.current(), &self.plan.work.action).is_none() {
+            return self.commit(&session, caller).await;
         }
 
         let deadline = Instant::now() + FREE_ITEM_TIMEOUT;
         loop {
-            let revision = context.mirror.current().id;
-            context.check_role()?;
+            let revision = caller.mirror.current().id;
+            caller.check_role()?;
             self.permit = app.authorizer.transfer_permit(
                 principal,
                 &self.permit,
                 affected_paths(&self.plan),
             )?;
 
-            let verdict = self.commit(&session, context).await;
+            let verdict = self.commit(&session, caller).await;
             let Err(Failure::Refused { refusal, .. }) = &verdict else {
                 return verdict;
             };
@@ -281,14 +275,14 @@ impl Execution {
             }
 
             self.marker = Marker::Required;
-            self.plan = wait_until_free(context, &self.plan, revision, deadline).await?;
+            self.plan = wait_until_free(caller, &self.plan, revision, deadline).await?;
             self.update_target();
         }
     }
 
     /// Verifies the znodes of the plan, and commits its transaction.
-    async fn commit(&mut self, session: &SessionHandle, context: &ActionContext) -> Verdict {
-        let audit = &context.app.audit;
+    async fn commit(&mut self, session: &SessionHandle, caller: &Caller) -> Verdict {
+        let audit = &caller.app.audit;
         let plan = &self.plan;
         let permit = &self.permit;
         let entry = &self.entry;
@@ -301,7 +295,7 @@ impl Execution {
         }
 
         if let Some(changes) = AclChange::all_of(plan) {
-            return replace_acls(session, &changes, entry, context).await;
+            return replace_acls(session, &changes, entry, caller).await;
         }
 
         let znodes = read_znodes(session, plan).await?;
@@ -322,7 +316,7 @@ impl Execution {
             self.marker = Marker::Missing;
         }
 
-        self.save_changed(session, &transaction, &znodes, context)
+        self.save_changed(session, &transaction, &znodes, caller)
             .await?;
         reach("kept").await;
 
@@ -389,7 +383,7 @@ impl Execution {
         session: &SessionHandle,
         transaction: &Transaction,
         znodes: &VerifiedZnodes,
-        context: &ActionContext,
+        caller: &Caller,
     ) -> Result<(), Failure> {
         if self.payloads.saving == Saving::Nothing || returns_items(&self.plan.work.action) {
             return Ok(());
@@ -401,8 +395,8 @@ impl Execution {
             return Ok(());
         }
 
-        snapshots.extend(context.landmarks(session).await);
-        let saved = context
+        snapshots.extend(read_landmarks(caller, session).await);
+        let saved = caller
             .app
             .audit
             .save_snapshots(&self.entry, snapshots)
@@ -426,7 +420,7 @@ fn has_large_data(plan: &Plan) -> bool {
 
 /// Repeats the plan as soon as no consumer has the item.
 async fn wait_until_free(
-    context: &ActionContext,
+    caller: &Caller,
     plan: &Plan,
     tried: RevisionId,
     deadline: Instant,
@@ -435,7 +429,7 @@ async fn wait_until_free(
         revision.id > tried && is_item_free(revision, &plan.work.action) != Some(false)
     };
     let timeout = deadline.saturating_duration_since(Instant::now());
-    let revision = context.mirror.wait_for(timeout, is_free).await;
+    let revision = caller.mirror.wait_for(timeout, is_free).await;
     if timeout.is_zero() || !is_free(&revision) {
         return Err(ExecutionRefusal::ItemNeverFree {
             seconds: FREE_ITEM_TIMEOUT.as_secs(),
@@ -443,7 +437,7 @@ async fn wait_until_free(
         .into());
     }
 
-    let next = plan_following(&revision, &context.digest_salt(), &plan.work.action)?;
+    let next = plan_following(&revision, &caller.digest_salt(), &plan.work.action)?;
     if next.digest != plan.digest && without_undo(&next.digest) != plan.digest {
         return Err(ExecutionRefusal::QueueChanged.into());
     }
@@ -453,12 +447,12 @@ async fn wait_until_free(
 }
 
 /// After a `revoke`, returns whether the holder has released the lock.
-async fn wait_for_revoke(context: &ActionContext, plan: &Plan) -> Option<bool> {
+async fn wait_for_revoke(caller: &Caller, plan: &Plan) -> Option<bool> {
     let Action::Revoke(target) = &plan.work.action else {
         return None;
     };
     let is_gone = |revision: &Revision| !Mirror::contains(revision, &target.path, target.czxid);
-    let revision = context.mirror.wait_for(REVOKE_TIMEOUT, is_gone).await;
+    let revision = caller.mirror.wait_for(REVOKE_TIMEOUT, is_gone).await;
     Some(is_gone(&revision))
 }
 
@@ -694,20 +688,6 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
     }
 
     Ok(())
-}
-
-/// Opens a session with the permissions for actions, on a writable server that is up to date with the leader.
-pub(in crate::actions) async fn open_session(cluster: &Cluster) -> Result<SessionHandle, Error> {
-    let mut attempts_left = cluster.action_access.connect.servers().len();
-    loop {
-        let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
-        attempts_left -= 1;
-        match session.sync().await {
-            // The server may have just lost its leader. The client picks the next one at random.
-            Err(error) if error.reaction() == Reaction::NewSession && attempts_left > 0 => {}
-            result => return result.map(|()| session),
-        }
-    }
 }
 
 /// Whether an action only deletes dead letters whose items return to their queue. They don't need to be saved.

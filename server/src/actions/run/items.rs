@@ -11,11 +11,14 @@ use zooscope_protocol::action::Batch;
 use zooscope_protocol::job::{JobAction, StopReason};
 use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
-use super::executor::{Execution, open_session};
+use super::executor::Execution;
 use super::job::{JobRun, RunState};
 use super::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::actions::plan::items::next_batch;
 use crate::actions::plan::job::JobItem;
+use crate::actions::plan::permissions::check_plan;
+use crate::actions::plan::revision::fresh_revision;
+use crate::actions::session::open_session;
 
 /// How long the job waits for the mirror to show the versions that `Touch` steps have changed.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,9 +39,9 @@ impl JobRun {
 
         while let Some(first) = queue.front() {
             self.check_running()?;
-            let mut revision = self.context.fresh_revision(&first.action).await;
+            let mut revision = fresh_revision(&self.caller, &first.action).await;
             if !revision.info.status.allows_actions() {
-                revision = self.wait_until_live(&self.context.mirror).await?;
+                revision = self.wait_until_live(&self.caller.mirror).await?;
             }
 
             let count = next_batch(queue.iter().copied());
@@ -112,10 +115,10 @@ impl JobRun {
             }
         };
 
-        let checked = self.context.check_plan(&plan);
+        let checked = check_plan(&self.caller, &plan);
         checked.map_err(|refusal| self.give_up(paths_of(batch), refusal))?;
 
-        match self.authorized(&self.context, plan, state).await {
+        match self.authorized(&self.caller, plan, state).await {
             Ok(execution) => Ok(Some(execution)),
             Err(refusal) => Err(self.give_up(paths_of(batch), refusal)),
         }
@@ -129,7 +132,7 @@ impl JobRun {
         state: &mut RunState,
     ) -> Result<Next, StopReason> {
         // If the audit log cannot be written, the next batch would fail too.
-        let verdict = execution.execute(&self.context).await;
+        let verdict = execution.execute(&self.caller).await;
         let verdict = verdict.map_err(|refusal| self.give_up(paths_of(batch), refusal))?;
         let audit_id = &execution.entry.audit_id;
 
@@ -160,13 +163,13 @@ impl JobRun {
         }
 
         let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, commit);
-        let waiting = self.context.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
-        self.context.app.stop.run_until_cancelled(waiting).await;
+        let waiting = self.caller.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
+        self.caller.app.stop.run_until_cancelled(waiting).await;
     }
 
     fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
         let action = Action::Batch(Batch { actions });
-        plan(revision, &self.context.digest_salt(), &action)
+        plan(revision, &self.caller.digest_salt(), &action)
     }
 
     /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
@@ -191,7 +194,7 @@ impl JobRun {
         };
 
         Some(
-            self.context
+            self.caller
                 .mirror
                 .wait_for(MIRROR_TIMEOUT, is_mirrored)
                 .await,
@@ -222,7 +225,7 @@ impl JobRun {
         });
 
         if !plans.is_empty()
-            && let Ok(session) = open_session(&self.context.cluster.config).await
+            && let Ok(session) = open_session(&self.caller.cluster.config).await
         {
             for (path, refusal) in changed_znodes(&session, &plans).await {
                 let Some(index) = affected_index(batch, &path) else {

@@ -7,23 +7,21 @@ use std::time::Duration;
 use zooscope_cluster::Mirror;
 use zooscope_host::failpoint::reach;
 use zooscope_model::Revision;
-use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
+use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::audit::AuditDetail;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::job::{JobOutcome, JobResult, StopReason};
-use zooscope_protocol::operation::Operation;
-use zooscope_protocol::{Plan, Refusal, RefusalCode, Role, ZnodePath};
+use zooscope_protocol::{Plan, Refusal, RefusalCode, ZnodePath};
 
 use super::commit_marker::operation_id;
 use super::executor::Execution;
 use super::transaction::{Commit, Failure};
 use crate::access::{Permit, permission};
-use crate::actions::plan::job::{JobWork, PlannedJob};
-use crate::actions::review::state::{Event, Report};
+use crate::actions::caller::Caller;
+use crate::actions::plan::job::PlannedJob;
+use crate::actions::review::approvals::approval_detail;
 use crate::actions::review::store::Attempt;
-use crate::actions::{ActionContext, ExecuteError, approval_detail, check_live};
-use crate::clock;
 
 /// A single unknown outcome stops the job too.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
@@ -31,7 +29,7 @@ const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct JobRun {
-    pub(super) context: ActionContext,
+    pub(super) caller: Caller,
     pub(super) job: Arc<PlannedJob>,
     pub(super) attempt: Attempt,
     request: ExecuteRequest,
@@ -53,76 +51,23 @@ pub(super) struct RunState {
     checked_policy: u64,
 }
 
-impl ActionContext {
-    /// Starts a reviewed job, and returns immediately.
-    pub(in crate::actions) async fn start_job(
-        &self,
-        mut attempt: Attempt,
+impl JobRun {
+    pub(super) fn new(
+        caller: Caller,
         job: Arc<PlannedJob>,
-        request: &ExecuteRequest,
-    ) -> Result<Operation, ExecuteError> {
-        let revision = self.mirror.outwait_lapse().await;
-        check_live(&revision)?;
-
-        let starting = self.actions.job_start.lock().await;
-        self.check_regions(&job).await?;
-
-        let policy_version = self.app.authorizer.change_count();
-        let permits = self.authorize(&mut attempt, request).await?;
-        drop(starting);
-
-        let started = attempt.operation.clone();
-
-        let run = JobRun {
-            context: self.clone(),
+        attempt: Attempt,
+        request: ExecuteRequest,
+        permits: Vec<Permit>,
+        policy_version: u64,
+    ) -> Self {
+        Self {
+            caller,
             job,
             attempt,
-            request: request.clone(),
+            request,
             permits,
             policy_version,
-        };
-        self.app.tasks.spawn(run.run());
-
-        Ok(self.summary(&started)?)
-    }
-
-    /// Stops a job after its current batch. Stopping does no harm, so every operator may stop the jobs of others.
-    ///
-    /// Fails if the job is unknown, hidden or not started.
-    pub async fn stop(&self, id: &str) -> Result<Operation, Refusal> {
-        if self.principal.role < Role::Operator {
-            return Err(OperationRefusal::StopNeedsOperator.into());
         }
-
-        let job = self.find(id).filter(|known| known.job().is_some());
-        let job = job.ok_or(OperationRefusal::OperationMissing)?;
-        let job = self.actions.store.apply(&job.id, Event::Stop)?;
-
-        // The job stops even if this cannot be recorded.
-        let detail = AuditDetail::JobStopped {
-            job: Verbatim::new(&job.digest),
-            cluster: Verbatim::new(self.name()),
-            scope: (&job.scope).into(),
-        };
-        self.app
-            .audit
-            .record_event(&self.principal, AuditKind::Job, detail)
-            .await;
-
-        self.summary(&job)
-    }
-}
-
-impl JobRun {
-    async fn run(self) {
-        let result = match &self.job.work {
-            JobWork::Items(items) => self.run_items(items).await,
-            JobWork::Tree(tree) => self.run_tree(tree).await,
-        };
-        let stop_reason = result.err();
-
-        let ended = clock::now();
-        self.attempt.finish(Report::Job { ended, stop_reason });
     }
 
     /// Fails if a user has stopped the job, or if the server stops.
@@ -130,7 +75,7 @@ impl JobRun {
         if self.attempt.is_stopping() {
             return Err(StopReason::StoppedByUser);
         }
-        if self.context.app.stop.is_cancelled() {
+        if self.caller.app.stop.is_cancelled() {
             return Err(StopReason::ConsoleStopped);
         }
 
@@ -144,7 +89,7 @@ impl JobRun {
         let is_live = |revision: &Revision| revision.info.status.allows_actions();
         let waiting = mirror.wait_for(LIVE_TIMEOUT, is_live);
 
-        let revision = self.context.app.stop.run_until_cancelled(waiting).await;
+        let revision = self.caller.app.stop.run_until_cancelled(waiting).await;
         let revision = revision.ok_or(StopReason::ConsoleStopped)?;
         is_live(&revision)
             .then_some(revision)
@@ -161,17 +106,17 @@ impl JobRun {
         StopReason::Refused { refusal }
     }
 
-    /// Prepares a transaction in the cluster of `context`. Fails if actions were frozen since the job started, or if the role of the
+    /// Prepares a transaction in the cluster of `caller`. Fails if actions were frozen since the job started, or if the role of the
     /// user or the policy no longer allows the job.
     pub(super) async fn authorized(
         &self,
-        context: &ActionContext,
+        caller: &Caller,
         plan: Plan,
         state: &mut RunState,
     ) -> Result<Execution, Refusal> {
-        let ActionContext { app, principal, .. } = context;
-        let cluster = context.name();
-        context.check_role()?;
+        let Caller { app, principal, .. } = caller;
+        let cluster = caller.name();
+        caller.check_role()?;
 
         for need in &self.job.needs {
             app.authorizer
@@ -199,7 +144,7 @@ impl JobRun {
         let key = format!("{}/{}", self.request.idempotency_key, state.attempts);
         let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
         let audit_id = operation_id(cluster, &digests, &key);
-        let mut execution = Execution::new(context, plan, permit, &self.request, &audit_id);
+        let mut execution = Execution::new(caller, plan, permit, &self.request, &audit_id);
 
         execution.entry.job = Some(self.job.plan.digest.clone());
         execution.entry.detail = approval_detail(&self.attempt);

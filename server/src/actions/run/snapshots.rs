@@ -3,19 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::TryStreamExt as _;
-use zooscope_changes::{
-    Acl, Payloads, SavedChange, Saving, ZnodeSnapshot, data_hash, marker_directory,
-};
-use zooscope_cluster::Landmark;
+use zooscope_changes::{Acl, Payloads, SavedChange, Saving, ZnodeSnapshot, data_hash};
 use zooscope_cluster::zookeeper::{SessionHandle, Write};
 use zooscope_model::check_reserved;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::{Plan, Stat, Step, ZnodePath, Zxid};
+use zooscope_protocol::{Plan, Stat, Step, ZnodePath};
 
 use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
 };
-use crate::actions::ActionContext;
 
 /// In the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are only named.
 pub(super) async fn snapshots(
@@ -94,48 +90,6 @@ pub(super) async fn snapshots(
         snapshots.append(&mut ephemerals);
     }
     Ok(snapshots)
-}
-
-impl ActionContext {
-    /// The rows that show later on which ensemble an action ran.
-    pub(super) async fn landmarks(&self, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
-        let mut landmarks = self.mirror.landmarks();
-
-        // The first action has just created it.
-        let path = marker_directory().parent().unwrap_or_default();
-        if !landmarks.iter().any(|landmark| landmark.path == path)
-            && let Ok(Some(stat)) = session.stat(&path).await
-        {
-            landmarks.push(Landmark { path, stat });
-        }
-
-        let change = self.landmark_change();
-        let row = |Landmark { path, stat }| ZnodeSnapshot::bare(path, stat, change);
-        landmarks.into_iter().map(row).collect()
-    }
-
-    /// Whether this cluster is known to be the ensemble on which these znodes were saved, with the same chroot.
-    pub(in crate::actions) fn has_landmarks(&self, saved: &[ZnodeSnapshot]) -> bool {
-        let own = self.landmark_change();
-        let has_other_chroot = |znode: &ZnodeSnapshot| {
-            matches!(znode.change, SavedChange::Landmark { .. }) && znode.change != own
-        };
-
-        // An edited znode is a landmark too.
-        let revision = self.mirror.current();
-        let is_here = |ZnodeSnapshot { path, stat, .. }: &ZnodeSnapshot| {
-            let (path, stat) = (path.clone(), *stat);
-            stat.czxid != Zxid(0) && Landmark { path, stat }.is_in(&revision.tree)
-        };
-
-        !saved.iter().any(has_other_chroot) && saved.iter().any(is_here)
-    }
-
-    fn landmark_change(&self) -> SavedChange {
-        let chroot = self.cluster.config.action_access.connect.chroot();
-        let chroot = data_hash(Some(chroot.as_str().as_bytes()));
-        SavedChange::Landmark { chroot }
-    }
 }
 
 /// The ancestors that ZooKeeper deletes after the transaction if they are containers, the innermost first. Curator creates the parents

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use zooscope_changes::{Payloads, is_complete};
-use zooscope_cluster::zookeeper::{Error, Reaction, SessionHandle, Write};
-use zooscope_host::error_chain;
+use zooscope_cluster::zookeeper::{Error, SessionHandle, Write};
 use zooscope_host::secret::sha256_hex;
 use zooscope_model::RequestLimit;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
@@ -16,12 +15,11 @@ use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
 };
 
+use crate::actions::session::{ZnodeRead, request_refusal};
+
 /// The mirror keeps more data of each znode than this, so it always has the complete origin.
 const MAX_ORIGIN_BYTES: usize = 4_000;
 const MAX_PIPELINED: usize = 64;
-/// About how much data one answer may contain.
-const MAX_READ_BYTES: usize = 1024 * 1024;
-const MAX_READS: usize = 1_000;
 /// The child that is created and deleted to raise a counter. It is no member of any known lock or queue.
 pub(super) const COUNTER_CHILD: &str = "zooscope-counter";
 
@@ -98,23 +96,6 @@ impl From<Error> for Failure {
     }
 }
 
-/// For a request that failed before anything was written.
-pub(in crate::actions) fn request_refusal(error: Error) -> Refusal {
-    if error.reaction() != Reaction::Accept {
-        tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");
-    }
-
-    Refusal::from(match error {
-        Error::NoNode => ExecutionRefusal::ZnodeVanished,
-        Error::BadVersion => ExecutionRefusal::VersionOutdated,
-        Error::NoAuth => ExecutionRefusal::AclForbids,
-        error => ExecutionRefusal::RequestFailed {
-            code: error.refusal_code(),
-            error: Verbatim::new(error.to_string()),
-        },
-    })
-}
-
 /// A planned znode, as it was read right before the transaction.
 #[derive(Debug)]
 pub(super) struct VerifiedZnode {
@@ -155,35 +136,9 @@ pub(super) async fn read_znodes(
     Ok(znodes)
 }
 
-pub(in crate::actions) type ZnodeRead = Result<(Option<Vec<u8>>, Stat), Error>;
-
 async fn read_identities(session: &SessionHandle, plan: &Plan) -> Result<Vec<ZnodeRead>, Error> {
     let paths = plan.work.identities.iter().map(|znode| znode.path.clone());
     session.read_all(&paths.collect::<Vec<_>>()).await
-}
-
-/// Reads znodes with answers of a bounded size, and passes each to `receive`, in order. The numbers are the expected sizes of their data.
-pub(in crate::actions) async fn read_in_chunks(
-    session: &SessionHandle,
-    mut znodes: &[(ZnodePath, i32)],
-    mut receive: impl FnMut(&ZnodePath, ZnodeRead),
-) -> Result<(), Error> {
-    while !znodes.is_empty() {
-        let mut bytes = 0;
-        let fitting = znodes.iter().take(MAX_READS).take_while(|(_, size)| {
-            bytes += usize::try_from(*size).unwrap_or(0);
-            bytes <= MAX_READ_BYTES
-        });
-
-        let (chunk, rest) = znodes.split_at(fitting.count().max(1));
-        let paths: Vec<_> = chunk.iter().map(|(path, _)| path.clone()).collect();
-        for (path, read) in paths.iter().zip(session.read_all(&paths).await?) {
-            receive(path, read);
-        }
-        znodes = rest;
-    }
-
-    Ok(())
 }
 
 fn read_failure(path: &ZnodePath, error: Error) -> Failure {

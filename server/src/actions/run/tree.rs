@@ -2,7 +2,7 @@
 //!
 //! The plan may be minutes old, so each batch first reads its sources again, and the copies of the znodes that it moves.
 
-pub(in crate::actions) mod evidence;
+mod evidence;
 mod move_notice;
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
@@ -16,10 +16,10 @@ use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 
 use self::evidence::{Evidence, Skipped, all_of, refused_changes};
 use self::move_notice::{CrossMove, PostedNotice};
-use super::executor::open_session;
 use super::job::{JobRun, RunState};
-use super::transaction::{Failure, request_refusal};
-use crate::actions::ActionContext;
+use super::transaction::Failure;
+use crate::actions::caller::Caller;
+use crate::actions::session::{open_session, request_refusal};
 
 /// How long a finished job waits until the mirror shows its changes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,7 +44,7 @@ struct TreeRun<'a> {
 
 impl JobRun {
     pub(super) async fn run_tree(&self, job: &TreeJob) -> Result<(), StopReason> {
-        let cross_move = CrossMove::of(job, &self.context.app);
+        let cross_move = CrossMove::of(job, &self.caller.app);
         let mut run = TreeRun {
             run: self,
             job,
@@ -71,9 +71,9 @@ impl JobRun {
     async fn wait_for_mirrors(&self, job: &TreeJob) {
         let clusters: BTreeSet<&str> = job.parts.iter().map(|part| &*part.cluster).collect();
         for cluster in clusters {
-            if let Ok(context) = self.context.in_cluster(cluster) {
-                let waiting = context.mirror.catch_up(MIRROR_TIMEOUT);
-                context.app.stop.run_until_cancelled(waiting).await;
+            if let Ok(caller) = self.caller.in_cluster(cluster) {
+                let waiting = caller.mirror.catch_up(MIRROR_TIMEOUT);
+                caller.app.stop.run_until_cancelled(waiting).await;
             }
         }
     }
@@ -112,19 +112,19 @@ impl<'a> TreeRun<'a> {
     }
 
     async fn run_part(&mut self, part: &'a Part) -> Result<(), StopReason> {
-        let context = self.run.context.in_cluster(&part.cluster);
-        let context = context.map_err(|refusal| StopReason::Refused { refusal })?;
+        let caller = self.run.caller.in_cluster(&part.cluster);
+        let caller = caller.map_err(|refusal| StopReason::Refused { refusal })?;
 
         let mut queue: VecDeque<&Change> = part.changes.iter().collect();
         while !queue.is_empty() {
             if !part.completes_move {
                 self.run.check_running()?;
             }
-            self.run.wait_until_live(&context.mirror).await?;
+            self.run.wait_until_live(&caller.mirror).await?;
 
             let count = batch_len(queue.iter().copied(), part.limit, self.state.batch_limit);
             let mut batch: Vec<&Change> = queue.drain(..count).collect();
-            let result = self.try_batch(&context, part, &mut batch).await;
+            let result = self.try_batch(&caller, part, &mut batch).await;
             self.run.attempt.announce_results();
             result?;
 
@@ -139,7 +139,7 @@ impl<'a> TreeRun<'a> {
     /// Removes the changes that are done or skipped from the batch, at least one. The others must be tried again.
     async fn try_batch(
         &mut self,
-        context: &ActionContext,
+        caller: &Caller,
         part: &Part,
         batch: &mut Vec<&'a Change>,
     ) -> Result<(), StopReason> {
@@ -164,14 +164,14 @@ impl<'a> TreeRun<'a> {
         let run = self.run;
         let mut steps = evidence.steps(batch);
         let plan = part.plan(run.job.plan.digest.clone(), &mut steps);
-        let execution = run.authorized(context, plan, &mut self.state).await;
+        let execution = run.authorized(caller, plan, &mut self.state).await;
         let mut execution = execution.map_err(|refusal| run.give_up(item_paths(batch), refusal))?;
         execution.payloads = steps.payloads;
         execution.payloads.saving = self.job.saving;
         execution.session = Some(session.clone());
 
         // If the audit log cannot be written, the next batch would fail too.
-        let verdict = execution.execute(context).await;
+        let verdict = execution.execute(caller).await;
         let verdict = verdict.map_err(|refusal| run.give_up(item_paths(batch), refusal))?;
         let audit_id = execution.entry.audit_id;
 
@@ -221,8 +221,8 @@ impl<'a> TreeRun<'a> {
             return Ok(session.clone());
         }
 
-        let context = self.run.context.in_cluster(cluster)?;
-        let session = open_session(&context.cluster.config).await;
+        let caller = self.run.caller.in_cluster(cluster)?;
+        let session = open_session(&caller.cluster.config).await;
         let session = session.map_err(request_refusal)?;
 
         self.sessions.insert(cluster.to_owned(), session.clone());

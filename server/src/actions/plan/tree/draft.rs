@@ -9,19 +9,19 @@ use zooscope_protocol::job::{Job, JobAction, JobPlan};
 use zooscope_protocol::{Action, Permission, Refusal, ZnodePath};
 
 use crate::access::Need;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
+use crate::actions::plan::effects::marker_directory_effect;
 use crate::actions::plan::job::{JobWork, MAX_SELECTED_LISTED, PlannedJob};
 use crate::actions::plan::region::Region;
-use crate::actions::run::commit_marker::parent_effect;
 
 /// Fails if the policy forbids one of the changes, or one of `other_needs`.
 pub(super) fn finish_job(
-    context: &ActionContext,
+    caller: &Caller,
     mut draft: TreeDraft,
     other_needs: Vec<Need>,
     regions: Vec<Region>,
 ) -> Result<PlannedJob, Refusal> {
-    let (authorizer, principal) = (&context.app.authorizer, &context.principal);
+    let (authorizer, principal) = (&caller.app.authorizer, &caller.principal);
     let mut needs = needs_of(&draft.job);
     needs.extend(other_needs);
     let requirements = authorizer.check_all(principal, &needs)?;
@@ -50,14 +50,14 @@ pub(super) fn finish_job(
         draft.effects.push(Effect::InBatches { transactions, unit });
         draft
             .effects
-            .extend(parent_effect(&context.mirror.current()));
+            .extend(marker_directory_effect(&caller.mirror.current()));
     }
 
     // A review or an approval with the promise does not cover a job without it.
     let has_undo = !draft.rules_out_undo();
-    let salt = format!("{}/{}/{has_undo}", context.digest_salt(), principal.subject);
+    let salt = format!("{}/{}/{has_undo}", caller.digest_salt(), principal.subject);
 
-    let declarations = context.app.recipes.declarations();
+    let declarations = caller.app.recipes.declarations();
     let notes = declarations.notes(draft.job.item_paths());
     let selected = draft.job.item_paths().take(MAX_SELECTED_LISTED);
     draft.action.remove_password_hashes();

@@ -18,9 +18,8 @@ use zooscope_model::{HardQuota, RequestLimit};
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
 
-use crate::actions::run::acl::digest_id;
-use crate::actions::run::executor::open_session;
-use crate::actions::run::transaction::{ZnodeRead, read_in_chunks, request_refusal};
+use crate::actions::plan::passwords::digest_id;
+use crate::actions::session::{ZnodeRead, open_session, read_in_chunks, request_refusal};
 use crate::config::Cluster;
 
 /// Each trial is an entry in ZooKeeper's transaction log.

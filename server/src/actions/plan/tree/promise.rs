@@ -7,12 +7,12 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Plan, Refusal, Step};
 
 use super::probe::ZooKeeperProbe;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
 use crate::actions::digest_key::without_undo;
 
 /// Does nothing unless the plan is a deletion, an edit or an ACL change.
 pub(in crate::actions) async fn add_promise(
-    context: &ActionContext,
+    caller: &Caller,
     revision: &Revision,
     plan: &mut Plan,
 ) -> Result<(), Refusal> {
@@ -20,7 +20,7 @@ pub(in crate::actions) async fn add_promise(
         return Ok(());
     };
 
-    let (warnings, effects) = promise_steps(context, revision, &plan.work.steps, saved).await?;
+    let (warnings, effects) = promise_steps(caller, revision, &plan.work.steps, saved).await?;
     plan.effects.extend(Statement::all(effects));
     plan.warnings.splice(0..0, Statement::all(warnings));
 
@@ -33,11 +33,11 @@ pub(in crate::actions) async fn add_promise(
 
 /// The warnings and effects that tell whether these steps can be undone.
 pub(in crate::actions) async fn promise_steps(
-    context: &ActionContext,
+    caller: &Caller,
     revision: &Revision,
     steps: &[Step],
     saved: SavedContent,
 ) -> Result<(Vec<Warning>, Vec<Effect>), Refusal> {
-    let mut probe = ZooKeeperProbe::open(&context.cluster.config).await?;
+    let mut probe = ZooKeeperProbe::open(&caller.cluster.config).await?;
     zooscope_changes::promise_steps(&mut probe, revision, steps, saved).await
 }

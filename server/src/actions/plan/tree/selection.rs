@@ -12,12 +12,13 @@ use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
 use super::draft::finish_job;
 use super::side::PlannedCluster;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
 use crate::actions::plan::job::PlannedJob;
 use crate::actions::plan::region::Region;
+use crate::actions::plan::revision::catch_up;
 
 pub(in crate::actions) async fn plan_selected_trees(
-    context: &ActionContext,
+    caller: &Caller,
     paths: &[ZnodePath],
 ) -> Result<PlannedJob, Refusal> {
     let mut tops = SelectedTrees::tops(paths)?;
@@ -26,40 +27,40 @@ pub(in crate::actions) async fn plan_selected_trees(
 
     // Read only the permitted subtrees. Otherwise the time that it takes would show whether a hidden znode exists.
     let mut permitted = tops.clone();
-    permitted.retain(|top| check_deletion(context, top).is_ok());
+    permitted.retain(|top| check_deletion(caller, top).is_ok());
     if let (Some(first), []) = (tops.first(), permitted.as_slice()) {
-        check_deletion(context, first)?;
+        check_deletion(caller, first)?;
     }
-    context.catch_up(Reread::Subtrees(&permitted)).await?;
+    catch_up(caller, Reread::Subtrees(&permitted)).await?;
 
-    let cluster = PlannedCluster::current(context);
+    let cluster = PlannedCluster::current(caller);
     let scope = SelectedTrees::common_ancestor(&permitted);
-    let draft = draft_deletions(context, &cluster, scope, &tops).await?;
+    let draft = draft_deletions(caller, &cluster, scope, &tops).await?;
 
-    let region = |top| Region::written(context.name(), top);
+    let region = |top| Region::written(caller.name(), top);
     let regions = permitted.iter().map(region).collect();
-    finish_job(context, draft, Vec::new(), regions)
+    finish_job(caller, draft, Vec::new(), regions)
 }
 
 pub(in crate::actions) async fn plan_left_over(
-    context: &ActionContext,
+    caller: &Caller,
     parent: &ZnodePath,
 ) -> Result<PlannedJob, Refusal> {
-    check_deletion(context, parent)?;
-    context.catch_up(Reread::subtree(parent)).await?;
+    check_deletion(caller, parent)?;
+    catch_up(caller, Reread::subtree(parent)).await?;
 
-    let cluster = PlannedCluster::current(context);
+    let cluster = PlannedCluster::current(caller);
     let tops = left_over_locks(&cluster.revision, parent);
-    let mut draft = draft_deletions(context, &cluster, parent.clone(), &tops).await?;
+    let mut draft = draft_deletions(caller, &cluster, parent.clone(), &tops).await?;
     require_unused(&mut draft);
 
-    let regions = vec![Region::written(context.name(), parent)];
-    finish_job(context, draft, Vec::new(), regions)
+    let regions = vec![Region::written(caller.name(), parent)];
+    finish_job(caller, draft, Vec::new(), regions)
 }
 
 /// Leaves out the subtrees that cannot be deleted. Fails if none is left.
 async fn draft_deletions(
-    context: &ActionContext,
+    caller: &Caller,
     cluster: &PlannedCluster,
     scope: ZnodePath,
     tops: &[ZnodePath],
@@ -70,7 +71,7 @@ async fn draft_deletions(
 
     // Hidden znodes are not even mentioned.
     for top in tops.iter().filter(|top| cluster.can_see(top)) {
-        match checked_tree(context, cluster, top) {
+        match checked_tree(caller, cluster, top) {
             Ok(tree) => {
                 count += tree.znodes.len();
                 trees.push(tree);
@@ -101,11 +102,11 @@ async fn draft_deletions(
 }
 
 fn checked_tree<'a>(
-    context: &ActionContext,
+    caller: &Caller,
     cluster: &'a PlannedCluster,
     top: &ZnodePath,
 ) -> Result<CheckedTree<'a>, Refusal> {
-    check_deletion(context, top)?;
+    check_deletion(caller, top)?;
 
     let revision = &cluster.revision;
     let Some(znode) = revision.tree.get(top) else {
@@ -115,19 +116,19 @@ fn checked_tree<'a>(
 
     let tree = deletable_tree(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
     let paths = tree.znodes.iter().map(|(path, _)| path.clone());
-    check_deletions(context, &paths.collect())?;
+    check_deletions(caller, &paths.collect())?;
     cluster.check_tree(Permission::Delete, &tree)?;
     Ok(tree)
 }
 
-fn check_deletion(context: &ActionContext, path: &ZnodePath) -> Result<(), Refusal> {
-    check_deletions(context, &[path.clone()].into())
+fn check_deletion(caller: &Caller, path: &ZnodePath) -> Result<(), Refusal> {
+    check_deletions(caller, &[path.clone()].into())
 }
 
-fn check_deletions(context: &ActionContext, paths: &BTreeSet<ZnodePath>) -> Result<(), Refusal> {
+fn check_deletions(caller: &Caller, paths: &BTreeSet<ZnodePath>) -> Result<(), Refusal> {
     let permissions = BTreeSet::from([Permission::Delete]);
-    let authorizer = &context.app.authorizer;
+    let authorizer = &caller.app.authorizer;
     authorizer
-        .check(&context.principal, &permissions, paths, context.name())
+        .check(&caller.principal, &permissions, paths, caller.name())
         .map(drop)
 }

@@ -12,32 +12,32 @@ use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
 use super::probe::ZooKeeperProbe;
 use crate::access::Visibility;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
 
 /// A cluster as one plan sees it.
 #[derive(Debug)]
 pub(super) struct PlannedCluster {
-    context: ActionContext,
+    caller: Caller,
     pub(super) revision: Arc<Revision>,
     visibility: Visibility,
 }
 
 impl PlannedCluster {
-    pub(super) fn new(context: &ActionContext, revision: Arc<Revision>) -> Self {
+    pub(super) fn new(caller: &Caller, revision: Arc<Revision>) -> Self {
         Self {
-            context: context.clone(),
+            caller: caller.clone(),
             revision,
-            visibility: context.visibility(),
+            visibility: caller.visibility(),
         }
     }
 
     /// With the newest revision.
-    pub(super) fn current(context: &ActionContext) -> Self {
-        Self::new(context, context.mirror.current())
+    pub(super) fn current(caller: &Caller) -> Self {
+        Self::new(caller, caller.mirror.current())
     }
 
     pub(super) fn name(&self) -> &str {
-        self.context.name()
+        self.caller.name()
     }
 
     /// Opens a session for the probe.
@@ -46,7 +46,7 @@ impl PlannedCluster {
             cluster: self.name(),
             revision: &self.revision,
             access: self,
-            probe: ZooKeeperProbe::open(&self.context.cluster.config).await?,
+            probe: ZooKeeperProbe::open(&self.caller.cluster.config).await?,
         })
     }
 }
@@ -62,7 +62,7 @@ impl Access for PlannedCluster {
             return Ok(());
         }
 
-        let role = self.context.principal.role;
+        let role = self.caller.principal.role;
         Err(AccessRefusal::PathsHidden { role }.into())
     }
 
@@ -72,8 +72,8 @@ impl Access for PlannedCluster {
         paths: &mut dyn Iterator<Item = &ZnodePath>,
         warnings: &[Warning],
     ) -> Result<(), Refusal> {
-        self.context.app.authorizer.check_protection(
-            &self.context.principal,
+        self.caller.app.authorizer.check_protection(
+            &self.caller.principal,
             &BTreeSet::from([permission]),
             paths,
             self.name(),

@@ -9,32 +9,29 @@ use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
 
 use super::draft::finish_job;
 use super::side::PlannedCluster;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
 use crate::actions::plan::job::PlannedJob;
 use crate::actions::plan::region::Region;
+use crate::actions::plan::revision::check_acl_version;
 
 /// Whether the deletion of a subtree needs more than one transaction, or znodes that the mirror lacks.
-pub(in crate::actions) fn needs_job(
-    context: &ActionContext,
-    revision: &Revision,
-    top: &ZnodePath,
-) -> bool {
-    let session = context.mirror.session();
+pub(in crate::actions) fn needs_job(caller: &Caller, revision: &Revision, top: &ZnodePath) -> bool {
+    let session = caller.mirror.session();
     session.is_some_and(|session| zooscope_changes::needs_job(&revision.tree, top, session.limit()))
 }
 
 /// `action` is `delete` or `set_acl`.
 pub(in crate::actions) async fn plan_subtree(
-    context: &ActionContext,
+    caller: &Caller,
     revision: &Arc<Revision>,
     target: &Target,
     action: JobAction,
 ) -> Result<PlannedJob, Refusal> {
-    let cluster = PlannedCluster::new(context, revision.clone());
+    let cluster = PlannedCluster::new(caller, revision.clone());
     let top = target.path.clone();
 
     let draft = if let Some(Action::SetAcl(set_acl)) = action.for_item(target.clone()) {
-        context.check_acl_version(&top, set_acl.acl_version).await?;
+        check_acl_version(caller, &top, set_acl.acl_version).await?;
         let tree = acl_tree(revision, &set_acl)?;
         cluster.check_tree(Permission::SetAcl, &tree)?;
 
@@ -47,6 +44,6 @@ pub(in crate::actions) async fn plan_subtree(
         plan_deletion(cluster.open_side().await?, top, tree).await?
     };
 
-    let regions = vec![Region::written(context.name(), &target.path)];
-    finish_job(context, draft, Vec::new(), regions)
+    let regions = vec![Region::written(caller.name(), &target.path)];
+    finish_job(caller, draft, Vec::new(), regions)
 }

@@ -18,9 +18,10 @@ use super::draft::finish_job;
 use super::side::PlannedCluster;
 use crate::access::Need;
 use crate::access::policy::Exposure;
+use crate::actions::caller::Caller;
 use crate::actions::plan::job::{MAX_SELECTED_LISTED, PlannedJob};
-use crate::actions::plan::region::Region;
-use crate::actions::{ActionContext, check_live};
+use crate::actions::plan::region::{Region, overlap};
+use crate::actions::plan::revision::check_live;
 use crate::app::ClusterContext;
 use crate::compare::{Compared, Kept, compare};
 use crate::tree_file::TreeFile;
@@ -33,49 +34,49 @@ struct PolicyMasks {
 
 /// `action` is `import`, `copy` or `move`. Fails if there is nothing to write.
 pub(in crate::actions) async fn plan_transfer(
-    context: &ActionContext,
+    caller: &Caller,
     action: &Action,
     request: &Transfer,
 ) -> Result<PlannedJob, Refusal> {
-    let kind = check_request(context, action, request)?;
-    let regions = regions(context, kind, request);
+    let kind = check_request(caller, action, request)?;
+    let regions = regions(caller, kind, request);
     if let [target, source] = &regions[..]
-        && context.overlap(target, source).await?
+        && overlap(caller, target, source).await?
     {
         return Err(TreeRefusal::SourceOverlapsTarget.into());
     }
 
     let reader = ClusterContext {
-        app: context.app.clone(),
-        cluster: context.cluster.clone(),
-        principal: context.principal.clone(),
+        app: caller.app.clone(),
+        cluster: caller.cluster.clone(),
+        principal: caller.principal.clone(),
     };
     let with_acls = (request.acls == AclSource::Inherit).then_some(false);
     let compared = compare(&reader, &request.from, &request.to, with_acls, Kept::All).await?;
 
     let TransferDraft { draft, own_acls } =
-        draft_transfer(context, kind, request, &compared).await?;
+        draft_transfer(caller, kind, request, &compared).await?;
 
     let mut needs = Vec::from_iter(source_need(request, &compared, &draft));
-    needs.push(acl_need(context.name(), own_acls));
+    needs.push(acl_need(caller.name(), own_acls));
 
-    let mut job = finish_job(context, draft, needs, regions)?;
+    let mut job = finish_job(caller, draft, needs, regions)?;
     job.plan.work.transfer = Some(Box::new(TransferPlan {
         request: request.clone(),
         comparison: Some(compared.page(0, MAX_SELECTED_LISTED)),
     }));
-    job.planned_with = job.visibility(&context.app, &context.principal);
+    job.planned_with = job.visibility(&caller.app, &caller.principal);
     Ok(job)
 }
 
 /// Checks what needs no znodes, so that a refusal reveals nothing about paths that the caller cannot see.
 fn check_request(
-    context: &ActionContext,
+    caller: &Caller,
     action: &Action,
     request: &Transfer,
 ) -> Result<TransferKind, Refusal> {
-    if !context.visibility().can_see(&request.to) {
-        let role = context.principal.role;
+    if !caller.visibility().can_see(&request.to) {
+        let role = caller.principal.role;
         return Err(AccessRefusal::PathsHidden { role }.into());
     }
     if !request.to.is_root() {
@@ -95,33 +96,33 @@ fn check_request(
 }
 
 /// The target, and the source unless it is a file.
-fn regions(context: &ActionContext, kind: TransferKind, request: &Transfer) -> Vec<Region> {
-    let mut regions = vec![Region::written(context.name(), &request.to)];
+fn regions(caller: &Caller, kind: TransferKind, request: &Transfer) -> Vec<Region> {
+    let mut regions = vec![Region::written(caller.name(), &request.to)];
     if let TreeSource::Subtree { cluster, path } = &request.from {
         regions.push(Region {
             is_written: kind == TransferKind::Move,
-            ..Region::written(cluster.as_deref().unwrap_or(context.name()), path)
+            ..Region::written(cluster.as_deref().unwrap_or(caller.name()), path)
         });
     }
     regions
 }
 
 async fn draft_transfer(
-    context: &ActionContext,
+    caller: &Caller,
     kind: TransferKind,
     request: &Transfer,
     compared: &Compared,
 ) -> Result<TransferDraft, Refusal> {
-    let revision = context.mirror.outwait_lapse().await;
+    let revision = caller.mirror.outwait_lapse().await;
     check_live(&revision)?;
-    let target = PlannedCluster::new(context, revision);
+    let target = PlannedCluster::new(caller, revision);
 
     let origin = compared.source.cluster.as_deref();
     let source_cluster;
     let source = match &compared.source.file {
         Some(file) => TransferSource::File(imported_file(file)),
         None => {
-            let source = context.in_cluster(origin.unwrap_or(context.name()))?;
+            let source = caller.in_cluster(origin.unwrap_or(caller.name()))?;
             source_cluster = live_source(&source, kind).await?;
             TransferSource::Cluster(source_cluster.open_side().await?)
         }
@@ -140,15 +141,12 @@ async fn draft_transfer(
             counts: compared.counts,
             acls_compared: compared.acls_compared,
         },
-        masks: &PolicyMasks::new(context, origin),
+        masks: &PolicyMasks::new(caller, origin),
     };
     zooscope_changes::plan_transfer(input, source, target.open_side().await?).await
 }
 
-async fn live_source(
-    source: &ActionContext,
-    kind: TransferKind,
-) -> Result<PlannedCluster, Refusal> {
+async fn live_source(source: &Caller, kind: TransferKind) -> Result<PlannedCluster, Refusal> {
     let revision = source.mirror.outwait_lapse().await;
 
     // A copy only reads its source, so that may be ClickHouse Keeper.
@@ -204,8 +202,8 @@ fn acl_need(cluster: &str, own_acls: BTreeSet<ZnodePath>) -> Need {
 
 impl PolicyMasks {
     /// `origin` is the cluster from which the znodes come.
-    fn new(context: &ActionContext, origin: Option<&str>) -> Self {
-        let (app, target) = (&context.app, context.name());
+    fn new(caller: &Caller, origin: Option<&str>) -> Self {
+        let (app, target) = (&caller.app, caller.name());
         // A file can name any cluster.
         let origin = origin.filter(|name| app.cluster(name).is_some());
 

@@ -19,9 +19,11 @@ use zooscope_protocol::{Action, Permission, Plan, Refusal, Step, ZnodePath};
 use super::draft::finish_job;
 use super::side::PlannedCluster;
 use crate::access::Need;
-use crate::actions::ActionContext;
+use crate::actions::caller::Caller;
+use crate::actions::landmarks::has_landmarks;
 use crate::actions::plan::job::PlannedJob;
 use crate::actions::plan::region::Region;
+use crate::actions::plan::revision::catch_up;
 use crate::audit::recorded_plan;
 
 /// The undo of one action.
@@ -49,12 +51,12 @@ struct RecordedTransfer<'a> {
 
 /// Fails if nothing was saved, or if nothing is left to undo.
 pub(in crate::actions) async fn plan_undo(
-    context: &ActionContext,
+    caller: &Caller,
     restore: &Restore,
 ) -> Result<PlannedUndo, Refusal> {
-    let action = context.app.audit.action(&restore.audit_id).await?;
+    let action = caller.app.audit.action(&restore.audit_id).await?;
     let lines = action.ok_or(RestoreRefusal::ActionNotLogged)?.lines;
-    if lines.iter().any(|entry| entry.cluster != context.name()) {
+    if lines.iter().any(|entry| entry.cluster != caller.name()) {
         return Err(RestoreRefusal::ActionInOtherCluster.into());
     }
 
@@ -63,32 +65,32 @@ pub(in crate::actions) async fn plan_undo(
         return Err(RestoreRefusal::ActionNotDone.into());
     }
 
-    let transaction = (restore.audit_id.clone(), context.name().to_owned());
-    let undo = draft_undo(context, vec![transaction]).await?;
+    let transaction = (restore.audit_id.clone(), caller.name().to_owned());
+    let undo = draft_undo(caller, vec![transaction]).await?;
     if undo.draft.job.batch_count() > 1 {
-        let job = finish_undo_job(context, undo)?;
+        let job = finish_undo_job(caller, undo)?;
         return Ok(PlannedUndo::Job(Box::new(job)));
     }
 
-    let (plan, payloads) = single_plan(context, undo.draft).await?;
+    let (plan, payloads) = single_plan(caller, undo.draft).await?;
     Ok(PlannedUndo::Transaction(Box::new(plan), payloads))
 }
 
 /// Undoes the transactions of a job, the last one first. Those of a move can be in two clusters.
 pub(in crate::actions) async fn plan_job_undo(
-    context: &ActionContext,
+    caller: &Caller,
     job: &str,
 ) -> Result<PlannedJob, Refusal> {
     let permissions = BTreeSet::from([Permission::Restore]);
-    let authorizer = &context.app.authorizer;
-    authorizer.check_anywhere(&context.principal, &permissions, context.name())?;
+    let authorizer = &caller.app.authorizer;
+    authorizer.check_anywhere(&caller.principal, &permissions, caller.name())?;
 
-    let entries = context.app.audit.job_transactions(job).await?;
+    let entries = caller.app.audit.job_transactions(job).await?;
     let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
 
-    if !entries.iter().any(|entry| entry.cluster == context.name()) {
+    if !entries.iter().any(|entry| entry.cluster == caller.name()) {
         // A move is listed in the cluster of its target, even if it has only deleted its source.
-        let action = recorded_action(context, &first.audit_id).await?;
+        let action = recorded_action(caller, &first.audit_id).await?;
         if !matches!(
             action,
             Some(Action::Move(Transfer {
@@ -106,13 +108,13 @@ pub(in crate::actions) async fn plan_job_undo(
     let transactions = entries
         .into_iter()
         .map(|entry| (entry.audit_id, entry.cluster));
-    let undo = draft_undo(context, transactions.collect()).await?;
-    finish_undo_job(context, undo)
+    let undo = draft_undo(caller, transactions.collect()).await?;
+    finish_undo_job(caller, undo)
 }
 
-fn finish_undo_job(context: &ActionContext, undo: UndoDraft) -> Result<PlannedJob, Refusal> {
+fn finish_undo_job(caller: &Caller, undo: UndoDraft) -> Result<PlannedJob, Refusal> {
     for part in &undo.draft.job.parts {
-        let cluster = PlannedCluster::current(&context.in_cluster(&part.cluster)?);
+        let cluster = PlannedCluster::current(&caller.in_cluster(&part.cluster)?);
         let mut paths = part.changes.iter().map(|change| &change.path);
         cluster.check_protected(Permission::Restore, &mut paths, &undo.draft.warnings)?;
     }
@@ -123,48 +125,45 @@ fn finish_undo_job(context: &ActionContext, undo: UndoDraft) -> Result<PlannedJo
         paths: BTreeSet::from([scope]),
     };
     let needs = undo.scopes.into_iter().map(view).collect();
-    finish_job(context, undo.draft, needs, undo.regions)
+    finish_job(caller, undo.draft, needs, undo.regions)
 }
 
 /// `logged` are audit IDs with their clusters.
-async fn draft_undo(
-    context: &ActionContext,
-    logged: Vec<(String, String)>,
-) -> Result<UndoDraft, Refusal> {
+async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<UndoDraft, Refusal> {
     let action = match logged.first() {
-        Some((audit_id, _)) => recorded_action(context, audit_id).await?,
+        Some((audit_id, _)) => recorded_action(caller, audit_id).await?,
         None => None,
     };
     let transfer = action
         .as_ref()
-        .and_then(|action| recorded_transfer(action, context.name()));
+        .and_then(|action| recorded_transfer(action, caller.name()));
     let moved = transfer.as_ref().filter(|transfer| transfer.is_move);
 
     let names: BTreeSet<&String> = logged.iter().map(|(_, cluster)| cluster).collect();
     for name in names {
-        context.in_cluster(name)?.catch_up(Reread::Nothing).await?;
+        catch_up(&caller.in_cluster(name)?, Reread::Nothing).await?;
     }
 
     let mut transactions = Vec::new();
     for (audit_id, cluster) in logged {
-        transactions.push(saved_transaction(context, audit_id, cluster).await?);
+        transactions.push(saved_transaction(caller, audit_id, cluster).await?);
     }
 
     let changed = undo_scopes(&transactions);
-    let regions = undo_regions(context, &changed, moved);
+    let regions = undo_regions(caller, &changed, moved);
 
     // A move may have only deleted its source, which can be in another cluster.
     let mut scopes = changed.clone();
     if let Some(moved) = moved
         && !scopes.is_empty()
     {
-        let own = scopes.entry(context.name().to_owned());
+        let own = scopes.entry(caller.name().to_owned());
         own.or_insert_with(|| moved.to.clone());
     }
 
-    let scope = scopes.get(context.name());
+    let scope = scopes.get(caller.name());
     let scope = scope.ok_or(RestoreRefusal::NothingSaved)?.clone();
-    let draft = plan_changes(context, transactions, &changed, scope, transfer).await?;
+    let draft = plan_changes(caller, transactions, &changed, scope, transfer).await?;
 
     Ok(UndoDraft {
         draft,
@@ -175,15 +174,15 @@ async fn draft_undo(
 
 /// `changed` has the scope in each cluster with saved znodes.
 async fn plan_changes(
-    context: &ActionContext,
+    caller: &Caller,
     transactions: Vec<SavedTransaction>,
     changed: &BTreeMap<String, ZnodePath>,
     scope: ZnodePath,
     transfer: Option<RecordedTransfer<'_>>,
 ) -> Result<TreeDraft, Refusal> {
     let current = |name: &str| {
-        let context = context.in_cluster(name);
-        context.map(|context| PlannedCluster::current(&context))
+        let caller = caller.in_cluster(name);
+        caller.map(|caller| PlannedCluster::current(&caller))
     };
 
     let mut clusters = Vec::new();
@@ -213,7 +212,7 @@ async fn plan_changes(
     let input = UndoInput {
         transactions,
         scope,
-        access: &PlannedCluster::current(context),
+        access: &PlannedCluster::current(caller),
         transfer,
     };
     zooscope_changes::plan_undo(input, sides).await
@@ -221,27 +220,24 @@ async fn plan_changes(
 
 /// The common ancestor of both sides of a move may be the root, which would keep all other jobs from running.
 fn undo_regions(
-    context: &ActionContext,
+    caller: &Caller,
     scopes: &BTreeMap<String, ZnodePath>,
     moved: Option<&RecordedTransfer<'_>>,
 ) -> Vec<Region> {
     if let Some(moved) = moved
-        && moved.source_cluster == context.name()
+        && moved.source_cluster == caller.name()
         && scopes.len() == 1
     {
         let tops = [moved.from, moved.to];
-        return Vec::from(tops.map(|top| Region::written(context.name(), top)));
+        return Vec::from(tops.map(|top| Region::written(caller.name(), top)));
     }
 
     let region = |(cluster, scope): (&String, _)| Region::written(cluster, scope);
     scopes.iter().map(region).collect()
 }
 
-async fn recorded_action(
-    context: &ActionContext,
-    audit_id: &str,
-) -> Result<Option<Action>, Refusal> {
-    let action = context.app.audit.action(audit_id).await?;
+async fn recorded_action(caller: &Caller, audit_id: &str) -> Result<Option<Action>, Refusal> {
+    let action = caller.app.audit.action(audit_id).await?;
     let lines = action.map(|action| action.lines);
     let plan = lines.iter().flatten().find_map(recorded_plan);
 
@@ -268,15 +264,15 @@ fn recorded_transfer<'a>(
 }
 
 async fn saved_transaction(
-    context: &ActionContext,
+    caller: &Caller,
     audit_id: String,
     cluster: String,
 ) -> Result<SavedTransaction, Refusal> {
-    let audit = &context.app.audit;
+    let audit = &caller.app.audit;
     let mut znodes = audit.snapshots(&audit_id).await?;
     znodes.reverse();
 
-    let ran_here = context.in_cluster(&cluster)?.has_landmarks(&znodes);
+    let ran_here = has_landmarks(&caller.in_cluster(&cluster)?, &znodes);
     znodes.retain(|znode| !matches!(znode.change, SavedChange::Landmark { .. }));
 
     let is_ephemeral = |znode: &mut ZnodeSnapshot| znode.change == SavedChange::DeletedEphemeral;
@@ -304,10 +300,7 @@ async fn saved_transaction(
 }
 
 /// The plan of a draft that has one batch.
-async fn single_plan(
-    context: &ActionContext,
-    draft: TreeDraft,
-) -> Result<(Plan, Payloads), Refusal> {
+async fn single_plan(caller: &Caller, draft: TreeDraft) -> Result<(Plan, Payloads), Refusal> {
     let part = draft
         .job
         .parts
@@ -324,10 +317,10 @@ async fn single_plan(
         steps.add(change, data);
     }
 
-    let mut plan = part.plan(draft.job.digest(&context.digest_salt()), &mut steps);
+    let mut plan = part.plan(draft.job.digest(&caller.digest_salt()), &mut steps);
     plan.confirm = Confirmation::by_name(Prompt::ZnodeName, draft.scope.name());
     plan.warnings = Statement::all(draft.warnings);
-    plan.notes = context
+    plan.notes = caller
         .app
         .recipes
         .declarations()
@@ -347,7 +340,7 @@ async fn single_plan(
             Guard::SameAcls
         }
         ChangeKind::SetData { expected, .. } if is_alone => {
-            let session = context.mirror.session();
+            let session = caller.mirror.session();
             let current = match &session {
                 Some(session) => session.data(&path).await.ok(),
                 None => None,
@@ -380,7 +373,7 @@ async fn single_plan(
 
     plan.work
         .preview
-        .take_if(|preview| context.is_masked_in_audit(&preview.path));
+        .take_if(|preview| caller.is_masked_in_audit(&preview.path));
     plan.work.guards = vec![guard.into()];
     plan.effects = Statement::all(effects);
     Ok((plan, steps.payloads))

@@ -8,7 +8,7 @@ use crate::access::tests::principal;
 use crate::actions::plan::job::tests::job;
 use crate::actions::review::state::{Decision, Verdict};
 
-const ANN: Caller<'static> = Caller {
+const ANN: Owner<'static> = Owner {
     subject: "ann",
     cluster: "c",
 };
@@ -112,7 +112,7 @@ fn plan_belongs_to_one_user_and_one_cluster() {
 
         for name in ["1", &id] {
             for (subject, cluster) in [("bob", "c"), ("ann", "d")] {
-                let other = store.begin(Caller { subject, cluster }, name, &request("k"));
+                let other = store.begin(Owner { subject, cluster }, name, &request("k"));
                 assert_eq!(other.unwrap_err().code, RefusalCode::UnknownPlan);
             }
 
@@ -406,7 +406,7 @@ fn can_request(store: &Arc<Store>, subject: &str, digest: &str, size: usize) -> 
     store.add(Operation::new(&owner, "c", job_of(digest, size)));
 
     let request = request("ask");
-    match store.begin(Caller { subject, ..ANN }, digest, &request) {
+    match store.begin(Owner { subject, ..ANN }, digest, &request) {
         Ok(Admission::New(mut attempt)) => attempt.ask((&request).into()).is_ok(),
         other => panic!("{other:?}"),
     }

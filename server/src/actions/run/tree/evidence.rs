@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use zooscope_changes::{Change, ChangeKind, Data, MovedTo, Source, Steps};
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
-use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
-use zooscope_protocol::{Refusal, Stat, Step, ZnodePath};
+use zooscope_protocol::action::refusal::TreeRefusal;
+use zooscope_protocol::{Refusal, Step, ZnodePath};
 
-use crate::actions::run::transaction::{COUNTER_CHILD, ZnodeRead, read_in_chunks};
+use crate::actions::plan::conflict::conflict;
+use crate::actions::run::transaction::COUNTER_CHILD;
+use crate::actions::session::{ZnodeRead, read_in_chunks};
 
 /// The znodes on the other side of a transfer, as they are now.
 pub(super) struct Evidence {
@@ -214,40 +216,6 @@ pub(super) async fn refused_changes(
         Some(index) => vec![(index, refusal.clone())],
         None => all_of(batch, refusal),
     }
-}
-
-/// Why a change cannot be applied to a znode with this stat. `deleted_children` are deleted in the same batch.
-pub(in crate::actions) fn conflict(
-    change: &Change,
-    stat: Result<&Stat, &Error>,
-    deleted_children: i32,
-) -> Option<Refusal> {
-    let path = (&change.path).into();
-    let Some(expected) = change.expected() else {
-        let exists = change.is_item() && matches!(stat, Ok(_) | Err(Error::NoAuth));
-        return exists.then(|| TransactionRefusal::ExistsAtCommit { path }.into());
-    };
-
-    let stat = match stat {
-        Ok(stat) => stat,
-        Err(Error::NoNode) => return Some(TreeRefusal::AlreadyDeleted { path }.into()),
-        Err(_) => return None,
-    };
-
-    let is_same = stat.czxid == expected.czxid
-        && match &change.kind {
-            ChangeKind::SetAcl { .. } => stat.aversion == expected.aversion,
-            ChangeKind::Delete { acl: Some(_), .. } if stat.aversion != expected.aversion => false,
-            _ => stat.version == expected.version,
-        };
-
-    if !is_same {
-        return Some(ExecutionRefusal::IdentityChanged { path }.into());
-    }
-
-    let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
-    (is_deletion && stat.num_children > deleted_children)
-        .then(|| TreeRefusal::HasOtherChildren { path }.into())
 }
 
 pub(super) fn all_of(batch: &[&Change], refusal: &Refusal) -> Skipped {

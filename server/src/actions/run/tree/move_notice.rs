@@ -16,7 +16,7 @@ use zooscope_protocol::job::SelectedTrees;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::actions::run::commit_marker::create_directory;
-use crate::actions::run::transaction::request_refusal;
+use crate::actions::session::request_refusal;
 use crate::app::App;
 
 /// The part of a job that removes znodes from one cluster because another has their copies.

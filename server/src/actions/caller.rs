@@ -1,0 +1,122 @@
+//! One user in one cluster, with the mirror that is not redacted. This is all that planning and the executor need.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use zooscope_cluster::Mirror;
+use zooscope_protocol::action::refusal::{ClusterRefusal, OperationRefusal, ReadRefusal};
+use zooscope_protocol::audit::AuditKind;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::{Refusal, ZnodePath};
+
+use crate::access::{Principal, Visibility};
+use crate::app::{App, MirroredCluster};
+
+/// Cheap to clone. It is made for each request.
+#[derive(Debug, Clone)]
+pub(super) struct Caller {
+    pub(super) app: App,
+    pub(super) cluster: MirroredCluster,
+    pub(super) mirror: Mirror,
+    pub(super) principal: Principal,
+    clusters: Arc<RwLock<Clusters>>,
+    /// The generation of the clusters when the request began.
+    generation: u64,
+}
+
+/// The clusters in which actions can run.
+#[derive(Debug, Default)]
+pub(super) struct Clusters {
+    /// The mirrors are not redacted, because hidden znodes and masked data decide who holds a lock.
+    pub(super) by_name: HashMap<String, (MirroredCluster, Mirror)>,
+    /// How often clusters were withdrawn.
+    pub(super) generation: u64,
+}
+
+impl Caller {
+    /// `None` if there is no such cluster.
+    pub(super) fn new(
+        app: &App,
+        clusters: &Arc<RwLock<Clusters>>,
+        cluster: &str,
+        principal: Principal,
+    ) -> Option<Self> {
+        let current = clusters.read();
+        let (cluster, mirror) = current.by_name.get(cluster)?.clone();
+
+        Some(Self {
+            app: app.clone(),
+            cluster,
+            mirror,
+            principal,
+            clusters: clusters.clone(),
+            generation: current.generation,
+        })
+    }
+
+    /// The same user in another cluster.
+    pub(super) fn in_cluster(&self, cluster: &str) -> Result<Self, Refusal> {
+        let caller = Self::new(&self.app, &self.clusters, cluster, self.principal.clone());
+        caller.ok_or_else(|| {
+            let cluster = Verbatim::new(cluster);
+            ReadRefusal::NoSuchCluster { cluster }.into()
+        })
+    }
+
+    /// Calls `access`, and keeps all clusters from being withdrawn meanwhile. Fails if one was withdrawn since the request began: its
+    /// name may now stand for another ensemble, on which the plan must never run.
+    pub(super) fn unless_clusters_changed<T>(
+        &self,
+        access: impl FnOnce() -> T,
+    ) -> Result<T, Refusal> {
+        let clusters = self.clusters.read();
+        if clusters.generation != self.generation {
+            return Err(ClusterRefusal::ClustersChanged.into());
+        }
+        Ok(access())
+    }
+
+    /// The name of the cluster.
+    pub(super) fn name(&self) -> &str {
+        &self.cluster.config.name
+    }
+
+    pub(super) fn visibility(&self) -> Visibility {
+        self.app.authorizer.visibility(&self.principal, self.name())
+    }
+
+    /// Saved data of such a znode leaves the audit log only as the download of an administrator, which is audited.
+    pub(super) fn is_masked_in_audit(&self, path: &ZnodePath) -> bool {
+        let masks = &self.app.config.audit.masks;
+        masks.iter().any(|mask| mask.covers(path))
+    }
+
+    /// The `salt` of all plans in this cluster.
+    pub(super) fn digest_salt(&self) -> String {
+        format!("{}/{}", self.app.digest_key.expose(), self.name())
+    }
+
+    /// Refuses people whose role has changed since they signed in.
+    pub(super) fn check_role(&self) -> Result<(), Refusal> {
+        if self.app.authenticator.has_current_role(&self.principal) {
+            return Ok(());
+        }
+
+        let user = Verbatim::new(&self.principal.name);
+        let role = self.principal.role;
+        Err(OperationRefusal::RoleLost { user, role }.into())
+    }
+
+    pub(super) async fn record_if_denied<T>(
+        &self,
+        kind: AuditKind,
+        path: Option<&ZnodePath>,
+        result: Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        self.app
+            .audit
+            .record_if_denied(&self.principal, kind, Some(self.name()), path, result)
+            .await
+    }
+}

@@ -1,0 +1,48 @@
+//! Each transaction saves a few long-lived znodes in the audit log. They show an undo whether it is planned on the same ensemble.
+
+use zooscope_changes::{SavedChange, ZnodeSnapshot, data_hash, marker_directory};
+use zooscope_cluster::Landmark;
+use zooscope_cluster::zookeeper::SessionHandle;
+use zooscope_protocol::Zxid;
+
+use super::caller::Caller;
+
+/// The rows that show later on which ensemble an action ran.
+pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
+    let mut landmarks = caller.mirror.landmarks();
+
+    // The first action has just created it.
+    let path = marker_directory().parent().unwrap_or_default();
+    if !landmarks.iter().any(|landmark| landmark.path == path)
+        && let Ok(Some(stat)) = session.stat(&path).await
+    {
+        landmarks.push(Landmark { path, stat });
+    }
+
+    let change = landmark_change(caller);
+    let row = |Landmark { path, stat }| ZnodeSnapshot::bare(path, stat, change);
+    landmarks.into_iter().map(row).collect()
+}
+
+/// Whether this cluster is known to be the ensemble on which these znodes were saved, with the same chroot.
+pub(super) fn has_landmarks(caller: &Caller, saved: &[ZnodeSnapshot]) -> bool {
+    let own = landmark_change(caller);
+    let has_other_chroot = |znode: &ZnodeSnapshot| {
+        matches!(znode.change, SavedChange::Landmark { .. }) && znode.change != own
+    };
+
+    // An edited znode is a landmark too.
+    let revision = caller.mirror.current();
+    let is_here = |ZnodeSnapshot { path, stat, .. }: &ZnodeSnapshot| {
+        let (path, stat) = (path.clone(), *stat);
+        stat.czxid != Zxid(0) && Landmark { path, stat }.is_in(&revision.tree)
+    };
+
+    !saved.iter().any(has_other_chroot) && saved.iter().any(is_here)
+}
+
+fn landmark_change(caller: &Caller) -> SavedChange {
+    let chroot = caller.cluster.config.action_access.connect.chroot();
+    let chroot = data_hash(Some(chroot.as_str().as_bytes()));
+    SavedChange::Landmark { chroot }
+}

@@ -1,0 +1,40 @@
+//! Compares a planned change with the current state of its znode, for the reviewer and for the runner.
+
+use zooscope_changes::{Change, ChangeKind};
+use zooscope_cluster::zookeeper::Error;
+use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
+use zooscope_protocol::{Refusal, Stat};
+
+/// Why a change cannot be applied to a znode with this stat. `deleted_children` are deleted in the same batch.
+pub(in crate::actions) fn conflict(
+    change: &Change,
+    stat: Result<&Stat, &Error>,
+    deleted_children: i32,
+) -> Option<Refusal> {
+    let path = (&change.path).into();
+    let Some(expected) = change.expected() else {
+        let exists = change.is_item() && matches!(stat, Ok(_) | Err(Error::NoAuth));
+        return exists.then(|| TransactionRefusal::ExistsAtCommit { path }.into());
+    };
+
+    let stat = match stat {
+        Ok(stat) => stat,
+        Err(Error::NoNode) => return Some(TreeRefusal::AlreadyDeleted { path }.into()),
+        Err(_) => return None,
+    };
+
+    let is_same = stat.czxid == expected.czxid
+        && match &change.kind {
+            ChangeKind::SetAcl { .. } => stat.aversion == expected.aversion,
+            ChangeKind::Delete { acl: Some(_), .. } if stat.aversion != expected.aversion => false,
+            _ => stat.version == expected.version,
+        };
+
+    if !is_same {
+        return Some(ExecutionRefusal::IdentityChanged { path }.into());
+    }
+
+    let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
+    (is_deletion && stat.num_children > deleted_children)
+        .then(|| TreeRefusal::HasOtherChildren { path }.into())
+}

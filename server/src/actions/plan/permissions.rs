@@ -1,0 +1,89 @@
+//! Asks the authorizer whether the caller may plan an action.
+
+use std::collections::BTreeSet;
+
+use zooscope_protocol::action::SetData;
+use zooscope_protocol::action::refusal::OperationRefusal;
+use zooscope_protocol::job::{SelectedItems, SelectedTree, Selection};
+use zooscope_protocol::{Action, Plan, Refusal, ZnodePath};
+
+use crate::access::policy::Requirements;
+use crate::access::{Permission, permission};
+use crate::actions::caller::Caller;
+
+/// Like [`check_action`], and records a denial.
+pub(in crate::actions) async fn require_permission(
+    caller: &Caller,
+    action: &Action,
+) -> Result<(), Refusal> {
+    let checked = check_action(caller, action);
+    caller
+        .record_if_denied(action.kind().into(), action.path(), checked)
+        .await
+}
+
+/// Checks the permission for the paths that an action names.
+pub(super) fn check_action(caller: &Caller, action: &Action) -> Result<(), Refusal> {
+    let permissions = action.permissions();
+    let paths = permission::named_paths(action);
+    let authorizer = &caller.app.authorizer;
+    if paths.is_empty() {
+        return authorizer.check_anywhere(&caller.principal, &permissions, caller.name());
+    }
+
+    authorizer.check(&caller.principal, &permissions, &paths, caller.name())?;
+
+    match action {
+        // A refusal of identical data would let the caller guess the data.
+        Action::SetData(SetData { target, .. })
+            if !caller.visibility().can_see_data(&target.path) =>
+        {
+            Err(OperationRefusal::ReplacesMaskedData.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks the permission for all affected paths, and returns the requirements of the policy.
+pub(in crate::actions) fn check_plan(
+    caller: &Caller,
+    plan: &Plan,
+) -> Result<Requirements, Refusal> {
+    let permissions = plan.work.action.permissions();
+    let paths = permission::affected_paths(plan);
+    let authorizer = &caller.app.authorizer;
+    let requirements = authorizer.check(&caller.principal, &permissions, &paths, caller.name())?;
+    authorizer.check_safeguards(&caller.principal, plan, caller.name())?;
+    Ok(requirements)
+}
+
+/// Requires the permission for the queue or for at least one selected item.
+pub(super) fn check_selection(
+    caller: &Caller,
+    permissions: &BTreeSet<Permission>,
+    selection: &Selection,
+) -> Result<(), Refusal> {
+    let check = |path: &ZnodePath| {
+        let paths = BTreeSet::from([path.clone()]);
+        caller
+            .app
+            .authorizer
+            .check(&caller.principal, permissions, &paths, caller.name())
+            .map(drop)
+    };
+
+    match selection {
+        Selection::Queue(filter) => check(&filter.queue),
+        Selection::Tree(SelectedTree { tree }) => check(&tree.path),
+        Selection::Trees(_) | Selection::LeftOver(_) | Selection::Job(_) => Ok(()),
+        Selection::Items(SelectedItems { targets }) => {
+            let mut checked = targets.iter().map(|target| check(&target.path));
+            let first = checked.next().unwrap_or(Ok(()));
+            if first.is_err() && checked.any(|result| result.is_ok()) {
+                Ok(())
+            } else {
+                first
+            }
+        }
+    }
+}
