@@ -21,7 +21,9 @@ use zooscope_protocol::operation::{self as api, ExecutionBody};
 use zooscope_protocol::{Outcome, Plan, Refusal};
 
 use self::executor::Execution;
+use self::items::run_items;
 use self::job::JobRun;
+use self::tree::run_tree;
 use super::ExecuteError;
 use super::caller::Caller;
 use super::plan::job::{JobWork, PlannedJob};
@@ -144,8 +146,8 @@ impl Runner {
 
 async fn run_job(run: JobRun) {
     let result = match &run.job.work {
-        JobWork::Items(items) => run.run_items(items).await,
-        JobWork::Tree(tree) => run.run_tree(tree).await,
+        JobWork::Items(items) => run_items(&run, items).await,
+        JobWork::Tree(tree) => run_tree(&run, tree).await,
     };
     let stop_reason = result.err();
 

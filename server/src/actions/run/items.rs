@@ -32,24 +32,33 @@ enum Next {
     RetryWithout(usize),
 }
 
-impl JobRun {
-    pub(super) async fn run_items(&self, items: &[JobItem]) -> Result<(), StopReason> {
+struct ItemRun<'a> {
+    run: &'a JobRun,
+    state: RunState,
+}
+
+pub(super) async fn run_items(run: &JobRun, items: &[JobItem]) -> Result<(), StopReason> {
+    let state = RunState::new(Batch::MAX_ACTIONS);
+    ItemRun { run, state }.run_batches(items).await
+}
+
+impl ItemRun<'_> {
+    async fn run_batches(&mut self, items: &[JobItem]) -> Result<(), StopReason> {
         let mut queue: VecDeque<&JobItem> = items.iter().collect();
-        let mut state = RunState::new(Batch::MAX_ACTIONS);
 
         while let Some(first) = queue.front() {
-            self.check_running()?;
-            let mut revision = fresh_revision(&self.caller, &first.action).await;
+            self.run.check_running()?;
+            let mut revision = fresh_revision(&self.run.caller, &first.action).await;
             if !revision.info.status.allows_actions() {
-                revision = self.wait_until_live(&self.caller.mirror).await?;
+                revision = self.run.wait_until_live(&self.run.caller.mirror).await?;
             }
 
             let count = next_batch(queue.iter().copied());
-            let batch: Vec<&JobItem> = queue.drain(..count.min(state.batch_limit)).collect();
+            let batch: Vec<&JobItem> = queue.drain(..count.min(self.state.batch_limit)).collect();
 
             let actions = batch.iter().map(|item| item.action.clone()).collect();
-            let postponed = self.run_batch(revision, actions, &mut state).await?;
-            self.attempt.announce_results();
+            let postponed = self.run_batch(revision, actions).await?;
+            self.run.attempt.announce_results();
 
             for item in batch.into_iter().rev() {
                 if postponed.contains(&item.action) {
@@ -64,30 +73,28 @@ impl JobRun {
     /// Executes a batch. If one item causes a refusal, the batch is tried again without it. Returns the actions to try later.
     /// Fails if the job must stop.
     async fn run_batch(
-        &self,
+        &mut self,
         mut revision: Arc<Revision>,
         mut batch: Vec<Action>,
-        state: &mut RunState,
     ) -> Result<Vec<Action>, StopReason> {
         let mut postponed = Vec::new();
 
         loop {
             for (path, refusal) in self.remove_changed(&revision, &mut batch).await {
-                self.record_failure(state, [&path], None, &refusal)?;
+                self.record_failure([&path], None, &refusal)?;
             }
 
-            let Some(mut execution) = self.prepare(&revision, &batch, state).await? else {
+            let Some(mut execution) = self.prepare(&revision, &batch).await? else {
                 return Ok(postponed);
             };
-            let Next::RetryWithout(index) = self.execute(&mut execution, &batch, state).await?
-            else {
+            let Next::RetryWithout(index) = self.execute(&mut execution, &batch).await? else {
                 return Ok(postponed);
             };
 
             batch.remove(index);
-            state.batch_limit = (batch.len() / 2).max(1);
-            if batch.len() > state.batch_limit {
-                postponed.splice(0..0, batch.split_off(state.batch_limit));
+            self.state.batch_limit = (batch.len() / 2).max(1);
+            if batch.len() > self.state.batch_limit {
+                postponed.splice(0..0, batch.split_off(self.state.batch_limit));
             }
 
             if let Some(touched) = self.revision_after_touch(&execution.plan).await {
@@ -98,10 +105,9 @@ impl JobRun {
 
     /// Plans and authorizes one transaction. `None` if the batch is empty or was refused.
     async fn prepare(
-        &self,
+        &mut self,
         revision: &Revision,
         batch: &[Action],
-        state: &mut RunState,
     ) -> Result<Option<Execution>, StopReason> {
         if batch.is_empty() {
             return Ok(None);
@@ -110,38 +116,41 @@ impl JobRun {
         let plan = match self.plan(revision, batch.to_vec()) {
             Ok(plan) => plan,
             Err(refusal) => {
-                self.record_failure(state, paths_of(batch), None, &refusal)?;
+                self.record_failure(paths_of(batch), None, &refusal)?;
                 return Ok(None);
             }
         };
 
-        let checked = check_plan(&self.caller, &plan);
-        checked.map_err(|refusal| self.give_up(paths_of(batch), refusal))?;
+        let checked = check_plan(&self.run.caller, &plan);
+        checked.map_err(|refusal| self.run.give_up(paths_of(batch), refusal))?;
 
-        match self.authorized(&self.caller, plan, state).await {
+        match self
+            .run
+            .authorized(&self.run.caller, plan, &mut self.state)
+            .await
+        {
             Ok(execution) => Ok(Some(execution)),
-            Err(refusal) => Err(self.give_up(paths_of(batch), refusal)),
+            Err(refusal) => Err(self.run.give_up(paths_of(batch), refusal)),
         }
     }
 
     /// Executes one transaction, and records the results that it decides.
     async fn execute(
-        &self,
+        &mut self,
         execution: &mut Execution,
         batch: &[Action],
-        state: &mut RunState,
     ) -> Result<Next, StopReason> {
         // If the audit log cannot be written, the next batch would fail too.
-        let verdict = execution.execute(&self.caller).await;
-        let verdict = verdict.map_err(|refusal| self.give_up(paths_of(batch), refusal))?;
+        let verdict = execution.execute(&self.run.caller).await;
+        let verdict = verdict.map_err(|refusal| self.run.give_up(paths_of(batch), refusal))?;
         let audit_id = &execution.entry.audit_id;
 
         match verdict {
             Ok(commit) => {
-                state.consecutive_failures = 0;
-                state.batch_limit = (state.batch_limit * 2).min(Batch::MAX_ACTIONS);
+                self.state.consecutive_failures = 0;
+                self.state.batch_limit = (self.state.batch_limit * 2).min(Batch::MAX_ACTIONS);
 
-                self.add_committed(paths_of(batch), audit_id, &commit);
+                self.run.add_committed(paths_of(batch), audit_id, &commit);
                 self.wait_for_mirror(execution, &commit).await;
                 Ok(Next::Batch)
             }
@@ -149,27 +158,27 @@ impl JobRun {
                 let index = path.and_then(|path| affected_index(batch, &path));
                 let refused = index.map_or(batch, |index| &batch[index..=index]);
 
-                self.record_failure(state, paths_of(refused), Some(audit_id), &refusal)?;
+                self.record_failure(paths_of(refused), Some(audit_id), &refusal)?;
                 Ok(index.map_or(Next::Batch, Next::RetryWithout))
             }
-            Err(failure) => Err(self.add_unknown(paths_of(batch), audit_id, &failure)),
+            Err(failure) => Err(self.run.add_unknown(paths_of(batch), audit_id, &failure)),
         }
     }
 
     /// An undo is planned from the mirror.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
-        if self.job.plan.work.action != (JobAction::Delete {}) {
+        if self.run.job.plan.work.action != (JobAction::Delete {}) {
             return;
         }
 
         let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, commit);
-        let waiting = self.caller.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
-        self.caller.app.stop.run_until_cancelled(waiting).await;
+        let waiting = self.run.caller.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
+        self.run.caller.app.stop.run_until_cancelled(waiting).await;
     }
 
     fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
         let action = Action::Batch(Batch { actions });
-        plan(revision, &self.caller.digest_salt(), &action)
+        plan(revision, &self.run.caller.digest_salt(), &action)
     }
 
     /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
@@ -194,7 +203,8 @@ impl JobRun {
         };
 
         Some(
-            self.caller
+            self.run
+                .caller
                 .mirror
                 .wait_for(MIRROR_TIMEOUT, is_mirrored)
                 .await,
@@ -225,7 +235,7 @@ impl JobRun {
         });
 
         if !plans.is_empty()
-            && let Ok(session) = open_session(&self.caller.cluster.config).await
+            && let Ok(session) = open_session(&self.run.caller.cluster.config).await
         {
             for (path, refusal) in changed_znodes(&session, &plans).await {
                 let Some(index) = affected_index(batch, &path) else {
@@ -241,16 +251,15 @@ impl JobRun {
 
     /// Records that items were skipped, which counts as one failure. Fails if there were too many in a row.
     fn record_failure<'a>(
-        &self,
-        state: &mut RunState,
+        &mut self,
         paths: impl IntoIterator<Item = &'a ZnodePath>,
         audit_id: Option<&str>,
         refusal: &Refusal,
     ) -> Result<(), StopReason> {
         paths
             .into_iter()
-            .for_each(|path| self.add_refused(path, audit_id, refusal));
-        state.count_failure(refusal)
+            .for_each(|path| self.run.add_refused(path, audit_id, refusal));
+        self.state.count_failure(refusal)
     }
 }
 

@@ -42,39 +42,37 @@ struct TreeRun<'a> {
     not_empty: HashSet<ZnodePath>,
 }
 
-impl JobRun {
-    pub(super) async fn run_tree(&self, job: &TreeJob) -> Result<(), StopReason> {
-        let cross_move = CrossMove::of(job, &self.caller.app);
-        let mut run = TreeRun {
-            run: self,
-            job,
-            state: RunState::new(MAX_BATCH_CHANGES),
-            sessions: HashMap::new(),
-            cross_move: cross_move.as_ref(),
-            notice: None,
-            unwritten: HashSet::new(),
-            missing: HashSet::new(),
-            vanished: HashSet::new(),
-            not_empty: HashSet::new(),
-        };
+pub(super) async fn run_tree(run: &JobRun, job: &TreeJob) -> Result<(), StopReason> {
+    let cross_move = CrossMove::of(job, &run.caller.app);
+    let mut runner = TreeRun {
+        run,
+        job,
+        state: RunState::new(MAX_BATCH_CHANGES),
+        sessions: HashMap::new(),
+        cross_move: cross_move.as_ref(),
+        notice: None,
+        unwritten: HashSet::new(),
+        missing: HashSet::new(),
+        vanished: HashSet::new(),
+        not_empty: HashSet::new(),
+    };
 
-        let result = run.run_parts().await;
-        if let Some(notice) = run.notice.take() {
-            notice.remove().await;
-        }
-
-        self.wait_for_mirrors(job).await;
-        result
+    let result = runner.run_parts().await;
+    if let Some(notice) = runner.notice.take() {
+        notice.remove().await;
     }
 
-    /// Pages must not show a finished job beside a tree that lacks its changes.
-    async fn wait_for_mirrors(&self, job: &TreeJob) {
-        let clusters: BTreeSet<&str> = job.parts.iter().map(|part| &*part.cluster).collect();
-        for cluster in clusters {
-            if let Ok(caller) = self.caller.in_cluster(cluster) {
-                let waiting = caller.mirror.catch_up(MIRROR_TIMEOUT);
-                caller.app.stop.run_until_cancelled(waiting).await;
-            }
+    wait_for_mirrors(run, job).await;
+    result
+}
+
+/// Pages must not show a finished job beside a tree that lacks its changes.
+async fn wait_for_mirrors(run: &JobRun, job: &TreeJob) {
+    let clusters: BTreeSet<&str> = job.parts.iter().map(|part| &*part.cluster).collect();
+    for cluster in clusters {
+        if let Ok(caller) = run.caller.in_cluster(cluster) {
+            let waiting = caller.mirror.catch_up(MIRROR_TIMEOUT);
+            caller.app.stop.run_until_cancelled(waiting).await;
         }
     }
 }
