@@ -103,18 +103,18 @@ pub async fn execute_operation(
     let caller = &runner.reviews.caller;
     validate(request)?;
 
-    let attempt = match runner.reviews.begin(id, request)? {
-        Admission::New(attempt) => attempt,
+    let reservation = match runner.reviews.reserve(id, request)? {
+        Admission::New(reservation) => reservation,
         Admission::Repeated(operation) => return Ok(earlier_answer(caller, &operation).await?),
     };
 
-    let executed = match attempt.plan.clone() {
+    let executed = match reservation.plan.clone() {
         ReviewedPlan::Action(plan, _) => {
-            let result = runner.execute_action(attempt, &plan, request).await;
+            let result = runner.execute_action(reservation, &plan, request).await;
             result.map(|result| result_body(caller, result))
         }
         ReviewedPlan::Job(job) => {
-            let started = runner.start_job(attempt, job, request).await;
+            let started = runner.start_job(reservation, job, request).await;
             started.map(|job| ExecutionBody::Job(Box::new(job)))
         }
     };

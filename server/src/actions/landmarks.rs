@@ -7,7 +7,7 @@ use zooscope_protocol::Zxid;
 
 use super::caller::Caller;
 
-/// The rows that show later on which ensemble an action ran.
+/// The znodes that show later on which ensemble an action ran.
 pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
     let mut landmarks = caller.mirror.landmarks();
 
@@ -20,8 +20,8 @@ pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> 
     }
 
     let change = landmark_change(caller);
-    let row = |Landmark { path, stat }| ZnodeSnapshot::bare(path, stat, change);
-    landmarks.into_iter().map(row).collect()
+    let snapshot = |Landmark { path, stat }| ZnodeSnapshot::bare(path, stat, change);
+    landmarks.into_iter().map(snapshot).collect()
 }
 
 /// Whether this cluster is known to be the ensemble on which these znodes were saved, with the same chroot.

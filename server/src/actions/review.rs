@@ -30,7 +30,7 @@ use self::confirmation::{is_final, requirements};
 use self::operation::Operation;
 use self::results::ResultSelection;
 use self::state::{Decision, Event, Request, Verdict};
-use self::store::{Admission, Attempt, Owner, Store};
+use self::store::{Admission, Owner, Reservation, Store};
 use self::views::{
     is_readable, is_visible, operation_body, operation_summary, progress, tree_job, visibility_of,
     visible_operations,
@@ -61,24 +61,24 @@ impl Reviews {
         caller.unless_clusters_changed(|| self.store.add(operation))
     }
 
-    /// Reserves an operation of the caller for one execution, see [`Store::begin`].
-    pub(super) fn begin(&self, id: &str, request: &ExecuteRequest) -> Result<Admission, Refusal> {
+    /// Reserves an operation of the caller for one execution, see [`Store::reserve`].
+    pub(super) fn reserve(&self, id: &str, request: &ExecuteRequest) -> Result<Admission, Refusal> {
         let caller = &self.caller;
         let owner = Owner {
             subject: &caller.principal.subject,
             cluster: caller.name(),
         };
-        caller.unless_clusters_changed(|| self.store.begin(owner, id, request))?
+        caller.unless_clusters_changed(|| self.store.reserve(owner, id, request))?
     }
 
     /// Starts the operation and returns its permits, or requests the approval that it lacks.
     pub(super) async fn authorize(
         &self,
-        attempt: &mut Attempt,
+        reservation: &mut Reservation,
         request: &ExecuteRequest,
     ) -> Result<Vec<Permit>, ExecuteError> {
         let caller = &self.caller;
-        let plan = &attempt.plan;
+        let plan = &reservation.plan;
         let confirmed = plan.confirmation().accepts(&request.confirm);
         if is_final(caller, plan) && !confirmed {
             let prompt = plan
@@ -95,14 +95,14 @@ impl Reviews {
         }
 
         // Check before authorizing, so that a refusal does not use up the rate limit. `start` checks again.
-        attempt.check_room()?;
+        reservation.check_room()?;
 
         let request = Request::from(request);
         let justification = Justification {
             reason: &request.reason,
             ticket: request.ticket.as_deref(),
             confirmed,
-            approved: attempt.approver().is_some(),
+            approved: reservation.approver().is_some(),
         };
 
         let needs = plan.needs(caller.name());
@@ -111,17 +111,17 @@ impl Reviews {
             .authorizer
             .authorize(&caller.principal, &needs, &justification);
 
-        let action = attempt.operation.kind;
+        let action = reservation.operation.kind;
         match caller
             .record_if_denied(action.into(), plan.path(), permit)
             .await
         {
             Ok(permit) => {
-                attempt.start()?;
+                reservation.start()?;
                 Ok(permit)
             }
             Err(refusal) if refusal.code == RefusalCode::NeedsApproval => {
-                let body = request_approval(caller, &self.store, attempt, request).await?;
+                let body = request_approval(caller, &self.store, reservation, request).await?;
                 Err(ExecuteError::AwaitsApproval(Box::new(body)))
             }
             Err(refusal) => {

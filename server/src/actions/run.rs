@@ -22,7 +22,7 @@ use zooscope_protocol::{Outcome, Plan, Refusal};
 
 use self::executor::Execution;
 use self::items::run_items;
-use self::job::JobRun;
+use self::job::RunningJob;
 use self::tree::run_tree;
 use super::ExecuteError;
 use super::caller::Caller;
@@ -35,7 +35,7 @@ use super::review::Reviews;
 use super::review::approvals::approval_detail;
 use super::review::operation::Operation;
 use super::review::state::{Report, State};
-use super::review::store::Attempt;
+use super::review::store::Reservation;
 use super::review::views::{operation_summary, redact_plan, result_body};
 use crate::clock;
 
@@ -55,7 +55,7 @@ impl Runner {
     /// Repeats the plan on the newest revision, and executes it if it is still the same.
     pub(super) async fn execute_action(
         &self,
-        mut attempt: Attempt,
+        mut reservation: Reservation,
         reviewed: &Plan,
         request: &ExecuteRequest,
     ) -> Result<ExecutionResult, ExecuteError> {
@@ -73,27 +73,31 @@ impl Runner {
             return Err(ExecuteError::PlanChanged(Box::new(plan)));
         }
 
-        attempt.plan = current;
-        let permit = self.reviews.authorize(&mut attempt, request).await?.pop();
+        reservation.plan = current;
+        let permit = self
+            .reviews
+            .authorize(&mut reservation, request)
+            .await?
+            .pop();
         let permit = permit.ok_or(Refusal::from(ExecutionRefusal::PermitForOtherPaths))?;
 
         // The keys of different people are independent.
         let key = format!("{}/{}", caller.principal.subject, request.idempotency_key);
-        let audit_id = commit_marker::operation_id(caller.name(), &plan.digest, &key);
+        let audit_id = commit_marker::execution_id(caller.name(), &plan.digest, &key);
         let mut execution = Execution::new(caller, plan, permit, request, &audit_id);
         execution.payloads = payloads;
-        execution.entry.detail = approval_detail(&attempt);
+        execution.entry.detail = approval_detail(&reservation);
 
         let result = execution.run(caller).await?;
-        attempt.finish(Report::Action(result.clone()));
+        reservation.finish(Report::Action(result.clone()));
         Ok(result)
     }
 
     /// Starts a reviewed job, and returns immediately.
     pub(super) async fn start_job(
         &self,
-        mut attempt: Attempt,
-        job: Arc<PlannedJob>,
+        mut reservation: Reservation,
+        planned: Arc<PlannedJob>,
         request: &ExecuteRequest,
     ) -> Result<api::Operation, ExecuteError> {
         let caller = &self.reviews.caller;
@@ -101,23 +105,23 @@ impl Runner {
         check_live(&revision)?;
 
         let starting = self.job_start.lock().await;
-        self.check_regions(&job).await?;
+        self.check_regions(&planned).await?;
 
         let policy_version = caller.app.authorizer.change_count();
-        let permits = self.reviews.authorize(&mut attempt, request).await?;
+        let permits = self.reviews.authorize(&mut reservation, request).await?;
         drop(starting);
 
-        let started = attempt.operation.clone();
+        let started = reservation.operation.clone();
 
-        let run = JobRun::new(
+        let job = RunningJob::new(
             caller.clone(),
-            job,
-            attempt,
+            planned,
+            reservation,
             request.clone(),
             permits,
             policy_version,
         );
-        caller.app.tasks.spawn(run_job(run));
+        caller.app.tasks.spawn(run_job(job));
 
         Ok(operation_summary(caller, &started)?)
     }
@@ -144,15 +148,15 @@ impl Runner {
     }
 }
 
-async fn run_job(run: JobRun) {
-    let result = match &run.job.work {
-        JobWork::Items(items) => run_items(&run, items).await,
-        JobWork::Tree(tree) => run_tree(&run, tree).await,
+async fn run_job(job: RunningJob) {
+    let result = match &job.planned.work {
+        JobWork::Items(items) => run_items(&job, items).await,
+        JobWork::Tree(tree) => run_tree(&job, tree).await,
     };
     let stop_reason = result.err();
 
     let ended = clock::now();
-    run.attempt.finish(Report::Job { ended, stop_reason });
+    job.reservation.finish(Report::Job { ended, stop_reason });
 }
 
 /// The answer to a request whose idempotency key has already finished this action, or started this job.

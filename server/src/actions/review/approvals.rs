@@ -10,7 +10,7 @@ use zooscope_protocol::operation::OperationBody;
 
 use super::operation::Operation;
 use super::state::{Event, Request, Verdict};
-use super::store::{Asked, Attempt, Store};
+use super::store::{Asked, Reservation, Store};
 use super::views::operation_body;
 use crate::access::{Permission, Principal};
 use crate::actions::caller::Caller;
@@ -21,11 +21,11 @@ use crate::actions::plan::{ReviewedPlan, make_plan};
 pub(super) async fn request_approval(
     caller: &Caller,
     store: &Store,
-    attempt: &mut Attempt,
+    reservation: &mut Reservation,
     request: Request,
 ) -> Result<OperationBody, Refusal> {
     let reason = Verbatim::new(&request.reason);
-    let operation = match attempt.ask(request)? {
+    let operation = match reservation.ask(request)? {
         Asked::Before(operation) => return operation_body(caller, &operation),
         Asked::New(operation) => operation,
     };
@@ -126,8 +126,10 @@ pub(super) async fn has_changed(caller: &Caller, operation: &Operation) -> bool 
 }
 
 /// Names the approver in the audit entries of an execution.
-pub(in crate::actions) fn approval_detail(attempt: &Attempt) -> Option<Statement<AuditDetail>> {
-    let user = Verbatim::new(attempt.approver()?);
+pub(in crate::actions) fn approval_detail(
+    reservation: &Reservation,
+) -> Option<Statement<AuditDetail>> {
+    let user = Verbatim::new(reservation.approver()?);
     Some(AuditDetail::ApprovedBy { user }.into())
 }
 

@@ -67,18 +67,18 @@ pub(in crate::actions) struct Owner<'a> {
 
 #[derive(Debug)]
 pub(in crate::actions) enum Admission {
-    New(Attempt),
+    New(Reservation),
     /// An earlier request with the same idempotency key has finished this action, or started this job.
     Repeated(Arc<Operation>),
 }
 
 /// The exclusive use of an operation by one execution. If it is dropped without an outcome, an action can be executed again.
 #[derive(Debug)]
-pub(in crate::actions) struct Attempt {
+pub(in crate::actions) struct Reservation {
     store: Arc<Store>,
     pub(in crate::actions) operation: Arc<Operation>,
     pub(in crate::actions) plan: ReviewedPlan,
-    /// Afterwards, the operation may belong to another attempt.
+    /// Afterwards, the operation may belong to another reservation.
     has_ended: bool,
 }
 
@@ -133,7 +133,7 @@ impl Store {
     /// Reserves the caller's plan with this digest, or the plan of the operation with this ID.
     ///
     /// Fails if the operation is unknown or rejected, or if the idempotency key is in use or belongs to another plan.
-    pub(in crate::actions) fn begin(
+    pub(in crate::actions) fn reserve(
         self: &Arc<Self>,
         owner: Owner<'_>,
         id: &str,
@@ -160,7 +160,7 @@ impl Store {
                 operations.apply(&chosen.id, Event::Abort)?;
             }
 
-            Ok(Admission::New(Attempt {
+            Ok(Admission::New(Reservation {
                 store: self.clone(),
                 operation: operation?,
                 plan: chosen.plan.clone().ok_or(OperationRefusal::PlanMissing)?,
@@ -438,7 +438,7 @@ impl Operations {
     }
 }
 
-impl Attempt {
+impl Reservation {
     /// The display name of the user who approved exactly this plan, reason and ticket.
     pub(super) fn approver(&self) -> Option<&str> {
         let approval = self.operation.state.decided_request()?;
@@ -524,7 +524,7 @@ impl Attempt {
     }
 }
 
-impl Drop for Attempt {
+impl Drop for Reservation {
     fn drop(&mut self) {
         if self.has_ended {
             return;

@@ -10,7 +10,7 @@ use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step};
 
-use super::transaction::{Commit, Failure, Verdict, pipelined};
+use super::transaction::{Commit, CommitResult, Failure, pipelined};
 use crate::actions::caller::Caller;
 use crate::actions::landmarks::read_landmarks;
 
@@ -29,7 +29,7 @@ pub(super) async fn replace_acls(
     changes: &[AclChange],
     entry: &AuditEntry,
     caller: &Caller,
-) -> Verdict {
+) -> CommitResult {
     let mut unchanged = Vec::new();
     let mut saved = Vec::new();
     let mut skipped = Vec::new();
@@ -109,7 +109,7 @@ pub(super) async fn replace_acls(
 pub(super) async fn resolve_acls(
     session: &SessionHandle,
     changes: &[AclChange],
-) -> Result<Verdict, Error> {
+) -> Result<CommitResult, Error> {
     session.sync().await?;
     let mut skipped = Vec::new();
     let mut is_certain = true;

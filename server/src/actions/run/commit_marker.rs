@@ -21,7 +21,7 @@ pub(super) const MARKER_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 const MAX_PRUNED: usize = 50;
 
 /// The ID of an execution, in the audit log and in the name of its marker. It stays the same if the request is repeated.
-pub(super) fn operation_id(cluster: &str, digest: &str, key: &str) -> String {
+pub(super) fn execution_id(cluster: &str, digest: &str, key: &str) -> String {
     let mut hash = Sha256::new();
     for part in [cluster, digest, key] {
         hash.update((part.len() as u64).to_be_bytes());

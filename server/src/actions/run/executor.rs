@@ -20,7 +20,7 @@ use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId,
 use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
 use super::snapshots::snapshots;
-use super::transaction::{Commit, Failure, Transaction, Verdict, VerifiedZnodes, read_znodes};
+use super::transaction::{Commit, CommitResult, Failure, Transaction, VerifiedZnodes, read_znodes};
 use crate::access::Permit;
 use crate::access::permission::affected_paths;
 use crate::actions::caller::Caller;
@@ -175,7 +175,7 @@ impl Execution {
     }
 
     /// Executes the plan, with an audit entry before and after. Fails if the first entry cannot be written.
-    pub(super) async fn execute(&mut self, caller: &Caller) -> Result<Verdict, Refusal> {
+    pub(super) async fn execute(&mut self, caller: &Caller) -> Result<CommitResult, Refusal> {
         let Caller { app, cluster, .. } = caller;
         if app.config.read_only {
             return Err(AccessRefusal::ReadOnlyMode.into());
@@ -186,27 +186,27 @@ impl Execution {
         reach("intent").await;
 
         let before = caller.mirror.current();
-        let mut verdict = self.commit_when_free(caller).await;
-        if let Ok(commit) = &mut verdict {
+        let mut result = self.commit_when_free(caller).await;
+        if let Ok(commit) = &mut result {
             commit.gone = wait_for_revoke(caller, &self.plan).await;
-        } else if let Err(Failure::Unknown { has_marker }) = verdict {
+        } else if let Err(Failure::Unknown { has_marker }) = result {
             let action = OpenAction {
                 entry: self.entry.clone(),
                 plan: Some(self.plan.clone()),
                 has_marker,
             };
             match tokio::time::timeout(RESOLVE_TIMEOUT, action.resolve(&cluster.config)).await {
-                Ok(resolved) => verdict = self.with_likely_cause(resolved),
+                Ok(resolved) => result = self.with_likely_cause(resolved),
                 Err(_) => action.resolve_later(app, cluster),
             }
         }
 
-        if verdict.is_ok() {
+        if result.is_ok() {
             let released = ReleasedHolder::of_plan(&before, &self.plan, clock::now());
             caller.mirror.add_released_holders(&released);
         }
 
-        record_verdict(app, cluster, &self.entry, Some(&self.plan), &verdict).await;
+        record_result(app, cluster, &self.entry, Some(&self.plan), &result).await;
         reach("concluded").await;
 
         if let Some(changes) = AclChange::all_of(&self.plan) {
@@ -221,25 +221,25 @@ impl Execution {
                 .await;
         }
 
-        Ok(verdict)
+        Ok(result)
     }
 
     /// A server gives no reason when it closes the connection after a request that is too large.
-    fn with_likely_cause(&self, verdict: Verdict) -> Verdict {
+    fn with_likely_cause(&self, result: CommitResult) -> CommitResult {
         let is_lost = |refusal: &Refusal| *refusal == ExecutionRefusal::NotCommitted.into();
 
-        match verdict {
+        match result {
             Err(Failure::Refused { refusal, .. })
                 if is_lost(&refusal) && has_large_data(&self.plan) =>
             {
                 Err(Failure::refused(ExecutionRefusal::LikelyTooLarge))
             }
-            verdict => verdict,
+            result => result,
         }
     }
 
     /// Commits the plan. For a returning item, it retries whenever the item is free.
-    async fn commit_when_free(&mut self, caller: &Caller) -> Verdict {
+    async fn commit_when_free(&mut self, caller: &Caller) -> CommitResult {
         let Caller {
             app,
             cluster,
@@ -264,14 +264,14 @@ impl Execution {
                 affected_paths(&self.plan),
             )?;
 
-            let verdict = self.commit(&session, caller).await;
-            let Err(Failure::Refused { refusal, .. }) = &verdict else {
-                return verdict;
+            let result = self.commit(&session, caller).await;
+            let Err(Failure::Refused { refusal, .. }) = &result else {
+                return result;
             };
             if !matches!(refusal.code, RefusalCode::Taken | RefusalCode::Changed)
                 || self.marker == Marker::Missing
             {
-                return verdict;
+                return result;
             }
 
             self.marker = Marker::Required;
@@ -281,7 +281,7 @@ impl Execution {
     }
 
     /// Verifies the znodes of the plan, and commits its transaction.
-    async fn commit(&mut self, session: &SessionHandle, caller: &Caller) -> Verdict {
+    async fn commit(&mut self, session: &SessionHandle, caller: &Caller) -> CommitResult {
         let audit = &caller.app.audit;
         let plan = &self.plan;
         let permit = &self.permit;
@@ -501,18 +501,18 @@ impl OpenAction {
         let cluster = cluster.clone();
         app.tasks.clone().spawn(async move {
             // If the server stops, it continues after the next start.
-            if let Some(verdict) = app
+            if let Some(result) = app
                 .stop
                 .run_until_cancelled(self.resolve_in_same_tree(&app, &cluster.config))
                 .await
             {
-                record_verdict(&app, &cluster, &self.entry, self.plan.as_ref(), &verdict).await;
+                record_result(&app, &cluster, &self.entry, self.plan.as_ref(), &result).await;
             }
         });
     }
 
     /// Follows changes of the cluster's settings. It gives up if the name stands for no tree or for another, where the marker is missing.
-    async fn resolve_in_same_tree(&self, app: &App, original: &Cluster) -> Verdict {
+    async fn resolve_in_same_tree(&self, app: &App, original: &Cluster) -> CommitResult {
         let mut changes = app.clusters.subscribe();
         let is_same_tree = |cluster: &MirroredCluster| {
             let connect = &cluster.config.action_access.connect;
@@ -521,7 +521,7 @@ impl OpenAction {
 
         while let Some(cluster) = app.cluster(&original.name).filter(is_same_tree) {
             tokio::select! {
-                verdict = self.resolve_in_same_ensemble(&cluster), if !cluster.config.read_only => return verdict,
+                result = self.resolve_in_same_ensemble(&cluster), if !cluster.config.read_only => return result,
                 _ = changes.changed() => {}
             }
         }
@@ -529,7 +529,7 @@ impl OpenAction {
     }
 
     /// After a restart, the address may lead to another ZooKeeper than the one that got the transaction.
-    async fn resolve_in_same_ensemble(&self, cluster: &MirroredCluster) -> Verdict {
+    async fn resolve_in_same_ensemble(&self, cluster: &MirroredCluster) -> CommitResult {
         if cluster.same_ensemble_since().await > self.entry.at {
             return Err(Failure::Undecidable);
         }
@@ -537,11 +537,11 @@ impl OpenAction {
     }
 
     /// Retries until ZooKeeper answers.
-    async fn resolve(&self, cluster: &Cluster) -> Verdict {
+    async fn resolve(&self, cluster: &Cluster) -> CommitResult {
         let mut pause = Duration::from_millis(100);
         loop {
             let error = match self.try_resolve(cluster).await {
-                Ok(verdict) => return verdict,
+                Ok(result) => return result,
                 Err(error) => error_chain(&error),
             };
             tracing::warn!(audit_id = self.entry.audit_id, %error, "cannot find out the outcome yet");
@@ -550,7 +550,7 @@ impl OpenAction {
         }
     }
 
-    async fn try_resolve(&self, cluster: &Cluster) -> Result<Verdict, Error> {
+    async fn try_resolve(&self, cluster: &Cluster) -> Result<CommitResult, Error> {
         let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
         if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
             return resolve_acls(&session, &changes).await;
@@ -596,14 +596,14 @@ impl OpenAction {
 }
 
 /// Records how an execution ended in the audit log, the journal and the metrics.
-async fn record_verdict(
+async fn record_result(
     app: &App,
     cluster: &MirroredCluster,
     entry: &AuditEntry,
     plan: Option<&Plan>,
-    verdict: &Verdict,
+    result: &CommitResult,
 ) {
-    let (outcome, detail, created) = match verdict {
+    let (outcome, detail, created) = match result {
         Ok(commit) => {
             let gone = commit.gone.map(|gone| match gone {
                 true => AuditDetail::HolderReleased,
@@ -636,14 +636,14 @@ async fn record_verdict(
         cluster.record_action(path.clone(), event_note(entry, Some(outcome)));
     }
 
-    let skipped = verdict.iter().flat_map(|commit| &commit.skipped);
+    let skipped = result.iter().flat_map(|commit| &commit.skipped);
     let unchanged = skipped.map(|(path, _)| path.clone()).collect();
     app.audit
         .conclude_action(entry, outcome, detail.map(Into::into), created, unchanged)
         .await;
 
     let deleted = plan
-        .filter(|_| verdict.is_ok())
+        .filter(|_| result.is_ok())
         .into_iter()
         .flat_map(|plan| plan.work.deleted_znodes());
     for znode in deleted.filter(|znode| paths.contains(&znode.path)) {

@@ -12,7 +12,7 @@ use zooscope_protocol::job::{JobAction, StopReason};
 use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
 use super::executor::Execution;
-use super::job::{JobRun, RunState};
+use super::job::{BatchState, RunningJob};
 use super::transaction::{Commit, Failure, pipelined, verify_identity};
 use crate::actions::plan::items::next_batch;
 use crate::actions::plan::job::JobItem;
@@ -32,25 +32,25 @@ enum Next {
     RetryWithout(usize),
 }
 
-struct ItemRun<'a> {
-    run: &'a JobRun,
-    state: RunState,
+struct ItemRunner<'a> {
+    job: &'a RunningJob,
+    state: BatchState,
 }
 
-pub(super) async fn run_items(run: &JobRun, items: &[JobItem]) -> Result<(), StopReason> {
-    let state = RunState::new(Batch::MAX_ACTIONS);
-    ItemRun { run, state }.run_batches(items).await
+pub(super) async fn run_items(job: &RunningJob, items: &[JobItem]) -> Result<(), StopReason> {
+    let state = BatchState::new(Batch::MAX_ACTIONS);
+    ItemRunner { job, state }.run_batches(items).await
 }
 
-impl ItemRun<'_> {
+impl ItemRunner<'_> {
     async fn run_batches(&mut self, items: &[JobItem]) -> Result<(), StopReason> {
         let mut queue: VecDeque<&JobItem> = items.iter().collect();
 
         while let Some(first) = queue.front() {
-            self.run.check_running()?;
-            let mut revision = fresh_revision(&self.run.caller, &first.action).await;
+            self.job.check_running()?;
+            let mut revision = fresh_revision(&self.job.caller, &first.action).await;
             if !revision.info.status.allows_actions() {
-                revision = self.run.wait_until_live(&self.run.caller.mirror).await?;
+                revision = self.job.wait_until_live(&self.job.caller.mirror).await?;
             }
 
             let count = next_batch(queue.iter().copied());
@@ -58,7 +58,7 @@ impl ItemRun<'_> {
 
             let actions = batch.iter().map(|item| item.action.clone()).collect();
             let postponed = self.run_batch(revision, actions).await?;
-            self.run.attempt.announce_results();
+            self.job.reservation.announce_results();
 
             for item in batch.into_iter().rev() {
                 if postponed.contains(&item.action) {
@@ -121,16 +121,16 @@ impl ItemRun<'_> {
             }
         };
 
-        let checked = check_plan(&self.run.caller, &plan);
-        checked.map_err(|refusal| self.run.give_up(paths_of(batch), refusal))?;
+        let checked = check_plan(&self.job.caller, &plan);
+        checked.map_err(|refusal| self.job.give_up(paths_of(batch), refusal))?;
 
         match self
-            .run
-            .authorized(&self.run.caller, plan, &mut self.state)
+            .job
+            .prepare_execution(&self.job.caller, plan, &mut self.state)
             .await
         {
             Ok(execution) => Ok(Some(execution)),
-            Err(refusal) => Err(self.run.give_up(paths_of(batch), refusal)),
+            Err(refusal) => Err(self.job.give_up(paths_of(batch), refusal)),
         }
     }
 
@@ -141,16 +141,16 @@ impl ItemRun<'_> {
         batch: &[Action],
     ) -> Result<Next, StopReason> {
         // If the audit log cannot be written, the next batch would fail too.
-        let verdict = execution.execute(&self.run.caller).await;
-        let verdict = verdict.map_err(|refusal| self.run.give_up(paths_of(batch), refusal))?;
+        let result = execution.execute(&self.job.caller).await;
+        let result = result.map_err(|refusal| self.job.give_up(paths_of(batch), refusal))?;
         let audit_id = &execution.entry.audit_id;
 
-        match verdict {
+        match result {
             Ok(commit) => {
                 self.state.consecutive_failures = 0;
                 self.state.batch_limit = (self.state.batch_limit * 2).min(Batch::MAX_ACTIONS);
 
-                self.run.add_committed(paths_of(batch), audit_id, &commit);
+                self.job.add_committed(paths_of(batch), audit_id, &commit);
                 self.wait_for_mirror(execution, &commit).await;
                 Ok(Next::Batch)
             }
@@ -161,24 +161,24 @@ impl ItemRun<'_> {
                 self.record_failure(paths_of(refused), Some(audit_id), &refusal)?;
                 Ok(index.map_or(Next::Batch, Next::RetryWithout))
             }
-            Err(failure) => Err(self.run.add_unknown(paths_of(batch), audit_id, &failure)),
+            Err(failure) => Err(self.job.add_unknown(paths_of(batch), audit_id, &failure)),
         }
     }
 
     /// An undo is planned from the mirror.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
-        if self.run.job.plan.work.action != (JobAction::Delete {}) {
+        if self.job.planned.plan.work.action != (JobAction::Delete {}) {
             return;
         }
 
         let is_mirrored = |revision: &Revision| execution.is_mirrored(revision, commit);
-        let waiting = self.run.caller.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
-        self.run.caller.app.stop.run_until_cancelled(waiting).await;
+        let waiting = self.job.caller.mirror.wait_for(RESULT_TIMEOUT, is_mirrored);
+        self.job.caller.app.stop.run_until_cancelled(waiting).await;
     }
 
     fn plan(&self, revision: &Revision, actions: Vec<Action>) -> Result<Plan, Refusal> {
         let action = Action::Batch(Batch { actions });
-        plan(revision, &self.run.caller.digest_salt(), &action)
+        plan(revision, &self.job.caller.digest_salt(), &action)
     }
 
     /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
@@ -203,7 +203,7 @@ impl ItemRun<'_> {
         };
 
         Some(
-            self.run
+            self.job
                 .caller
                 .mirror
                 .wait_for(MIRROR_TIMEOUT, is_mirrored)
@@ -235,7 +235,7 @@ impl ItemRun<'_> {
         });
 
         if !plans.is_empty()
-            && let Ok(session) = open_session(&self.run.caller.cluster.config).await
+            && let Ok(session) = open_session(&self.job.caller.cluster.config).await
         {
             for (path, refusal) in changed_znodes(&session, &plans).await {
                 let Some(index) = affected_index(batch, &path) else {
@@ -258,7 +258,7 @@ impl ItemRun<'_> {
     ) -> Result<(), StopReason> {
         paths
             .into_iter()
-            .for_each(|path| self.run.add_refused(path, audit_id, refusal));
+            .for_each(|path| self.job.add_refused(path, audit_id, refusal));
         self.state.count_failure(refusal)
     }
 }

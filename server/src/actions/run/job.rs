@@ -14,24 +14,24 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::job::{JobOutcome, JobResult, StopReason};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, ZnodePath};
 
-use super::commit_marker::operation_id;
+use super::commit_marker::execution_id;
 use super::executor::Execution;
 use super::transaction::{Commit, Failure};
 use crate::access::{Permit, permission};
 use crate::actions::caller::Caller;
 use crate::actions::plan::job::PlannedJob;
 use crate::actions::review::approvals::approval_detail;
-use crate::actions::review::store::Attempt;
+use crate::actions::review::store::Reservation;
 
 /// A single unknown outcome stops the job too.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 /// How long the job waits for the cluster to be live again.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) struct JobRun {
+pub(super) struct RunningJob {
     pub(super) caller: Caller,
-    pub(super) job: Arc<PlannedJob>,
-    pub(super) attempt: Attempt,
+    pub(super) planned: Arc<PlannedJob>,
+    pub(super) reservation: Reservation,
     request: ExecuteRequest,
     /// They cover the whole job. Each transaction uses a part of one.
     permits: Vec<Permit>,
@@ -40,10 +40,10 @@ pub(super) struct JobRun {
 }
 
 #[derive(Default)]
-pub(super) struct RunState {
+pub(super) struct BatchState {
     pub(super) consecutive_failures: u32,
-    /// The number of transactions so far.
-    attempts: u32,
+    /// How many transactions were begun so far.
+    transactions: u32,
     /// The most items of a batch. It is halved after a transaction that was refused because of one item, and doubled after each
     /// success. In large batches, one item that a client changes delays all others.
     pub(super) batch_limit: usize,
@@ -51,19 +51,19 @@ pub(super) struct RunState {
     checked_policy: u64,
 }
 
-impl JobRun {
+impl RunningJob {
     pub(super) fn new(
         caller: Caller,
-        job: Arc<PlannedJob>,
-        attempt: Attempt,
+        planned: Arc<PlannedJob>,
+        reservation: Reservation,
         request: ExecuteRequest,
         permits: Vec<Permit>,
         policy_version: u64,
     ) -> Self {
         Self {
             caller,
-            job,
-            attempt,
+            planned,
+            reservation,
             request,
             permits,
             policy_version,
@@ -72,7 +72,7 @@ impl JobRun {
 
     /// Fails if a user has stopped the job, or if the server stops.
     pub(super) fn check_running(&self) -> Result<(), StopReason> {
-        if self.attempt.is_stopping() {
+        if self.reservation.is_stopping() {
             return Err(StopReason::StoppedByUser);
         }
         if self.caller.app.stop.is_cancelled() {
@@ -108,24 +108,24 @@ impl JobRun {
 
     /// Prepares a transaction in the cluster of `caller`. Fails if actions were frozen since the job started, or if the role of the
     /// user or the policy no longer allows the job.
-    pub(super) async fn authorized(
+    pub(super) async fn prepare_execution(
         &self,
         caller: &Caller,
         plan: Plan,
-        state: &mut RunState,
+        state: &mut BatchState,
     ) -> Result<Execution, Refusal> {
         let Caller { app, principal, .. } = caller;
         let cluster = caller.name();
         caller.check_role()?;
 
-        for need in &self.job.needs {
+        for need in &self.planned.needs {
             app.authorizer
                 .check_anywhere(principal, &need.permissions, &need.cluster)?;
         }
 
         let policy_version = app.authorizer.change_count();
         if policy_version > self.policy_version.max(state.checked_policy) {
-            app.authorizer.check_all(principal, &self.job.needs)?;
+            app.authorizer.check_all(principal, &self.planned.needs)?;
             state.checked_policy = policy_version;
         }
         app.authorizer.check_unmasking(principal, &plan, cluster)?;
@@ -138,22 +138,22 @@ impl JobRun {
             None => app.authorizer.transfer_permit(principal, permit, paths)?,
         };
 
-        state.attempts += 1;
+        state.transactions += 1;
         reach("batch").await;
 
-        let key = format!("{}/{}", self.request.idempotency_key, state.attempts);
-        let digests = format!("{}/{}", self.job.plan.digest, plan.digest);
-        let audit_id = operation_id(cluster, &digests, &key);
+        let key = format!("{}/{}", self.request.idempotency_key, state.transactions);
+        let digests = format!("{}/{}", self.planned.plan.digest, plan.digest);
+        let audit_id = execution_id(cluster, &digests, &key);
         let mut execution = Execution::new(caller, plan, permit, &self.request, &audit_id);
 
-        execution.entry.job = Some(self.job.plan.digest.clone());
-        execution.entry.detail = approval_detail(&self.attempt);
+        execution.entry.job = Some(self.planned.plan.digest.clone());
+        execution.entry.detail = approval_detail(&self.reservation);
         execution.entry.path = Some(execution.plan.scope.to_string());
         Ok(execution)
     }
 
     fn add_result(&self, result: JobResult) {
-        self.attempt.operation.results.add(result);
+        self.reservation.operation.results.add(result);
     }
 
     pub(super) fn add_committed<'a>(
@@ -218,7 +218,7 @@ impl JobRun {
     }
 }
 
-impl RunState {
+impl BatchState {
     pub(super) fn new(batch_limit: usize) -> Self {
         Self {
             batch_limit,

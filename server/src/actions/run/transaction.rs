@@ -24,7 +24,7 @@ const MAX_PIPELINED: usize = 64;
 pub(super) const COUNTER_CHILD: &str = "zooscope-counter";
 
 /// How an execution ended.
-pub(super) type Verdict = Result<Commit, Failure>;
+pub(super) type CommitResult = Result<Commit, Failure>;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Commit {

@@ -16,7 +16,7 @@ use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 
 use self::evidence::{Evidence, Skipped, all_of, refused_changes};
 use self::move_notice::{CrossMove, PostedNotice};
-use super::job::{JobRun, RunState};
+use super::job::{BatchState, RunningJob};
 use super::transaction::Failure;
 use crate::actions::caller::Caller;
 use crate::actions::session::{open_session, request_refusal};
@@ -24,10 +24,10 @@ use crate::actions::session::{open_session, request_refusal};
 /// How long a finished job waits until the mirror shows its changes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(60);
 
-struct TreeRun<'a> {
-    run: &'a JobRun,
-    job: &'a TreeJob,
-    state: RunState,
+struct TreeRunner<'a> {
+    job: &'a RunningJob,
+    tree: &'a TreeJob,
+    state: BatchState,
     /// By cluster. They are replaced after a failure.
     sessions: HashMap<String, SessionHandle>,
     cross_move: Option<&'a CrossMove>,
@@ -42,12 +42,12 @@ struct TreeRun<'a> {
     not_empty: HashSet<ZnodePath>,
 }
 
-pub(super) async fn run_tree(run: &JobRun, job: &TreeJob) -> Result<(), StopReason> {
-    let cross_move = CrossMove::of(job, &run.caller.app);
-    let mut runner = TreeRun {
-        run,
+pub(super) async fn run_tree(job: &RunningJob, tree: &TreeJob) -> Result<(), StopReason> {
+    let cross_move = CrossMove::of(tree, &job.caller.app);
+    let mut runner = TreeRunner {
         job,
-        state: RunState::new(MAX_BATCH_CHANGES),
+        tree,
+        state: BatchState::new(MAX_BATCH_CHANGES),
         sessions: HashMap::new(),
         cross_move: cross_move.as_ref(),
         notice: None,
@@ -62,28 +62,28 @@ pub(super) async fn run_tree(run: &JobRun, job: &TreeJob) -> Result<(), StopReas
         notice.remove().await;
     }
 
-    wait_for_mirrors(run, job).await;
+    wait_for_mirrors(job, tree).await;
     result
 }
 
 /// Pages must not show a finished job beside a tree that lacks its changes.
-async fn wait_for_mirrors(run: &JobRun, job: &TreeJob) {
-    let clusters: BTreeSet<&str> = job.parts.iter().map(|part| &*part.cluster).collect();
+async fn wait_for_mirrors(job: &RunningJob, tree: &TreeJob) {
+    let clusters: BTreeSet<&str> = tree.parts.iter().map(|part| &*part.cluster).collect();
     for cluster in clusters {
-        if let Ok(caller) = run.caller.in_cluster(cluster) {
+        if let Ok(caller) = job.caller.in_cluster(cluster) {
             let waiting = caller.mirror.catch_up(MIRROR_TIMEOUT);
             caller.app.stop.run_until_cancelled(waiting).await;
         }
     }
 }
 
-impl<'a> TreeRun<'a> {
+impl<'a> TreeRunner<'a> {
     async fn run_parts(&mut self) -> Result<(), StopReason> {
         // A move that cannot delete must not begin to copy.
         let announced = self.announce_move().await;
         announced.map_err(|refusal| StopReason::Refused { refusal })?;
 
-        for part in &self.job.parts {
+        for part in &self.tree.parts {
             self.run_part(part).await?;
         }
         Ok(())
@@ -110,20 +110,20 @@ impl<'a> TreeRun<'a> {
     }
 
     async fn run_part(&mut self, part: &'a Part) -> Result<(), StopReason> {
-        let caller = self.run.caller.in_cluster(&part.cluster);
+        let caller = self.job.caller.in_cluster(&part.cluster);
         let caller = caller.map_err(|refusal| StopReason::Refused { refusal })?;
 
         let mut queue: VecDeque<&Change> = part.changes.iter().collect();
         while !queue.is_empty() {
             if !part.completes_move {
-                self.run.check_running()?;
+                self.job.check_running()?;
             }
-            self.run.wait_until_live(&caller.mirror).await?;
+            self.job.wait_until_live(&caller.mirror).await?;
 
             let count = batch_len(queue.iter().copied(), part.limit, self.state.batch_limit);
             let mut batch: Vec<&Change> = queue.drain(..count).collect();
             let result = self.try_batch(&caller, part, &mut batch).await;
-            self.run.attempt.announce_results();
+            self.job.reservation.announce_results();
             result?;
 
             for change in batch.into_iter().rev() {
@@ -159,25 +159,25 @@ impl<'a> TreeRun<'a> {
             return Ok(());
         }
 
-        let run = self.run;
+        let job = self.job;
         let mut steps = evidence.steps(batch);
-        let plan = part.plan(run.job.plan.digest.clone(), &mut steps);
-        let execution = run.authorized(caller, plan, &mut self.state).await;
-        let mut execution = execution.map_err(|refusal| run.give_up(item_paths(batch), refusal))?;
+        let plan = part.plan(job.planned.plan.digest.clone(), &mut steps);
+        let execution = job.prepare_execution(caller, plan, &mut self.state).await;
+        let mut execution = execution.map_err(|refusal| job.give_up(item_paths(batch), refusal))?;
         execution.payloads = steps.payloads;
-        execution.payloads.saving = self.job.saving;
+        execution.payloads.saving = self.tree.saving;
         execution.session = Some(session.clone());
 
         // If the audit log cannot be written, the next batch would fail too.
-        let verdict = execution.execute(caller).await;
-        let verdict = verdict.map_err(|refusal| run.give_up(item_paths(batch), refusal))?;
+        let result = execution.execute(caller).await;
+        let result = result.map_err(|refusal| job.give_up(item_paths(batch), refusal))?;
         let audit_id = execution.entry.audit_id;
 
-        match verdict {
+        match result {
             Ok(commit) => {
                 self.state.consecutive_failures = 0;
                 self.state.batch_limit = (self.state.batch_limit * 2).min(MAX_BATCH_CHANGES);
-                run.add_committed(item_paths(batch), &audit_id, &commit);
+                job.add_committed(item_paths(batch), &audit_id, &commit);
 
                 let skipped = commit.skipped.into_iter().map(|(path, _)| path);
                 self.unwritten.extend(skipped);
@@ -193,7 +193,7 @@ impl<'a> TreeRun<'a> {
                 let skipped = refused_changes(&session, batch, path, &refusal).await;
                 self.skip(part, batch, skipped, Some(&audit_id))
             }
-            Err(failure) => Err(run.add_unknown(item_paths(batch), &audit_id, &failure)),
+            Err(failure) => Err(job.add_unknown(item_paths(batch), &audit_id, &failure)),
         }
     }
 
@@ -219,7 +219,7 @@ impl<'a> TreeRun<'a> {
             return Ok(session.clone());
         }
 
-        let caller = self.run.caller.in_cluster(cluster)?;
+        let caller = self.job.caller.in_cluster(cluster)?;
         let session = open_session(&caller.cluster.config).await;
         let session = session.map_err(request_refusal)?;
 
@@ -234,19 +234,19 @@ impl<'a> TreeRun<'a> {
         }
 
         batch.retain(|change| {
-            let Some(refusal) = self.blocker(change) else {
+            let Some(refusal) = self.blocking_refusal(change) else {
                 return true;
             };
 
             self.note_skipped(change, &refusal);
             if change.is_item() {
-                self.run.add_refused(&change.path, None, &refusal);
+                self.job.add_refused(&change.path, None, &refusal);
             }
             false
         });
     }
 
-    fn blocker(&self, change: &Change) -> Option<Refusal> {
+    fn blocking_refusal(&self, change: &Change) -> Option<Refusal> {
         let path = &change.path;
         let parent_missing = |parent: ZnodePath| {
             let is_missing = self.missing.contains(&parent);
@@ -314,7 +314,7 @@ impl<'a> TreeRun<'a> {
 
             self.note_skipped(change, &refusal);
             if change.is_item() {
-                self.run.add_refused(&change.path, audit_id, &refusal);
+                self.job.add_refused(&change.path, audit_id, &refusal);
             }
             last = Some(refusal);
             false

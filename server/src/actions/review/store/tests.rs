@@ -49,28 +49,28 @@ fn request(key: &str) -> ExecuteRequest {
 }
 
 #[track_caller]
-fn attempt(store: &Arc<Store>, digest: &str, request: &ExecuteRequest) -> Attempt {
-    match store.begin(ANN, digest, request) {
-        Ok(Admission::New(attempt)) => attempt,
+fn reservation(store: &Arc<Store>, digest: &str, request: &ExecuteRequest) -> Reservation {
+    match store.reserve(ANN, digest, request) {
+        Ok(Admission::New(reservation)) => reservation,
         other => panic!("{other:?}"),
     }
 }
 
 #[track_caller]
 fn refusal(store: &Arc<Store>, digest: &str, key: &str) -> RefusalCode {
-    store.begin(ANN, digest, &request(key)).unwrap_err().code
+    store.reserve(ANN, digest, &request(key)).unwrap_err().code
 }
 
-fn started(store: &Arc<Store>, digest: &str, key: &str) -> Attempt {
-    let mut attempt = attempt(store, digest, &request(key));
-    attempt.start().unwrap();
-    attempt
+fn started(store: &Arc<Store>, digest: &str, key: &str) -> Reservation {
+    let mut reservation = reservation(store, digest, &request(key));
+    reservation.start().unwrap();
+    reservation
 }
 
 /// Returns the ID of the request.
 fn ask(store: &Arc<Store>, digest: &str) -> Result<String, RefusalCode> {
     let request = request("ask");
-    match attempt(store, digest, &request).ask((&request).into()) {
+    match reservation(store, digest, &request).ask((&request).into()) {
         Ok(Asked::New(operation) | Asked::Before(operation)) => Ok(operation.id.clone()),
         Err(refusal) => Err(refusal.code),
     }
@@ -112,11 +112,11 @@ fn plan_belongs_to_one_user_and_one_cluster() {
 
         for name in ["1", &id] {
             for (subject, cluster) in [("bob", "c"), ("ann", "d")] {
-                let other = store.begin(Owner { subject, cluster }, name, &request("k"));
+                let other = store.reserve(Owner { subject, cluster }, name, &request("k"));
                 assert_eq!(other.unwrap_err().code, RefusalCode::UnknownPlan);
             }
 
-            attempt(&store, name, &request("k"));
+            reservation(&store, name, &request("k"));
         }
     }
 }
@@ -132,7 +132,7 @@ fn idempotency_key_executes_once_unless_abandoned() {
     drop(first);
 
     started(&store, "1", "k").finish(result(Outcome::Done));
-    let Ok(Admission::Repeated(done)) = store.begin(ANN, "1", &request("k")) else {
+    let Ok(Admission::Repeated(done)) = store.reserve(ANN, "1", &request("k")) else {
         panic!("the first result")
     };
     assert!(matches!(&done.state, State::Finished(_, report) if *report == result(Outcome::Done)));
@@ -152,7 +152,7 @@ fn refused_action_runs_again_unless_the_policy_changed() {
 
     assert_eq!(refusal(&store, "1", "third"), RefusalCode::UnknownPlan);
     for key in ["first", "second"] {
-        let again = store.begin(ANN, "1", &request(key));
+        let again = store.reserve(ANN, "1", &request(key));
         assert!(matches!(again, Ok(Admission::Repeated(_))), "{key}");
     }
 }
@@ -162,7 +162,7 @@ fn job_starts_once_also_if_it_crashes() {
     let store = store_with(job_of("1", 3));
     let running = started(&store, "1", "k");
     assert!(matches!(
-        store.begin(ANN, "1", &request("k")),
+        store.reserve(ANN, "1", &request("k")),
         Ok(Admission::Repeated(_))
     ));
     assert_eq!(refusal(&store, "1", "other"), RefusalCode::BadRequest);
@@ -192,7 +192,7 @@ fn job_that_is_planned_again_does_not_run_twice_at_once() {
 fn approval_is_bound_to_request_and_used_once() {
     for store in both_kinds() {
         assert_eq!(ask(&store, "1"), ask(&store, "1"), "it is requested once");
-        assert_eq!(attempt(&store, "1", &request("k")).approver(), None);
+        assert_eq!(reservation(&store, "1", &request("k")).approver(), None);
         decide(&store, "1", Verdict::Approve);
 
         let other_reason = ExecuteRequest {
@@ -211,21 +211,24 @@ fn approval_is_bound_to_request_and_used_once() {
             ("2", request("k")),
         ] {
             assert_eq!(
-                attempt(&store, digest, &other).approver(),
+                reservation(&store, digest, &other).approver(),
                 None,
                 "{other:?}"
             );
         }
 
         // A failed check does not use it up.
-        assert_eq!(attempt(&store, "1", &request("k")).approver(), Some("bob"));
+        assert_eq!(
+            reservation(&store, "1", &request("k")).approver(),
+            Some("bob")
+        );
         let running = started(&store, "1", "k");
         assert_eq!(running.approver(), Some("bob"));
 
         let plan = running.plan.clone();
         drop(running);
         add(&store, plan);
-        assert_eq!(attempt(&store, "1", &request("again")).approver(), None);
+        assert_eq!(reservation(&store, "1", &request("again")).approver(), None);
     }
 }
 
@@ -235,7 +238,7 @@ fn rejection_is_reported_once() {
         decide(&store, "1", Verdict::Reject);
 
         assert_eq!(refusal(&store, "1", "k"), RefusalCode::Rejected);
-        assert_eq!(attempt(&store, "1", &request("k")).approver(), None);
+        assert_eq!(reservation(&store, "1", &request("k")).approver(), None);
     }
 }
 
@@ -292,7 +295,7 @@ fn later_requests_for_a_plan_expire_with_the_first() {
                 reason: reason.into(),
                 ..request("k")
             };
-            match attempt(&store, "1", &request).ask((&request).into()) {
+            match reservation(&store, "1", &request).ask((&request).into()) {
                 Ok(Asked::New(operation)) => operation.lifetime.deadline,
                 other => panic!("{other:?}"),
             }
@@ -310,14 +313,14 @@ fn later_requests_for_a_plan_expire_with_the_first() {
 #[test]
 fn plan_does_not_expire_during_its_checks() {
     for store in both_kinds() {
-        let mut checking = attempt(&store, "1", &request("k"));
+        let mut checking = reservation(&store, "1", &request("k"));
         pass(&store, 600);
         checking.start().unwrap();
     }
 
     // A failed check gives it no more time.
     for store in both_kinds() {
-        let checking = attempt(&store, "1", &request("k"));
+        let checking = reservation(&store, "1", &request("k"));
         let deadline = checking.operation.lifetime.deadline;
         drop(checking);
 
@@ -330,7 +333,7 @@ fn plan_does_not_expire_during_its_checks() {
 fn policy_change_discards_an_approval_during_its_checks() {
     for store in both_kinds() {
         decide(&store, "1", Verdict::Approve);
-        let mut checking = attempt(&store, "1", &request("k"));
+        let mut checking = reservation(&store, "1", &request("k"));
 
         store.discard_all();
         assert_eq!(checking.start().unwrap_err().code, RefusalCode::UnknownPlan);
@@ -406,8 +409,8 @@ fn can_request(store: &Arc<Store>, subject: &str, digest: &str, size: usize) -> 
     store.add(Operation::new(&owner, "c", job_of(digest, size)));
 
     let request = request("ask");
-    match store.begin(Owner { subject, ..ANN }, digest, &request) {
-        Ok(Admission::New(mut attempt)) => attempt.ask((&request).into()).is_ok(),
+    match store.reserve(Owner { subject, ..ANN }, digest, &request) {
+        Ok(Admission::New(mut reservation)) => reservation.ask((&request).into()).is_ok(),
         other => panic!("{other:?}"),
     }
 }
@@ -463,13 +466,13 @@ fn start_enforces_the_limit_of_running_jobs() {
         let digest = number.to_string();
         add(&store, job_of(&digest, 1));
 
-        let mut attempt = attempt(&store, &digest, &request(&digest));
-        let refusal = attempt.start().err().map(|refusal| refusal.code);
+        let mut reservation = reservation(&store, &digest, &request(&digest));
+        let refusal = reservation.start().err().map(|refusal| refusal.code);
         assert_eq!(
             refusal,
             (number == MAX_RUNNING_JOBS).then_some(RefusalCode::TooMany)
         );
-        running.push(attempt);
+        running.push(reservation);
     }
 
     add(&store, action("action"));

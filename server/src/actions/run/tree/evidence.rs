@@ -164,10 +164,10 @@ async fn read_current(
 pub(super) async fn refused_changes(
     session: &SessionHandle,
     batch: &[&Change],
-    blocker: Option<ZnodePath>,
+    cause: Option<ZnodePath>,
     refusal: &Refusal,
 ) -> Skipped {
-    let Some(blocker) = blocker else {
+    let Some(cause) = cause else {
         return all_of(batch, refusal);
     };
 
@@ -195,21 +195,19 @@ pub(super) async fn refused_changes(
             skipped.push((index, refusal));
         }
     };
-    // Without an answer, the blocker alone is skipped.
+    // Without an answer, the cause alone is skipped.
     read_in_chunks(session, &paths, check).await.ok();
 
-    let is_blocker = |change: &&Change| match &change.kind {
-        ChangeKind::RaiseCounter { .. } => {
-            change.path.child(COUNTER_CHILD).as_ref() == Ok(&blocker)
-        }
+    let is_cause = |change: &&Change| match &change.kind {
+        ChangeKind::RaiseCounter { .. } => change.path.child(COUNTER_CHILD).as_ref() == Ok(&cause),
         ChangeKind::Create {
             claim: Some(claim), ..
-        } if *claim == blocker => true,
-        _ => change.path == blocker || change.moved_to().is_some_and(|copy| copy.path == blocker),
+        } if *claim == cause => true,
+        _ => change.path == cause || change.moved_to().is_some_and(|copy| copy.path == cause),
     };
-    match batch.iter().position(is_blocker) {
+    match batch.iter().position(is_cause) {
         _ if !skipped.is_empty() => skipped,
-        Some(index) if batch[index].moved_to().is_some() && batch[index].path != blocker => {
+        Some(index) if batch[index].moved_to().is_some() && batch[index].path != cause => {
             let path = (&batch[index].path).into();
             vec![(index, TreeRefusal::CopyChanged { path }.into())]
         }
