@@ -90,12 +90,15 @@ fn resolve_due(due: Due) -> Due {
 }
 
 fn containing_queue(revision: &Revision, item: &ZnodePath) -> Option<ZnodePath> {
-    let directory = item.parent()?;
-    // Some queues have their items in a directory `entries`.
-    let outer = directory.parent().filter(|_| directory.name() == "entries");
     let is_queue = |path: &ZnodePath| views::queue(revision, path).is_some();
-    [outer, Some(directory)]
-        .into_iter()
-        .flatten()
-        .find(is_queue)
+    let directory = item.parent()?;
+
+    // Some queues have their items in a directory `entries`.
+    if directory.name() == "entries"
+        && let Some(outer) = directory.parent()
+        && is_queue(&outer)
+    {
+        return Some(outer);
+    }
+    is_queue(&directory).then_some(directory)
 }

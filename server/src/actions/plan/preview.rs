@@ -50,7 +50,10 @@ pub(super) async fn preview(
 /// A diff needs all data. If this version of it cannot be read, the result is the start that the mirror has.
 async fn whole_data(caller: &Caller, path: &ZnodePath, znode: &Znode) -> ShownData {
     let mirrored = mirrored_data(znode);
-    let Some(reader) = caller.mirror.reader().filter(|_| mirrored.is_truncated()) else {
+    if !mirrored.is_truncated() {
+        return mirrored;
+    }
+    let Some(reader) = caller.mirror.reader() else {
         return mirrored;
     };
 

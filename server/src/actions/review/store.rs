@@ -513,8 +513,10 @@ impl Reservation {
 
         self.store.with(|operations| {
             // Nothing was changed, so the plan can be executed again with another key.
-            let entry = operations.by_id.get(id).filter(|_| is_refused);
-            if let Some(copy) = entry.and_then(|entry| entry.operation.planned_again()) {
+            if is_refused
+                && let Some(entry) = operations.by_id.get(id)
+                && let Some(copy) = entry.operation.planned_again()
+            {
                 operations.put(copy);
             }
 

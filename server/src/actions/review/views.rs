@@ -78,9 +78,10 @@ fn visible_summary(
     results: ResultSelection,
 ) -> Option<api::Operation> {
     let state = &operation.state;
-    let has_full_access = access(operation, reader, visibility)? == Access::Full;
-    let request = state.request().filter(|_| has_full_access);
-    let decided = state.decided_request().filter(|_| has_full_access);
+    let (request, decided) = match access(operation, reader, visibility)? {
+        Access::Full => (state.request(), state.decided_request()),
+        Access::Progress => (None, None),
+    };
 
     Some(api::Operation {
         id: operation.id.clone(),
@@ -179,12 +180,12 @@ pub(super) fn operation_body(
 ) -> Result<OperationBody, Refusal> {
     let visibility = visibility_of(operation, &caller.app, &caller.principal);
     let access = access(operation, &caller.principal, &visibility);
-    let plan = operation
-        .plan
-        .as_ref()
-        .filter(|_| access == Some(Access::Full));
-    let plan = plan.map(|plan| redacted_plan(caller, plan));
-    let (plan, requirements) = plan.map(|body| (body.plan, body.requirements)).unzip();
+
+    let body = match (&operation.plan, access) {
+        (Some(plan), Some(Access::Full)) => Some(redacted_plan(caller, plan)),
+        _ => None,
+    };
+    let (plan, requirements) = body.map(|body| (body.plan, body.requirements)).unzip();
 
     Ok(OperationBody {
         operation: operation_summary(caller, operation)?,

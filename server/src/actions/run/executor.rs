@@ -102,17 +102,13 @@ impl Execution {
     }
 
     fn update_target(&mut self) {
-        let target = self.plan.work.action.target();
-        // A returning item may have a new znode since the review.
-        let znode = self
-            .plan
-            .work
-            .identities
-            .first()
-            .filter(|_| target.is_some())
-            .map(ExpectedZnode::target);
+        let work = &self.plan.work;
 
-        if let Some(target) = znode.as_ref().or(target) {
+        if let Some(reviewed) = work.action.target() {
+            // A returning item may have a new znode since the review.
+            let current = work.identities.first().map(ExpectedZnode::target);
+            let target = current.as_ref().unwrap_or(reviewed);
+
             self.entry.path = Some(target.path.to_string());
             self.entry.identity = Some(AuditIdentity {
                 czxid: target.czxid,
@@ -120,7 +116,7 @@ impl Execution {
                 session: target.session,
             });
         } else {
-            let path = match &self.plan.work.action {
+            let path = match &work.action {
                 Action::Restore(_) => Some(&self.plan.scope),
                 action => action.path(),
             };
@@ -642,12 +638,13 @@ async fn record_result(
         .conclude_action(entry, outcome, detail.map(Into::into), created, unchanged)
         .await;
 
-    let deleted = plan
-        .filter(|_| result.is_ok())
-        .into_iter()
-        .flat_map(|plan| plan.work.deleted_znodes());
-    for znode in deleted.filter(|znode| paths.contains(&znode.path)) {
-        cluster.add_release_to_incidents(znode, user_name(entry));
+    if result.is_ok()
+        && let Some(plan) = plan
+    {
+        let deleted = plan.work.deleted_znodes();
+        for znode in deleted.filter(|znode| paths.contains(&znode.path)) {
+            cluster.add_release_to_incidents(znode, user_name(entry));
+        }
     }
     for path in &paths {
         cluster.add_action_to_incidents(path);

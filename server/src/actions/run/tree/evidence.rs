@@ -50,7 +50,9 @@ impl Evidence {
                 others.push((copy.path.clone(), stat.data_length));
                 deleted.push((change.path.clone(), stat.data_length));
             }
-            if let Some(stat) = change.expected().filter(|_| change.must_be_unused) {
+            if change.must_be_unused
+                && let Some(stat) = change.expected()
+            {
                 deleted.push((change.path.clone(), stat.data_length));
             }
         }
@@ -121,7 +123,8 @@ impl Evidence {
 
         let mut steps = Steps::default();
         for change in batch {
-            if let Some(copy) = change.moved_to().filter(|_| self.is_within_cluster)
+            if self.is_within_cluster
+                && let Some(copy) = change.moved_to()
                 && self.own.contains_key(&change.path)
                 && let Some((_, stat)) = other(&copy.path)
             {
