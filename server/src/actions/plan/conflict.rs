@@ -5,11 +5,10 @@ use zooscope_cluster::zookeeper::Error;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
 use zooscope_protocol::{Refusal, Stat};
 
-/// Why a change cannot be applied to a znode with this stat. `deleted_children` are deleted in the same batch.
+/// Why a change no longer applies to its znode, given the answer to a read of it. The children of the znode are not considered.
 pub(in crate::actions) fn conflict(
     change: &Change,
     stat: Result<&Stat, &Error>,
-    deleted_children: i32,
 ) -> Option<Refusal> {
     let path = (&change.path).into();
     let Some(expected) = change.expected() else {
@@ -30,11 +29,5 @@ pub(in crate::actions) fn conflict(
             _ => stat.version == expected.version,
         };
 
-    if !is_same {
-        return Some(ExecutionRefusal::IdentityChanged { path }.into());
-    }
-
-    let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
-    (is_deletion && stat.num_children > deleted_children)
-        .then(|| TreeRefusal::HasOtherChildren { path }.into())
+    (!is_same).then(|| ExecutionRefusal::IdentityChanged { path }.into())
 }

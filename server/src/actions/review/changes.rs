@@ -26,8 +26,11 @@ pub(super) async fn change_content_of(
         .ok_or(OperationRefusal::NoSuchChange)?;
     let current = read_node(caller, &part.cluster, &change.path).await?;
 
-    let stat = current.as_ref().map(|node| &node.stat);
-    let mut is_outdated = conflict(change, stat.ok_or(&Error::NoNode), i32::MAX).is_some();
+    let current_stat = match &current {
+        Some(node) => Ok(&node.stat),
+        None => Err(&Error::NoNode),
+    };
+    let mut is_outdated = conflict(change, current_stat).is_some();
 
     let mut source_data = None;
     if let Some((source, cluster)) = change.source.as_ref().zip(part.other_cluster.as_ref()) {

@@ -103,7 +103,7 @@ impl Evidence {
 
         // The transaction finds out whether it has other children.
         let stat = read.as_ref().map(|(_, stat)| stat);
-        if let Some(refusal) = conflict(deletion, stat, i32::MAX) {
+        if let Some(refusal) = conflict(deletion, stat) {
             return Some(refusal);
         }
 
@@ -193,7 +193,7 @@ pub(super) async fn refused_changes(
     let check = |path: &ZnodePath, read: ZnodeRead| {
         let deleted = deleted_children.get(path).copied().unwrap_or(0);
         if let Some((index, change)) = changes.next()
-            && let Some(refusal) = conflict(change, read.as_ref().map(|(_, stat)| stat), deleted)
+            && let Some(refusal) = conflict_in_batch(change, &read, deleted)
         {
             skipped.push((index, refusal));
         }
@@ -217,6 +217,20 @@ pub(super) async fn refused_changes(
         Some(index) => vec![(index, refusal.clone())],
         None => all_of(batch, refusal),
     }
+}
+
+/// Like [`conflict`], but a deletion also fails if the znode has more children than the batch deletes.
+fn conflict_in_batch(change: &Change, read: &ZnodeRead, deleted_children: i32) -> Option<Refusal> {
+    let stat = read.as_ref().map(|(_, stat)| stat);
+    if let Some(refusal) = conflict(change, stat) {
+        return Some(refusal);
+    }
+
+    let is_deletion = matches!(change.kind, ChangeKind::Delete { .. });
+    let has_other_children = stat.is_ok_and(|stat| stat.num_children > deleted_children);
+
+    let path = (&change.path).into();
+    (is_deletion && has_other_children).then(|| TreeRefusal::HasOtherChildren { path }.into())
 }
 
 pub(super) fn all_of(batch: &[&Change], refusal: &Refusal) -> Skipped {
