@@ -11,7 +11,7 @@ use super::caller::Caller;
 pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
     let mut landmarks = caller.mirror.landmarks();
 
-    // The first action has just created it.
+    // The mirror may not have the console's own znode yet, because the first action has just created it.
     let path = marker_directory().parent().unwrap_or_default();
     if !landmarks.iter().any(|landmark| landmark.path == path)
         && let Ok(Some(stat)) = session.stat(&path).await

@@ -50,7 +50,7 @@ pub(super) enum ReviewedPlan {
 }
 
 impl ReviewedPlan {
-    /// `cluster` is that of the operation.
+    /// The permissions that the execution needs. A job names its own clusters, and an action runs in `cluster`.
     pub(super) fn needs(&self, cluster: &str) -> Cow<'_, [Need]> {
         match self {
             Self::Action(plan, _) => Cow::Owned(vec![Need {
@@ -80,7 +80,7 @@ impl ReviewedPlan {
 
 /// Plans a single action. An action on a tree becomes a job if it needs several transactions.
 pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<ReviewedPlan, Refusal> {
-    // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+    // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
     require_permission(caller, action).await?;
 
     catch_up(caller, znodes_to_reread(action)).await?;
@@ -89,7 +89,7 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
     let revision = live_revision(caller, action).await?;
     let action = resolve_defaults(caller, &revision, action)?;
 
-    // Again, because the configuration may have added a path.
+    // The configuration may have added the directory for dead letters, which needs the permission too.
     require_permission(caller, &action).await?;
 
     let job = match &action {
@@ -182,7 +182,8 @@ async fn plan_by_selection(
     mut request: JobRequest,
 ) -> Result<PlannedJob, Refusal> {
     request.action = resolve_job_defaults(request.action)?;
-    // Any item shows which permission and which data the action needs.
+
+    // The action is applied to a made-up item, which shows the permissions and the data that it needs.
     let item = Target {
         path: ZnodePath::root(),
         czxid: Zxid(0),
@@ -213,7 +214,7 @@ async fn plan_by_selection(
         actions: vec![sample],
     });
 
-    // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+    // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
     check_selection(caller, &sample.permissions(), &request.select)?;
 
     let reread = match &request.select {
@@ -236,7 +237,7 @@ async fn plan_by_selection(
 fn znodes_to_reread(action: &Action) -> Reread<'_> {
     match action {
         Action::DeleteTree(target) => Reread::subtree(&target.path),
-        // Their comparison reads both sides.
+        // These begin with a comparison, which reads both sides again.
         Action::Import(_) | Action::Copy(_) | Action::Move(_) => Reread::Nothing,
         action => action.path().map_or(Reread::Nothing, Reread::Znode),
     }

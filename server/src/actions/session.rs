@@ -55,7 +55,7 @@ pub(super) async fn read_in_chunks(
     Ok(())
 }
 
-/// For a request that failed before anything was written.
+/// The refusal for a request that failed before anything was written.
 pub(super) fn request_refusal(error: Error) -> Refusal {
     if error.reaction() != Reaction::Accept {
         tracing::warn!(error = %error_chain(&error), "an action failed before it wrote anything");

@@ -40,7 +40,7 @@ struct JobDraft {
     warnings: Vec<Statement<Warning>>,
     notes: Vec<TeamNote>,
     effects: Vec<Effect>,
-    /// Those of all items.
+    /// The steps of all items.
     steps: Vec<Step>,
 }
 
@@ -183,7 +183,7 @@ fn plan_item(
     action: &Action,
 ) -> Result<(Action, Plan, Requirements), Refusal> {
     let action = resolve_defaults(caller, revision, action)?;
-    // First, so that a refusal doesn't reveal anything about paths that the person cannot see.
+    // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
     check_action(caller, &action)?;
     let plan = plan(revision, &caller.digest_salt(), &action)?;
     let requirements = check_plan(caller, &plan)?;
@@ -285,7 +285,7 @@ pub(in crate::actions) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem
 
     let fitting = items.take(Batch::MAX_ACTIONS).take_while(|item| {
         total += item.bytes;
-        // The permit of each item then covers the transaction.
+        // A batch stays in one directory, so that the permit for its items covers the whole transaction.
         let parent = item.action.path().and_then(ZnodePath::parent);
         let is_same_directory = *directory.get_or_insert_with(|| parent.clone()) == parent;
         total <= MAX_BATCH_BYTES && is_same_directory

@@ -23,7 +23,7 @@ const MAX_EXCLUDED_LISTED: usize = 1_000;
 
 #[derive(Debug)]
 pub(in crate::actions) struct PlannedJob {
-    /// Not redacted, and with all refused items.
+    /// It is not redacted, and lists all refused items.
     pub(in crate::actions) plan: JobPlan,
     pub(in crate::actions) work: JobWork,
     pub(in crate::actions) needs: Vec<Need>,
@@ -46,7 +46,7 @@ struct PolicyDecision {
 
 #[derive(Debug)]
 pub(in crate::actions) enum JobWork {
-    /// At least one item of a queue. They are planned again batch by batch.
+    /// One or more items of a queue, which are planned again batch by batch.
     Items(Vec<JobItem>),
     Tree(TreeJob),
 }

@@ -7,7 +7,7 @@ use zooscope_protocol::{Action, Bytes, Plan, Step, ZnodePath};
 
 use crate::actions::caller::Caller;
 
-/// For an action on the data of one znode. The result is not redacted.
+/// `None` unless the action is about the data of one znode. The result is not redacted.
 pub(super) async fn preview(
     caller: &Caller,
     revision: &Revision,

@@ -104,7 +104,7 @@ pub(in crate::actions) async fn live_revision(
     caller: &Caller,
     action: &Action,
 ) -> Result<Arc<Revision>, Refusal> {
-    // First, because sessions and watches are not queried during a lapse.
+    // Sessions and watches are not queried during a lapse, so it must be over before they are refreshed.
     caller.mirror.outwait_lapse().await;
 
     let mut revision = fresh_revision(caller, action).await;
@@ -131,7 +131,7 @@ pub(super) async fn check_acl_version(
             caller.mirror.read_again(vec![path.clone()]).await;
             Err(ExecutionRefusal::AclOutdated { path: path.into() }.into())
         }
-        // The execution checks it again.
+        // A failed read does no harm, because the execution checks the version again.
         _ => Ok(()),
     }
 }

@@ -17,7 +17,7 @@ struct Outline<'a> {
     warnings: &'a [Statement<Warning>],
     effects: &'a [Statement<Effect>],
     is_complete: bool,
-    /// Neither a batch nor a job.
+    /// Whether it is neither a batch nor a job.
     is_single: bool,
 }
 
@@ -80,7 +80,7 @@ pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
     }
 
     match outline.kind {
-        // It destroys nothing.
+        // Creating a znode destroys nothing.
         ActionKind::Create => false,
         // One item can be moved again by hand. The order of many is lost.
         ActionKind::Requeue | ActionKind::Replay => !outline.is_single,

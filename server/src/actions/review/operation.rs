@@ -42,7 +42,7 @@ pub(in crate::actions) struct Operation {
 /// The time in which an operation can be started.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lifetime {
-    /// Decides, because the wall clock can jump.
+    /// Only this decides the expiry, because the wall clock can jump. The timestamps are for display.
     pub(super) deadline: Instant,
     pub(super) since: Timestamp,
     pub(super) until: Timestamp,

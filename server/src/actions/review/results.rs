@@ -21,9 +21,9 @@ pub(in crate::actions) struct JobResults(Mutex<Results>);
 
 #[derive(Debug, Default)]
 struct Results {
-    /// In the order of processing.
+    /// The results, in the order in which the items were processed.
     all: Vec<JobResult>,
-    /// The indexes of those that are not done.
+    /// The indexes of the results whose items were not done.
     problems: Vec<usize>,
     /// The stream asks after each batch and for each browser, so each result is counted only once for all of them.
     tallies: HashMap<Visibility, Tally>,
@@ -51,7 +51,7 @@ pub(super) enum ResultSelection {
         after: usize,
         limit: usize,
     },
-    /// As many as the stream sends.
+    /// As many results as the stream sends, beginning with the items that were not done.
     ProblemsFirst,
 }
 

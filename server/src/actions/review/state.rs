@@ -50,10 +50,10 @@ pub(super) enum Event {
     Discard,
 }
 
-/// Unique for each user.
+/// A key is unique among the operations of one user.
 pub(in crate::actions) type IdempotencyKey = String;
 
-/// An approval covers only these, and the digest of the plan.
+/// A request for approval. The approval covers only this reason and ticket, and the digest of the plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::actions) struct Request {
     pub(in crate::actions) reason: String,
@@ -68,7 +68,7 @@ pub enum Verdict {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Decision {
-    /// The display name.
+    /// The display name of the approver.
     pub(super) by: String,
     pub(super) reason: Option<String>,
 }

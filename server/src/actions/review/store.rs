@@ -21,7 +21,7 @@ use crate::clock;
 // Above these limits, the operation that has not changed for the longest time is removed.
 const MAX_PLANNED_ACTIONS: usize = 1_000;
 const MAX_FINISHED_ACTIONS: usize = 1_000;
-/// Such an action holds up to 16 MB several times. The same number can be requested.
+/// A large action holds several copies of up to 16 MB. This many can be planned, and as many again can wait for approval.
 const MAX_LARGE_ACTIONS: usize = 4;
 const MAX_JOBS: usize = 20;
 const MAX_JOB_ITEMS: usize = 500_000;
@@ -78,7 +78,7 @@ pub(in crate::actions) struct Reservation {
     store: Arc<Store>,
     pub(in crate::actions) operation: Arc<Operation>,
     pub(in crate::actions) plan: ReviewedPlan,
-    /// Afterwards, the operation may belong to another reservation.
+    /// Once it has ended, the operation may belong to another reservation, so dropping this one must not change it.
     has_ended: bool,
 }
 

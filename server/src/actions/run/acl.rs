@@ -17,9 +17,9 @@ use crate::actions::landmarks::read_landmarks;
 #[derive(Debug)]
 pub(super) struct AclChange {
     pub(super) znode: ExpectedZnode,
-    /// The version before the change.
+    /// The version of the ACL before the change.
     version: i32,
-    /// Without password hashes if it comes from the audit log.
+    /// The new ACL. It lacks its password hashes if it comes from the audit log.
     acl: Vec<AclEntry>,
 }
 

@@ -1,4 +1,4 @@
-//! Executes plans. Only this module, `acl`, `transaction` and `commit_marker` write to ZooKeeper.
+//! Executes one plan, between two entries in the audit log.
 //!
 //! Right before the transaction, a session of its own reads the planned znodes again and fails if they have changed. ZooKeeper can
 //! check data versions in a transaction, but not czxids or owners. Where these matter, the plan contains `Pin` and `Touch` steps.
@@ -60,7 +60,7 @@ enum Marker {
     Preferred,
     /// The first attempt did without it, so there is no second one.
     Missing,
-    /// Later attempts have other znodes.
+    /// A later attempt has other znodes than the audit log, so only the marker could show its outcome.
     Required,
 }
 
@@ -346,7 +346,7 @@ impl Execution {
             Ok(created) => {
                 reach("committed").await;
 
-                // Each call deletes many markers, so a sixteenth of a job's transactions is enough.
+                // Each call deletes many markers, so a job prunes only after every sixteenth transaction: the IDs are hexadecimal hashes.
                 if self.session.is_none() || entry.audit_id.starts_with('0') {
                     let session = session.clone();
                     let audit_id = entry.audit_id.clone();
@@ -654,7 +654,7 @@ async fn record_result(
 /// Finds out the outcomes of actions that were interrupted by a crash of the server.
 pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
     app.audit.close_open_events().await?;
-    // This can write to ZooKeeper.
+    // Finding out an outcome can create a marker, which a read-only console must not do.
     if app.config.read_only {
         return Ok(());
     }

@@ -165,7 +165,7 @@ impl ItemRunner<'_> {
         }
     }
 
-    /// An undo is planned from the mirror.
+    /// Waits until the mirror shows a deletion, because its undo is planned from the mirror.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
         if self.job.planned.plan.work.action != (JobAction::Delete {}) {
             return;

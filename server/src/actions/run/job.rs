@@ -1,4 +1,4 @@
-//! The parts of a running job that do not depend on its work: its start, authorization, results, and the reasons to stop.
+//! What the runners of items and of trees share: the authorization of each batch, the results, and the reasons to stop.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,9 +33,9 @@ pub(super) struct RunningJob {
     pub(super) planned: Arc<PlannedJob>,
     pub(super) reservation: Reservation,
     request: ExecuteRequest,
-    /// They cover the whole job. Each transaction uses a part of one.
+    /// The permits cover the whole job. Each transaction uses a part of one.
     permits: Vec<Permit>,
-    /// The policy's change count when they were given.
+    /// The policy's change count when the permits were given.
     policy_version: u64,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct BatchState {
     pub(super) consecutive_failures: u32,
     /// How many transactions were begun so far.
     transactions: u32,
-    /// The most items of a batch. It is halved after a transaction that was refused because of one item, and doubled after each
+    /// The maximum size of the next batch. It is halved after a transaction that was refused because of one item, and doubled after each
     /// success. In large batches, one item that a client changes delays all others.
     pub(super) batch_limit: usize,
     /// The policy's change count when the job was last checked against it.

@@ -13,7 +13,7 @@ use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
 };
 
-/// In the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are only named.
+/// Returns the znodes in the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are only named.
 pub(super) async fn snapshots(
     session: &SessionHandle,
     plan: &Plan,
@@ -107,7 +107,7 @@ async fn emptied_parents(
     }
 
     let deleted: BTreeSet<&ZnodePath> = plan.work.steps.iter().filter_map(Step::deletes).collect();
-    // By depth, how many children each directory loses.
+    // Count the children that each directory loses. The key begins with the depth, so that the innermost comes last.
     let mut losses = BTreeMap::<(usize, ZnodePath), i32>::new();
     for parent in deleted.iter().filter_map(|path| path.parent()) {
         if !deleted.contains(&parent) {

@@ -195,7 +195,7 @@ impl Sources<'_> {
             Step::Pin { .. } | Step::Check { .. } | Step::Touch { .. } => return Ok(Vec::new()),
             Step::Move { from, prefix } => return self.moved(from, prefix, CreateMode::Sequential),
             Step::Rename { from, path } => return self.moved(from, path, CreateMode::Persistent),
-            // These are separate requests.
+            // ACLs are replaced by separate requests, so this step is never part of a transaction.
             Step::SetAcl { .. } => return Err(missing_identity()),
 
             Step::Delete { path, version } => {

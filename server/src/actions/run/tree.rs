@@ -28,13 +28,13 @@ struct TreeRunner<'a> {
     job: &'a RunningJob,
     tree: &'a TreeJob,
     state: BatchState,
-    /// By cluster. They are replaced after a failure.
+    /// One session for each cluster. They are replaced after a failure.
     sessions: HashMap<String, SessionHandle>,
     cross_move: Option<&'a CrossMove>,
     notice: Option<PostedNotice>,
     /// The znodes that were not created or changed.
     unwritten: HashSet<ZnodePath>,
-    /// Those of them that don't exist.
+    /// The unwritten znodes that don't exist, so that nothing can be created below them.
     missing: HashSet<ZnodePath>,
     /// The sources that were deleted by others.
     vanished: HashSet<ZnodePath>,
@@ -197,7 +197,7 @@ impl<'a> TreeRunner<'a> {
         }
     }
 
-    /// Also returns the session for the transaction.
+    /// Reads what the batch depends on, and also returns the session for its transaction.
     async fn read_evidence(
         &mut self,
         part: &Part,

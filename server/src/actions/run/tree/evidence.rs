@@ -147,7 +147,7 @@ impl Evidence {
     }
 }
 
-/// Includes all confirmed writes, also on a follower. The numbers are the expected sizes of the data.
+/// Syncs first, so that a follower answers with all confirmed writes. The numbers are the expected sizes of the data.
 async fn read_current(
     session: &SessionHandle,
     znodes: &[(ZnodePath, i32)],
@@ -198,7 +198,7 @@ pub(super) async fn refused_changes(
             skipped.push((index, refusal));
         }
     };
-    // Without an answer, the cause alone is skipped.
+    // If this read fails, only the change that caused the refusal is skipped.
     read_in_chunks(session, &paths, check).await.ok();
 
     let is_cause = |change: &&Change| match &change.kind {
