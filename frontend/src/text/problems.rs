@@ -2,15 +2,9 @@
 
 use zooscope_protocol::FindingCode;
 
-/// A title of at most five words.
+/// A title of at most six words.
 pub fn problem_name(code: FindingCode) -> String {
-    let name = match code {
-        FindingCode::ContendersGiveUp => "contenders give up",
-        FindingCode::PublishedLeaderDiffers => "leader is not first",
-        FindingCode::ReleasedHolderAlive => "released holder may run",
-        FindingCode::WatchesSuccessor => "waiter watches wrong znode",
-        other => other.names().0,
-    };
+    let (name, _) = code.names();
 
     let mut letters = name.chars();
     let initial = letters.next().unwrap_or_default().to_ascii_uppercase();
@@ -24,9 +18,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn problem_names_have_at_most_five_words() {
+    fn problem_names_have_at_most_six_words() {
         for name in FindingCode::iter().map(problem_name) {
-            assert!(name.split(' ').count() <= 5, "{name}");
+            assert!(name.split(' ').count() <= 6, "{name}");
         }
     }
 }

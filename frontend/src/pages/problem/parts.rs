@@ -50,7 +50,7 @@ pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
     })
 }
 
-/// At most five words, without the path.
+/// At most six words, without the path.
 pub(crate) fn problem_name(problem: ProblemMemo) -> Signal<String> {
     text_of(problem, |problem| {
         text::problem_name(problem.finding.code())
