@@ -316,8 +316,9 @@ impl SendError {
 mod tests {
     use zooscope_cluster::IncidentRecord;
     use zooscope_protocol::fact::Client;
+    use zooscope_protocol::finding::holds::WaitingLong;
     use zooscope_protocol::problem::Cause;
-    use zooscope_protocol::{FindingFact, FindingScope, TeamNote, Timestamp, ZnodePath};
+    use zooscope_protocol::{FindingScope, TeamNote, Timestamp, ZnodePath};
 
     use super::*;
 
@@ -336,7 +337,7 @@ mod tests {
 
     fn finding(severity: Severity) -> Finding {
         let lock = ZnodePath::parse("/locks/a&b").unwrap();
-        let fact = FindingFact::WaitingLong {
+        let fact = WaitingLong {
             waiter: Client::new(&lock.child("a").unwrap(), Some("<!channel>"), None),
             since: Timestamp(0),
         };

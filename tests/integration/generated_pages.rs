@@ -44,10 +44,7 @@ fn configuration_keys_are_current() {
 #[test]
 fn problem_types_are_current() {
     let section = |code: FindingCode| {
-        let (name, _) = code.names();
-        let (initial, rest) = name.split_at(1);
-        let title = initial.to_uppercase() + rest;
-
+        let title = code.title();
         let Explanation { meaning, fix } = code.explanation();
         format!("## `{code}`\n\n*{title}.* {meaning}\n\n**Fix:** {fix}\n\n")
     };

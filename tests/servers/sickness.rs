@@ -16,9 +16,9 @@ use tokio_util::task::AbortOnDropHandle;
 use zookeeper_client::{Client, CreateMode};
 use zooscope_protocol::FindingCode;
 use zooscope_protocol::ensemble::{
-    CheckGap, CheckResult, CheckTopic, Ensemble as Report, EnsembleHealth, HealthCheck,
-    LoadHistory, MarkKind,
+    CheckGap, CheckResult, Ensemble as Report, EnsembleHealth, HealthCheck, LoadHistory, MarkKind,
 };
+use zooscope_protocol::finding::CheckTopic;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::view::FindingList;

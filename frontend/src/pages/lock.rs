@@ -587,7 +587,7 @@ fn finding_word(finding: &Finding) -> impl IntoView + use<> {
             data-testid="member-finding"
             data-code=finding.code().to_string()
         >
-            {level_mark(level)} {text::short_finding(finding.code())}
+            {level_mark(level)} {finding.code().names().label}
         </span>
     }
 }

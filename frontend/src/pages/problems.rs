@@ -67,7 +67,7 @@ fn list_page() -> AnyView {
 
     let code_filter = move || {
         let code: FindingCode = router.query("type").parse().ok()?;
-        let (_, plural) = code.names();
+        let plural = code.names().plural;
 
         Some(view! {
             <p class="footnote">

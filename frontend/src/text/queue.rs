@@ -4,7 +4,6 @@ use zooscope_protocol::Queue;
 use zooscope_protocol::finding::FindingCode;
 
 use crate::format::format_number;
-use crate::text::short_finding;
 
 /// Its worst finding, or else only what was measured.
 pub fn queue_state(queue: &Queue) -> String {
@@ -37,7 +36,7 @@ fn per_minute(rate: f64) -> String {
 }
 
 fn capitalized(code: FindingCode) -> String {
-    let mut text = short_finding(code).to_owned();
+    let mut text = code.names().label.to_owned();
     if let Some(first) = text.get_mut(..1) {
         first.make_ascii_uppercase();
     }

@@ -121,77 +121,8 @@ pub fn node_label(name: &str, holds: usize, waits: usize) -> String {
 }
 
 pub fn finding_count(code: FindingCode, count: u32) -> String {
-    let (one, several) = code.names();
-    many(u64::from(count), one, several)
-}
-
-/// The short label of a finding.
-pub fn short_finding(code: FindingCode) -> &'static str {
-    match code {
-        FindingCode::Deadlock => "in a deadlock",
-        FindingCode::HeldLong => "held too long",
-        FindingCode::HeldLongOrElection => "stuck, or the leader",
-        FindingCode::Herd => "thundering herd",
-        FindingCode::HolderDisconnected => "client disconnected",
-        FindingCode::HolderWaits => "waits for another client",
-        FindingCode::HolderWithoutSession => "its session is gone",
-        FindingCode::BlockedSemaphore => "does not take its turn",
-        FindingCode::ContendersGiveUp => "others give up",
-        FindingCode::LeaderFlapping => "the leader keeps changing",
-        FindingCode::LeakedContender => "leaked",
-        FindingCode::NeverWakes => "has no watch and will never wake",
-        FindingCode::PersistentContender => "persistent: remains when its client dies",
-        FindingCode::PhantomWaiter => "phantom",
-        FindingCode::PoisonLoop => "poison item",
-        FindingCode::PossiblyAbandoned => "possibly abandoned",
-        FindingCode::PredecessorGone => "its predecessor was deleted",
-        FindingCode::SelfWait => "waits for its own session",
-        FindingCode::ConsumerDisconnected => "consumer disconnected",
-        FindingCode::OrphanedClaim => "claim without an item",
-        FindingCode::TwoLibraries => "two libraries",
-        FindingCode::WaitingLong => "waiting too long",
-        FindingCode::WatchesSuccessor => "watches the wrong znode",
-        FindingCode::ForeignChild => "unexpected child",
-        FindingCode::GrowingName => "name keeps growing",
-        FindingCode::LeaseEnded => "lease ended",
-        FindingCode::LeaseValid => "lease is valid",
-        FindingCode::LeftOverDirectories => "leftover directories",
-        FindingCode::ListSize => "too many children",
-        FindingCode::QueueGrows => "grows steadily",
-        FindingCode::NoConsumer => "no consumer",
-        FindingCode::NoLeader => "alive without a leader",
-        FindingCode::Backlog => "backlog",
-        FindingCode::DeadMemberHasWork => "assigned to a dead member",
-        FindingCode::JobBlocked => "blocks the job",
-        FindingCode::NoProvider => "no provider",
-        FindingCode::PartWithoutLeader => "no leader",
-        FindingCode::BlockedQueue => "blocked by a host",
-        FindingCode::InactiveMember => "not running",
-        FindingCode::PersistentRegistration => "persistent: remains when its process ends",
-        FindingCode::SequenceEnd => "sequence numbers run out",
-        FindingCode::StuckHead => "first item does not leave",
-        FindingCode::TakenLong => "stuck item",
-        FindingCode::WedgedSemaphore => "wedged semaphore",
-        FindingCode::ZxidWentBack => "ZooKeeper rolled back",
-        FindingCode::EnsembleDown => "ZooKeeper is unavailable",
-        FindingCode::FollowerLags => "Follower lags",
-        FindingCode::MixedVersions => "Versions differ",
-        FindingCode::PublishedLeaderDiffers => "another session leads",
-        FindingCode::QuorumAtRisk => "Quorum at risk",
-        FindingCode::QuotaNearlyFull => "Quota nearly full",
-        FindingCode::ReleasedHolderAlive => "released, but may be at work",
-        FindingCode::RequestsPileUp => "Requests pile up",
-        FindingCode::ConnectionLimit => "Connection limit",
-        FindingCode::FilesRunOut => "File descriptors run out",
-        FindingCode::NeverPurged => "Logs never purged",
-        FindingCode::RequestsThrottled => "Requests throttled",
-        FindingCode::SeparateServers => "Not one ensemble",
-        FindingCode::SessionsLost => "Many sessions lost",
-        FindingCode::SlowWrites => "Slow writes",
-        FindingCode::UnlistedZnode => "Unlisted znode",
-        FindingCode::ZxidRunsOut => "Zxid runs out",
-        FindingCode::ServerUnavailable => "Server unavailable",
-    }
+    let names = code.names();
+    many(u64::from(count), names.singular, names.plural)
 }
 
 pub fn state_word(state: MemberState) -> &'static str {

@@ -52,9 +52,7 @@ pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
 
 /// At most six words, without the path.
 pub(crate) fn problem_name(problem: ProblemMemo) -> Signal<String> {
-    text_of(problem, |problem| {
-        text::problem_name(problem.finding.code())
-    })
+    text_of(problem, |problem| problem.finding.code().title())
 }
 
 /// The lock, queue or directory. A server is the blocker instead.

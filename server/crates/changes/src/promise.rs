@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use zooscope_model::{ClusterState, HardQuota, Revision};
 use zooscope_protocol::action::{Effect, EffectCode, IrreversibleChange, SavedContent, Warning};
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::finding::QuotaUnit;
+use zooscope_protocol::finding::directories::QuotaUnit;
 use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, ZnodePath};
 
 use crate::acl::{ADMIN, Acl, CREATE, DELETE, READ, is_complete};

@@ -1,7 +1,10 @@
 //! Findings that depend only on one directory. They are updated when the directory changes. Findings that depend on the time or on the
 //! servers are in `findings`.
 
-use zooscope_protocol::finding::{Creator, ForeignChildEffect};
+use zooscope_protocol::finding::directories::{
+    Creator, ForeignChild, ForeignChildEffect, ListSize, SequenceEnd,
+};
+use zooscope_protocol::finding::items::GrowingName;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, ZnodePath};
 
 use crate::members::{Directory, MemberKind};
@@ -24,7 +27,7 @@ pub(crate) const MAX_REPLY_BYTES: usize = 1_048_575;
 
 pub(crate) fn lock_finding(
     lock: &ZnodePath,
-    fact: FindingFact,
+    fact: impl Into<FindingFact>,
     severity: Severity,
     members: Vec<ZnodePath>,
 ) -> Finding {
@@ -65,7 +68,7 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         _ => return None,
     };
 
-    let fact = FindingFact::SequenceEnd {
+    let fact = SequenceEnd {
         next,
         last: SEQUENCE_END,
         holder_count: 0,
@@ -88,7 +91,7 @@ fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         _ => Severity::Critical,
     };
 
-    let fact = FindingFact::ListSize {
+    let fact = ListSize {
         percent: saturating_u32(tenths.min(10) * 10),
         full_in: None,
     };
@@ -107,7 +110,7 @@ pub(crate) fn foreign_item(
     let child = name.and_then(|name| items.child(name).ok());
 
     if let Some(item) = child.as_ref().filter(|child| has_two_numbers(child.name())) {
-        let fact = FindingFact::GrowingName { item: item.into() };
+        let fact = GrowingName { item: item.into() };
         let members = vec![item.clone()];
         return Some(Finding::new(fact, Severity::Warn, scope, members));
     }
@@ -117,7 +120,7 @@ pub(crate) fn foreign_item(
         kind if kind.is_declared() => (Severity::Info, ForeignChildEffect::NotDeclared),
         _ => (Severity::Info, ForeignChildEffect::IgnoredByConsumers),
     };
-    let fact = FindingFact::ForeignChild {
+    let fact = ForeignChild {
         example: child.as_ref().map(Into::into),
         is_only: count == 1,
         expected_creator: Creator::Producer,

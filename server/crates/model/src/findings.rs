@@ -7,6 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use zooscope_protocol::finding::directories::{LeftOverDirectories, ListSize, SequenceEnd};
+use zooscope_protocol::finding::ensemble::ZxidWentBack;
 use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
 
 use zooscope_protocol::{Finding, FindingScope, LockKind, Rollback, Severity, ZnodePath};
@@ -138,23 +140,24 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
         finding.about = FindingScope::Queue(path.clone());
     }
 
-    if let Some(&FindingFact::ListSize { percent, .. }) = finding.statement.fact() {
+    if let Some(&FindingFact::ListSize(ListSize { percent, .. })) = finding.statement.fact() {
         let full_in = queues::time_until_full(state, path);
-        finding.statement = FindingFact::ListSize { percent, full_in }.into();
+        finding.statement = FindingFact::from(ListSize { percent, full_in }).into();
     }
 
-    if let Some(&FindingFact::SequenceEnd { next, last, .. }) = finding.statement.fact()
+    if let Some(&FindingFact::SequenceEnd(SequenceEnd { next, last, .. })) =
+        finding.statement.fact()
         && let Some(lock) = state.lock(path)
         && matches!(lock.kind, LockKind::Mutex | LockKind::Election)
         && next == last
         && lock.counts.held_by > 1
     {
         let holder_count = lock.counts.held_by;
-        finding.statement = FindingFact::SequenceEnd {
+        finding.statement = FindingFact::from(SequenceEnd {
             next,
             last,
             holder_count,
-        }
+        })
         .into();
     }
 
@@ -168,7 +171,7 @@ fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
         return;
     };
 
-    let fact = FindingFact::ZxidWentBack { at, from, to };
+    let fact = ZxidWentBack { at, from, to };
     let scope = FindingScope::Directory(ZnodePath::root());
     found.push(Finding::new(fact, Severity::Critical, scope, Vec::new()));
 }
@@ -194,7 +197,7 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let fact = FindingFact::LeftOverDirectories {
+        let fact = LeftOverDirectories {
             count: *count,
             example: (&example).into(),
             created: first.stat().ctime,

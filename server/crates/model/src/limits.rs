@@ -1,6 +1,6 @@
 //! ZooKeeper's limits on the size of a request, by the formats of `zookeeper.jute`, and on the size of a subtree.
 
-use zooscope_protocol::finding::QuotaUnit;
+use zooscope_protocol::finding::directories::QuotaUnit;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
 /// The default of `jute.maxbuffer`. Clients cannot ask for the real value.

@@ -8,7 +8,7 @@ use crate::{Finding, Timestamp};
 mod checks;
 mod load;
 
-pub use checks::{CheckGap, CheckResult, CheckTopic, HealthCheck};
+pub use checks::{CheckGap, CheckResult, HealthCheck};
 pub use load::{ClientHost, ClientHosts, HostSort, LoadHistory, LoadSeries, Metric, MissingServer};
 
 /// Answer to `GET /clusters/C/ensemble`. The servers are queried every two seconds.

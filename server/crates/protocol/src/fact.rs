@@ -23,9 +23,17 @@ pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeO
     fn code(&self) -> Self::Code;
 }
 
-/// The sentence for a fact. Callers display a [`Statement`] instead. The module `wording` implements it.
+/// The sentence for a fact. Callers display a [`Statement`] instead.
 pub trait Wording {
     fn sentence(&self) -> String;
+}
+
+/// A number with a noun whose plural ends in `s`.
+pub(crate) fn counted(count: impl Into<u64>, noun: &str) -> String {
+    match count.into() {
+        1 => format!("1 {noun}"),
+        count => format!("{count} {noun}s"),
+    }
 }
 
 /// Declares a fact, or a part of one, and redacts each of its fields, so that a new field cannot be forgotten.

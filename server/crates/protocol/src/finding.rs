@@ -1,4 +1,6 @@
-//! Problems of locks, queues, directories and sessions.
+//! Problems of locks, queues, directories, applications and servers.
+//!
+//! Each finding is one struct with its evidence, in the module of its topic. Its `impl FindingType` has its rank and all its texts.
 
 use std::fmt;
 
@@ -6,19 +8,35 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fact::Statement;
 use crate::redact::{Reader, Redact, nothing_to_redact};
-use crate::{SessionId, TeamNote, ZnodePath};
+use crate::{SessionId, TeamNote, Timestamp, ZnodePath};
 
-mod facts;
+pub mod application_members;
+pub mod application_work;
+pub mod deadlocks;
+pub mod directories;
+pub mod ensemble;
+pub mod holders;
+pub mod holds;
+pub mod items;
+pub mod leases;
+pub mod load;
+pub mod queues;
+pub mod watches;
+
+mod definition;
+#[cfg(test)]
+pub(crate) mod examples;
 mod harm;
+mod list;
+mod period;
 mod profile;
 
-pub use facts::{
-    ConsumerActivity, Creator, DeadlockAdvice, DeadlockAdviceCode, DeadlockWait, Exclusion,
-    FindingCode, FindingFact, ForeignChildEffect, ItemClaim, LongHold, OwnedZnode, Period,
-    QuotaUnit, RefusedHost, RetryEvidence, SplitEvidence,
-};
+pub use definition::Names;
+use definition::Past;
 pub use harm::{Harm, HarmLevel};
-pub use profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
+pub use list::{FindingCode, FindingFact};
+pub use period::Period;
+pub use profile::{CheckTopic, Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
 
 /// A problem that the console has detected. In JSON the fields of its statement are at the top level.
 ///
@@ -92,13 +110,13 @@ pub struct Explanation {
 impl Finding {
     #[cfg(feature = "facts")]
     pub fn new(
-        fact: FindingFact,
+        fact: impl Into<FindingFact>,
         severity: Severity,
         about: FindingScope,
         members: Vec<ZnodePath>,
     ) -> Self {
         Self {
-            statement: fact.into(),
+            statement: Statement::from(fact.into()),
             severity,
             about,
             members,
@@ -112,6 +130,40 @@ impl Finding {
 
     pub fn profile(&self) -> Profile {
         self.code().profile()
+    }
+
+    /// The current facts in at most 25 words, without advice. Redact the finding first, as for all its texts.
+    pub fn summary(&self) -> String {
+        let summary = self.statement.fact().map(FindingFact::summary);
+        summary.unwrap_or_else(|| self.statement.to_string())
+    }
+
+    /// What happened, in the past tense. Without a fact it has only the name of the problem.
+    pub fn past_sentence(&self) -> String {
+        self.past().sentence
+    }
+
+    /// What happened, in at most 25 words.
+    pub fn past_summary(&self) -> String {
+        self.past().summary
+    }
+
+    fn past(&self) -> Past {
+        let Some(fact) = self.statement.fact() else {
+            let name = self.code().names().singular;
+            return Past::brief(format!("Zooscope reported 1 {name}."));
+        };
+        fact.past()
+    }
+
+    /// The name of the client, item or server that causes it. A client that merely waits is no blocker.
+    pub fn blocker(&self) -> Option<String> {
+        self.statement.fact()?.blocker()
+    }
+
+    /// When the fault began, if its evidence tells.
+    pub fn began(&self) -> Option<Timestamp> {
+        self.statement.fact()?.began()
     }
 
     /// The path of its scope, if any, and its members.
@@ -128,6 +180,15 @@ impl Finding {
     pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
         self.statement.redact(reader);
         self.is_visible_to(reader).then_some(self)
+    }
+}
+
+impl FindingCode {
+    /// The name of this type of problem with a capital letter, such as `Poison item`.
+    pub fn title(self) -> String {
+        let mut letters = self.names().singular.chars();
+        let initial = letters.next().unwrap_or_default().to_ascii_uppercase();
+        format!("{initial}{}", letters.as_str())
     }
 }
 
@@ -254,7 +315,7 @@ mod tests {
 
     fn finding() -> Finding {
         let member = ZnodePath::parse("/l/a").unwrap();
-        let fact = FindingFact::PersistentContender {
+        let fact = holders::PersistentContender {
             znode: member.clone().into(),
         };
         let about = FindingScope::Lock(ZnodePath::parse("/l").unwrap());

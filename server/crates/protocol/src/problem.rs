@@ -288,7 +288,7 @@ impl fmt::Display for ProblemKey {
 impl Finding {
     /// Whether it comes from asking the servers, and not from the znodes in the mirror.
     pub fn is_about_ensemble(&self) -> bool {
-        self.profile().evidence == Evidence::Ensemble
+        matches!(self.profile().evidence, Evidence::Ensemble(_))
     }
 
     /// The locks in the cycle of a deadlock, sorted. Empty for other findings.

@@ -146,14 +146,12 @@ fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
 
 /// The start of an incident, or of the release that has caused it.
 fn first_action_at(record: &IncidentRecord) -> Timestamp {
-    let starts = record
-        .findings()
-        .filter_map(|finding| match finding.statement.fact()? {
-            FindingFact::ReleasedHolderAlive { released, .. } => {
-                Some(Timestamp(released.0.saturating_sub(ACTION_DELAY_MS)))
-            }
-            _ => None,
-        });
+    let starts = record.findings().filter_map(|finding| {
+        let FindingFact::ReleasedHolderAlive(holder) = finding.statement.fact()? else {
+            return None;
+        };
+        Some(Timestamp(holder.released.0.saturating_sub(ACTION_DELAY_MS)))
+    });
     starts.fold(record.since, Timestamp::min)
 }
 
@@ -218,6 +216,7 @@ fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: b
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::Client;
+    use zooscope_protocol::finding::holds::WaitingLong;
     use zooscope_protocol::problem::Cause;
     use zooscope_protocol::{FindingScope, Severity};
 
@@ -242,7 +241,7 @@ mod tests {
     #[test]
     fn incident_has_the_actions_at_its_lock() {
         let lock = ZnodePath::parse("/locks/pay").unwrap();
-        let fact = FindingFact::WaitingLong {
+        let fact = WaitingLong {
             waiter: Client::new(&lock, Some("<b>x</b>"), None),
             since: Timestamp(0),
         };

@@ -1,29 +1,15 @@
 //! Says for each check whether it has passed, has failed, or lacks evidence.
 
 use zooscope_protocol::ensemble::{
-    CheckGap, CheckResult, CheckTopic, Ensemble, EnsembleServer, HealthCheck, ServerRole,
+    CheckGap, CheckResult, Ensemble, EnsembleServer, HealthCheck, ServerRole,
 };
+use zooscope_protocol::finding::{CheckTopic, Evidence};
 use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{Finding, FindingCode, FindingScope};
 
 use super::disk::DiskWatch;
 use super::round::Round;
 use crate::servers::Sample;
-
-/// The findings that fail each check.
-#[rustfmt::skip]
-const TOPICS: [(CheckTopic, &[FindingCode]); 10] = [
-    (CheckTopic::Servers,         &[FindingCode::EnsembleDown, FindingCode::FollowerLags, FindingCode::MixedVersions, FindingCode::QuorumAtRisk]),
-    (CheckTopic::OneEnsemble,     &[FindingCode::SeparateServers]),
-    (CheckTopic::WriteSpeed,      &[FindingCode::SlowWrites]),
-    (CheckTopic::Load,            &[FindingCode::RequestsPileUp, FindingCode::RequestsThrottled]),
-    (CheckTopic::ConnectionLimit, &[FindingCode::ConnectionLimit]),
-    (CheckTopic::OpenFiles,       &[FindingCode::FilesRunOut]),
-    (CheckTopic::SessionExpiry,   &[FindingCode::SessionsLost]),
-    (CheckTopic::ZxidCounter,     &[FindingCode::ZxidRunsOut]),
-    (CheckTopic::DiskGrowth,      &[FindingCode::NeverPurged]),
-    (CheckTopic::Listings,        &[FindingCode::UnlistedZnode]),
-];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Coverage {
@@ -69,10 +55,8 @@ pub(super) fn checks(
         }
     };
 
-    let check = |(topic, codes): (CheckTopic, &[FindingCode])| {
-        let has_finding = findings
-            .iter()
-            .any(|finding| codes.contains(&finding.code()));
+    let check = |topic: CheckTopic| {
+        let has_finding = findings.iter().any(|finding| fails(finding, topic));
         let lacks_server =
             topic == CheckTopic::Servers && servers.iter().any(|server| server.role.is_out());
 
@@ -84,14 +68,17 @@ pub(super) fn checks(
         };
         HealthCheck { topic, result, gap }
     };
-    TOPICS.map(check).into()
+    CheckTopic::ALL.iter().copied().map(check).collect()
+}
+
+fn fails(finding: &Finding, topic: CheckTopic) -> bool {
+    finding.profile().evidence == Evidence::Ensemble(Some(topic))
 }
 
 /// Whether the servers' answers cannot show a finding now, so that its absence proves nothing.
 pub(crate) fn has_no_evidence(ensemble: &Ensemble, finding: &Finding) -> bool {
     // The console's own session proves that an outage is over.
-    let code = finding.code();
-    if code == FindingCode::EnsembleDown {
+    if finding.code() == FindingCode::EnsembleDown {
         return false;
     }
 
@@ -99,9 +86,8 @@ pub(crate) fn has_no_evidence(ensemble: &Ensemble, finding: &Finding) -> bool {
         matches!(&finding.about, FindingScope::Server(name) if *name == server.name)
             && !server.role.is_serving()
     };
-    let topic = TOPICS.iter().find(|(_, codes)| codes.contains(&code));
     let is_unchecked = |check: &HealthCheck| {
-        topic.is_some_and(|(topic, _)| check.topic == *topic)
+        fails(finding, check.topic)
             && check.result == CheckResult::Unchecked
             && check.gap != Some(CheckGap::Pending)
     };

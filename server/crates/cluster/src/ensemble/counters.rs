@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::EnsembleServer;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::finding::RefusedHost;
+use zooscope_protocol::finding::load::{
+    ConnectionLimit, FilesRunOut, RefusedHost, RequestsThrottled,
+};
 use zooscope_protocol::{FindingFact, Timestamp};
 
 use super::round::Streak;
@@ -109,21 +111,25 @@ impl ServerCounters {
         let throttled_since = self.throttling.growth.since();
 
         [
-            files.map(|(since, limit)| FindingFact::FilesRunOut {
-                server: server(),
-                since,
-                limit,
+            files.map(|(since, limit)| {
+                FindingFact::from(FilesRunOut {
+                    server: server(),
+                    since,
+                    limit,
+                })
             }),
-            self.refused
-                .clone()
-                .map(|(since, host)| FindingFact::ConnectionLimit {
+            self.refused.clone().map(|(since, host)| {
+                FindingFact::from(ConnectionLimit {
                     server: server(),
                     since,
                     host,
-                }),
-            throttled_since.map(|since| FindingFact::RequestsThrottled {
-                server: server(),
-                since,
+                })
+            }),
+            throttled_since.map(|since| {
+                FindingFact::from(RequestsThrottled {
+                    server: server(),
+                    since,
+                })
             }),
         ]
     }

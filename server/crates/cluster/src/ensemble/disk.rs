@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::ensemble::{DiskLow, Ensemble, EnsembleServer};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::load::NeverPurged;
 use zooscope_protocol::{FindingFact, Timestamp};
 
 const GB: u64 = 1_000_000_000;
@@ -84,10 +85,12 @@ impl DiskWatch {
 
         let is_unpurged =
             low.at.millis_until(now) >= self.threshold_ms && bytes.saturating_sub(low.bytes) >= GB;
-        is_unpurged.then(|| FindingFact::NeverPurged {
-            server: Verbatim::new(&server.name),
-            since: low.at,
-            size_gb: bytes / GB,
+        is_unpurged.then(|| {
+            FindingFact::from(NeverPurged {
+                server: Verbatim::new(&server.name),
+                since: low.at,
+                size_gb: bytes / GB,
+            })
         })
     }
 }

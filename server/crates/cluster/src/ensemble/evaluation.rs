@@ -9,6 +9,10 @@ use zooscope_protocol::ensemble::{
     MarkKind, ServerRole,
 };
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::ensemble::{
+    EnsembleDown, FollowerLags, MixedVersions, QuorumAtRisk, ServerUnavailable,
+};
+use zooscope_protocol::finding::load::RequestsPileUp;
 use zooscope_protocol::notice::WHITELIST;
 use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 
@@ -310,19 +314,19 @@ impl Evaluation {
         if let Some(since) = self.down.since() {
             let answering = count(servers.iter().filter(|server| has_answered(server)));
             return vec![finding(
-                FindingFact::EnsembleDown { since, answering },
+                FindingFact::from(EnsembleDown { since, answering }),
                 Severity::Critical,
             )];
         }
 
         let mut findings = Vec::new();
         if let Some(quorum) = quorum.filter(|_| self.at_risk.since().is_some()) {
-            let fact = FindingFact::QuorumAtRisk {
+            let fact = QuorumAtRisk {
                 // There is still a quorum, even if the console cannot reach all of it.
                 available: quorum.available.max(quorum.majority()),
                 voters: quorum.voters,
             };
-            findings.push(finding(fact, Severity::Critical));
+            findings.push(finding(fact.into(), Severity::Critical));
         }
 
         for server in servers {
@@ -357,7 +361,7 @@ impl Evaluation {
         if versions.len() > 1 {
             let versions = versions.into_iter().map(Verbatim::new).collect();
             findings.push(finding(
-                FindingFact::MixedVersions { versions },
+                FindingFact::from(MixedVersions { versions }),
                 Severity::Warn,
             ));
         }
@@ -449,28 +453,26 @@ fn server_facts(
 ) -> impl Iterator<Item = FindingFact> {
     let name = || Verbatim::new(server.name.as_str());
     let facts = [
-        history
-            .out
-            .since()
-            .map(|since| FindingFact::ServerUnavailable {
+        history.out.since().map(|since| {
+            FindingFact::from(ServerUnavailable {
                 server: name(),
                 since,
                 is_running: has_answered(server),
-            }),
-        history
-            .lagging_since
-            .map(|since| FindingFact::FollowerLags {
+            })
+        }),
+        history.lagging_since.map(|since| {
+            FindingFact::from(FollowerLags {
                 server: name(),
                 since,
-            }),
-        history
-            .piling_up
-            .since()
-            .map(|since| FindingFact::RequestsPileUp {
+            })
+        }),
+        history.piling_up.since().map(|since| {
+            FindingFact::from(RequestsPileUp {
                 server: name(),
                 since,
                 min_outstanding: MAX_OUTSTANDING,
-            }),
+            })
+        }),
     ];
 
     facts

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
+use zooscope_protocol::finding::load::SessionsLost;
 use zooscope_protocol::{FindingFact, Timestamp};
 
 use super::round::Round;
@@ -121,7 +122,7 @@ impl SessionExpiry {
 
     pub(super) fn fact(&self) -> Option<FindingFact> {
         let Loss { since, count, .. } = *self.loss.as_ref()?;
-        Some(FindingFact::SessionsLost { since, count })
+        Some(FindingFact::from(SessionsLost { since, count }))
     }
 }
 

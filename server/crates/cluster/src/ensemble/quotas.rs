@@ -5,8 +5,8 @@
 use std::collections::VecDeque;
 
 use zooscope_model::HardQuota;
-use zooscope_protocol::finding::QuotaUnit;
-use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, ZnodePath};
+use zooscope_protocol::finding::directories::{QuotaNearlyFull, QuotaUnit};
+use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
 use crate::zookeeper::{Error, SessionHandle};
 
@@ -176,7 +176,7 @@ fn finding(path: ZnodePath, limits: &str, usage: &str) -> Option<Finding> {
     } else {
         Severity::Warn
     };
-    let fact = FindingFact::QuotaNearlyFull {
+    let fact = QuotaNearlyFull {
         znode: path.clone().into(),
         percent: u32::try_from(percent).unwrap_or(u32::MAX),
         limit,

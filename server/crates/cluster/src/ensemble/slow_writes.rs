@@ -6,6 +6,7 @@ use std::time::Duration;
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{EnsembleMark, EnsembleServer, MarkKind, ServerRole};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::load;
 use zooscope_protocol::{FindingFact, Timestamp};
 
 use super::round::Round;
@@ -96,12 +97,12 @@ impl SlowWrites {
         let is_disk = confirmed(&self.disks, now).next().is_some();
         let slow = || confirmed(if is_disk { &self.disks } else { &self.requests }, now);
 
-        Some(FindingFact::SlowWrites {
+        Some(FindingFact::from(load::SlowWrites {
             servers: slow().map(|(name, _)| Verbatim::new(name)).collect(),
             since: self.since?,
             seconds: slow().map(|(_, period)| period.worst_ms / 1_000).max()?,
             is_disk,
-        })
+        }))
     }
 
     pub(super) fn mark(&self, now: ClockReading) -> Option<EnsembleMark> {

@@ -3,7 +3,7 @@
 use zooscope_protocol::FindingFact;
 use zooscope_protocol::ensemble::{EnsembleServer, ServerRole};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::finding::SplitEvidence;
+use zooscope_protocol::finding::ensemble::{SeparateServers, SplitEvidence};
 
 use super::round::{Round, Streak};
 use crate::servers::{MemberIds, Sample};
@@ -40,11 +40,11 @@ impl Split {
 
         let is_certain =
             evidence == SplitEvidence::Standalone || self.streak.rounds >= MIN_QUORUM_ROUNDS;
-        is_certain.then_some(FindingFact::SeparateServers {
+        is_certain.then_some(FindingFact::from(SeparateServers {
             servers,
             since,
             evidence,
-        })
+        }))
     }
 }
 

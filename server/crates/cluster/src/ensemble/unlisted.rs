@@ -5,8 +5,9 @@ use std::sync::Arc;
 use zooscope_model::{Revision, SessionReport};
 use zooscope_protocol::ensemble::CheckGap;
 use zooscope_protocol::fact::{FactPath, Verbatim};
+use zooscope_protocol::finding::ensemble;
 use zooscope_protocol::session::SourceProblemCode;
-use zooscope_protocol::{Finding, FindingFact, FindingScope, SessionId, Severity, ZnodePath, Zxid};
+use zooscope_protocol::{Finding, FindingScope, SessionId, Severity, ZnodePath, Zxid};
 
 use crate::zookeeper::{Error, SessionHandle};
 
@@ -161,7 +162,7 @@ async fn incarnation(
 
 impl UnlistedZnode {
     fn finding(&self) -> Finding {
-        let fact = FindingFact::UnlistedZnode {
+        let fact = ensemble::UnlistedZnode {
             znode: FactPath::from(&self.path),
             session: self.owner,
             server: Verbatim::new(&self.server),

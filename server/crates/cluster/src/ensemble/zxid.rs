@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::Period;
+use zooscope_protocol::finding::load::ZxidRunsOut;
 use zooscope_protocol::{FindingFact, Zxid};
 
 use super::lag::epoch;
@@ -74,11 +75,11 @@ impl ZxidCounter {
 
     pub(super) fn fact(&self) -> Option<FindingFact> {
         let known = self.0.as_ref().filter(|known| known.is_reported)?;
-        Some(FindingFact::ZxidRunsOut {
+        Some(FindingFact::from(ZxidRunsOut {
             leader: Verbatim::new(&known.leader),
             percent: u32::try_from((LAST - known.left) * 100 / LAST).ok()?,
             ends_in: known.ends_in,
-        })
+        }))
     }
 }
 

@@ -642,10 +642,12 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
         };
 
         // Rare attempts need longer than any threshold: as long as the first time, and the wait for the first of them.
-        let first_time_ms = match finding.statement.fact() {
-            Some(FindingFact::ContendersGiveUp { since, .. }) => since.millis_until(record.since),
-            _ => 0,
-        };
+        let first_time_ms =
+            if let Some(FindingFact::ContendersGiveUp(attempts)) = finding.statement.fact() {
+                attempts.since.millis_until(record.since)
+            } else {
+                0
+            };
         let again = Duration::from_millis(first_time_ms).saturating_mul(2);
         Some(thresholds.time_to_detect(threshold).max(again))
     };
@@ -704,6 +706,8 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::{Client, Statement};
+    use zooscope_protocol::finding::holds::ContendersGiveUp;
+    use zooscope_protocol::finding::watches::Herd;
     use zooscope_protocol::problem::{HoldStart, ProblemClient};
     use zooscope_protocol::{FindingCode, SessionId};
 
@@ -1033,7 +1037,7 @@ mod tests {
     fn open_incident_has_the_current_fact() {
         let herd = |session_count, severity| {
             let path = ZnodePath::parse("/l").unwrap();
-            let fact = FindingFact::Herd {
+            let fact = Herd {
                 znode: (&path).into(),
                 session_count,
             };
@@ -1179,7 +1183,7 @@ mod tests {
     fn restart_keeps_rare_attempts_while_their_holder_stays() {
         let path = ZnodePath::parse("/l").unwrap();
         let znode = path.child("holder").unwrap();
-        let fact = FindingFact::ContendersGiveUp {
+        let fact = ContendersGiveUp {
             holder: Client::new(&znode, None, None),
             since: Timestamp(0),
         };

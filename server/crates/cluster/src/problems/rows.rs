@@ -351,7 +351,8 @@ fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::Client;
-    use zooscope_protocol::{FindingFact, FindingScope, Severity, ZnodePath};
+    use zooscope_protocol::finding::holds::WaitingLong;
+    use zooscope_protocol::{FindingScope, Severity, ZnodePath};
 
     use super::*;
 
@@ -362,7 +363,7 @@ mod tests {
 
     fn wait(lock: &str, waiter: &str, severity: Severity) -> Cause {
         let lock = ZnodePath::parse(lock).unwrap();
-        let fact = FindingFact::WaitingLong {
+        let fact = WaitingLong {
             waiter: Client::new(&lock, Some(waiter), None),
             since: Timestamp(0),
         };

@@ -1,8 +1,8 @@
 //! Children of a lock's directory that are not its contenders, and how each library treats them.
 
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::finding::{Creator, ForeignChildEffect};
-use zooscope_protocol::{Finding, FindingFact, Severity};
+use zooscope_protocol::finding::directories::{Creator, ForeignChild, ForeignChildEffect};
+use zooscope_protocol::{Finding, Severity};
 
 use super::lock_finding;
 use crate::holders::HolderRule;
@@ -31,7 +31,7 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
     };
 
     let child = name.and_then(|name| directory.path.child(name).ok());
-    let fact = FindingFact::ForeignChild {
+    let fact = ForeignChild {
         example: child.as_ref().map(Into::into),
         is_only: count == 1,
         expected_creator: Creator::Contender,

@@ -1,6 +1,7 @@
 //! Contenders of a lock that block each other or outlive their client.
 
-use zooscope_protocol::finding::OwnedZnode;
+use zooscope_protocol::finding::deadlocks::{LeakedContender, OwnedZnode, SelfWait};
+use zooscope_protocol::finding::holders::PersistentContender;
 use zooscope_protocol::{Finding, FindingFact, Member, SessionId, Severity};
 
 use super::foreign::foreign_child;
@@ -70,13 +71,13 @@ fn self_wait_fact(
 ) -> (FindingFact, Severity) {
     let is_kazoo = rule.member_kind() == Some(MemberKind::KazooLock);
     if is_kazoo && kazoo_object(&holder.name) == kazoo_object(&waiter.name) {
-        let fact = FindingFact::LeakedContender {
+        let fact = LeakedContender {
             session,
             first: (&holder.path).into(),
             second: (&waiter.path).into(),
             is_holding: true,
         };
-        return (fact, Severity::Critical);
+        return (fact.into(), Severity::Critical);
     }
 
     // If another session's contender is between the two, the sessions wait for each other, and only another thread can release the lock.
@@ -88,12 +89,12 @@ fn self_wait_fact(
         })
     });
 
-    let fact = FindingFact::SelfWait {
+    let fact = SelfWait {
         session,
         waiter: (&waiter.path).into(),
         predecessor,
     };
-    (fact, Severity::Warn)
+    (fact.into(), Severity::Warn)
 }
 
 /// Two waiters of one kazoo lock object, which knows only one of them. When the other one acquires the lock, nobody releases it.
@@ -121,7 +122,7 @@ fn leaked_waiter(
         if let Some((first, second)) =
             duplicate.and_then(|(_, duplicate)| waiter(duplicate).zip(waiter(position)))
         {
-            let fact = FindingFact::LeakedContender {
+            let fact = LeakedContender {
                 session: *session,
                 first: (&first.path).into(),
                 second: (&second.path).into(),
@@ -171,7 +172,7 @@ fn persistent_contender(
         .find(is_persistent)?;
 
     let path = directory.path.child(&first.name).ok()?;
-    let fact = FindingFact::PersistentContender {
+    let fact = PersistentContender {
         znode: (&path).into(),
     };
     Some(lock_finding(

@@ -1,6 +1,13 @@
 //! Faults of applications that have lasted: no leader or the wrong one, work that has stopped, and registrations without a session.
 
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
+use zooscope_protocol::finding::application_members::{
+    InactiveMember, NoLeader, NoProvider, PartWithoutLeader, PersistentRegistration,
+    PublishedLeaderDiffers,
+};
+use zooscope_protocol::finding::application_work::{
+    Backlog, BlockedQueue, DeadMemberHasWork, JobBlocked,
+};
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
 
 use crate::observations::ObservedSymptom;
@@ -82,7 +89,7 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
     };
 
     match &symptom.kind {
-        SymptomKind::NoLeader { role, .. } => FindingFact::NoLeader {
+        SymptomKind::NoLeader { role, .. } => FindingFact::from(NoLeader {
             application,
             role: Verbatim::new(*role),
             member: match state.contender(&symptom.evidence) {
@@ -91,26 +98,26 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             },
             since: first_seen,
             fix,
-        },
+        }),
         SymptomKind::OtherLeader { role, session } => {
             let tenure = state.observations.tenures.get(&symptom.about);
             let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
 
-            FindingFact::PublishedLeaderDiffers {
+            FindingFact::from(PublishedLeaderDiffers {
                 application,
                 role: Verbatim::new(*role),
                 published: Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session)),
                 first_candidate: first.map(|(.., candidate)| Client::of(&candidate)),
                 since: first_seen,
                 fix,
-            }
+            })
         }
         SymptomKind::BlockedQueue {
             host,
             since,
             is_running,
             waiting,
-        } => FindingFact::BlockedQueue {
+        } => FindingFact::from(BlockedQueue {
             application,
             item: evidence,
             host: Excerpt::new(&symptom.evidence, host.clone()),
@@ -118,14 +125,14 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             is_running: *is_running,
             waiting: *waiting,
             fix,
-        },
-        SymptomKind::PersistentMembers => FindingFact::PersistentRegistration {
+        }),
+        SymptomKind::PersistentMembers => FindingFact::from(PersistentRegistration {
             application,
             example: evidence,
             count: symptom.count,
             fix,
-        },
-        SymptomKind::Backlog { unit, .. } => FindingFact::Backlog {
+        }),
+        SymptomKind::Backlog { unit, .. } => FindingFact::from(Backlog {
             application,
             unit: Verbatim::new(*unit),
             oldest: evidence,
@@ -136,22 +143,22 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             count: symptom.count,
             since: first_seen,
             fix,
-        },
-        SymptomKind::DeadMemberHasWork { member } => FindingFact::DeadMemberHasWork {
+        }),
+        SymptomKind::DeadMemberHasWork { member } => FindingFact::from(DeadMemberHasWork {
             application,
             shard: evidence,
             member: assigned(member),
             since: first_seen,
             fix,
-        },
-        SymptomKind::JobBlocked { member, .. } => FindingFact::JobBlocked {
+        }),
+        SymptomKind::JobBlocked { member, .. } => FindingFact::from(JobBlocked {
             application,
             shard: evidence,
             member: assigned(member),
             since: first_seen,
             fix,
-        },
-        SymptomKind::NoProvider => FindingFact::NoProvider {
+        }),
+        SymptomKind::NoProvider => FindingFact::from(NoProvider {
             application,
             applications: symptom
                 .name
@@ -162,8 +169,8 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             consumer_count: symptom.count,
             since: first_seen,
             fix,
-        },
-        SymptomKind::PartWithoutLeader { unit } => FindingFact::PartWithoutLeader {
+        }),
+        SymptomKind::PartWithoutLeader { unit } => FindingFact::from(PartWithoutLeader {
             application,
             unit: Verbatim::new(*unit),
             part: evidence,
@@ -171,12 +178,12 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             count: symptom.count,
             since: first_seen,
             fix,
-        },
-        SymptomKind::InactiveMember => FindingFact::InactiveMember {
+        }),
+        SymptomKind::InactiveMember => FindingFact::from(InactiveMember {
             application,
             member: evidence,
             since: first_seen,
             fix,
-        },
+        }),
     }
 }

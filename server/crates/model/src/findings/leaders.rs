@@ -1,7 +1,8 @@
 //! Leaders that change all the time, and released leaders and holders that may still be at work.
 
 use zooscope_protocol::fact::{Client, Verbatim};
-use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
+use zooscope_protocol::finding::holders::{LeaderFlapping, ReleasedHolderAlive};
+use zooscope_protocol::{Finding, FindingScope, Severity};
 
 use crate::directory_findings::lock_finding;
 use crate::state::ClusterState;
@@ -25,7 +26,7 @@ pub(super) fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        let fact = FindingFact::LeaderFlapping {
+        let fact = LeaderFlapping {
             min_terms: terms.count - terms.count % threshold,
             since: terms.since,
         };
@@ -36,7 +37,7 @@ pub(super) fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
 /// Its scope is the directory, so that it is a problem of its own: the release has ended the problem of the lock.
 pub(super) fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
     for holder in state.released_holders.iter() {
-        let fact = FindingFact::ReleasedHolderAlive {
+        let fact = ReleasedHolderAlive {
             lock: (&holder.lock).into(),
             kind: holder.kind,
             holder: Client::new(&holder.znode, holder.name.as_deref(), Some(holder.session)),

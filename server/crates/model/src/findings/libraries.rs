@@ -1,8 +1,8 @@
 //! Locks with contenders of several libraries, which may not exclude each other.
 
 use zooscope_protocol::fact::Client;
-use zooscope_protocol::finding::Exclusion;
-use zooscope_protocol::{Finding, FindingFact, LockMode, Member, MemberState, Severity, ZnodePath};
+use zooscope_protocol::finding::holders::{Exclusion, TwoLibraries};
+use zooscope_protocol::{Finding, LockMode, Member, MemberState, Severity, ZnodePath};
 
 use crate::directory_findings::lock_finding;
 use crate::holders::SeveralLibraries;
@@ -28,7 +28,7 @@ pub(super) fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let fact = FindingFact::TwoLibraries {
+        let fact = TwoLibraries {
             first: Client::of(first),
             second: Client::of(second),
             exclusion,

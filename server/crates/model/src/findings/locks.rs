@@ -1,7 +1,11 @@
 //! Locks that are held or waited for too long, and holders whose clients may be gone.
 
 use zooscope_protocol::fact::{Client, Excerpt};
-use zooscope_protocol::finding::LongHold;
+use zooscope_protocol::finding::holders::{HolderDisconnected, HolderWithoutSession};
+use zooscope_protocol::finding::holds::{
+    ContendersGiveUp, HeldLong, HeldLongOrElection, LongHold, WaitingLong,
+};
+use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
 use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
 
 use crate::directory_findings::lock_finding;
@@ -74,10 +78,13 @@ pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             waiter_count: lock.counts.waiter_count,
         };
         let (fact, severity) = match state.may_be_election(path) {
-            false => (FindingFact::HeldLong { hold }, severity),
-            true if has_blocked => (FindingFact::HeldLongOrElection { hold }, Severity::Warn),
+            false => (FindingFact::from(HeldLong { hold }), severity),
+            true if has_blocked => (
+                FindingFact::from(HeldLongOrElection { hold }),
+                Severity::Warn,
+            ),
             true => (
-                FindingFact::HeldLongOrElection { hold },
+                FindingFact::from(HeldLongOrElection { hold }),
                 severity.min(Severity::Warn),
             ),
         };
@@ -113,7 +120,7 @@ pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
             .and_then(|directory| lock.rule.waiters(&directory, 1).pop());
         let Some(waiter) = waiter else { continue };
 
-        let fact = FindingFact::WaitingLong {
+        let fact = WaitingLong {
             waiter: Client::of(&waiter),
             since,
         };
@@ -159,7 +166,7 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
             .filter(is_old);
 
         for lease in old.take(MAX_REPORTED) {
-            let fact = FindingFact::PossiblyAbandoned {
+            let fact = PossiblyAbandoned {
                 lease: (&lease.path).into(),
                 holder_name: lease.identity.map(|name| Excerpt::new(&lease.path, name)),
                 since: lease.created,
@@ -192,7 +199,7 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
                 continue;
             };
 
-            let fact = FindingFact::HolderDisconnected {
+            let fact = HolderDisconnected {
                 holder: Client::of(&holder),
                 expires: client.expires,
             };
@@ -208,7 +215,7 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
 /// within milliseconds.
 pub(super) fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, stalled) in state.wedged_semaphores() {
-        let fact = FindingFact::WedgedSemaphore {
+        let fact = WedgedSemaphore {
             lease: (&stalled.znode).into(),
             since: stalled.since,
         };
@@ -224,7 +231,7 @@ pub(super) fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) 
             continue;
         };
 
-        let fact = FindingFact::BlockedSemaphore {
+        let fact = BlockedSemaphore {
             waiter: Client::of(&waiter),
             znode: (&waiter.path).into(),
             since: stalled.since,
@@ -245,7 +252,7 @@ pub(super) fn holder_without_session(state: &ClusterState, found: &mut Vec<Findi
         };
 
         let znode = (&holder.path).into();
-        let fact = FindingFact::HolderWithoutSession { znode, session };
+        let fact = HolderWithoutSession { znode, session };
         found.push(lock_finding(
             &path,
             fact,
@@ -268,7 +275,7 @@ pub(super) fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>)
             continue;
         };
 
-        let fact = FindingFact::ContendersGiveUp {
+        let fact = ContendersGiveUp {
             holder: Client::of(&holder),
             since,
         };

@@ -1,7 +1,12 @@
 //! Stalled and growing queues, items that are taken for too long, and poison items.
 
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::finding::{ConsumerActivity, ItemClaim, Period, RetryEvidence};
+use zooscope_protocol::finding::Period;
+use zooscope_protocol::finding::items::{
+    ConsumerActivity, ConsumerDisconnected, ItemClaim, OrphanedClaim, PoisonLoop, RetryEvidence,
+    TakenLong,
+};
+use zooscope_protocol::finding::queues::{NoConsumer, QueueGrows, StuckHead};
 use zooscope_protocol::{
     ClientInfo, Finding, FindingFact, FindingScope, Item, QueueKind, Severity, Timestamp, ZnodePath,
 };
@@ -18,7 +23,7 @@ const MAX_REPORTED: usize = 16;
 
 fn queue_finding(
     queue: &ZnodePath,
-    fact: FindingFact,
+    fact: impl Into<FindingFact>,
     severity: Severity,
     members: Vec<ZnodePath>,
 ) -> Finding {
@@ -36,7 +41,7 @@ pub(super) fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
         let old: Vec<ZnodePath> = old.map(|(orphan, _)| orphan.path.clone()).collect();
         let Some(first) = old.first() else { continue };
 
-        let fact = FindingFact::OrphanedClaim {
+        let fact = OrphanedClaim {
             count: saturating_u32(old.len()),
             example: first.into(),
         };
@@ -106,7 +111,7 @@ pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let fact = FindingFact::NoConsumer {
+        let fact = NoConsumer {
             since,
             first_item: (&item.path).into(),
             created: item.created,
@@ -128,7 +133,7 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let fact = FindingFact::StuckHead {
+        let fact = StuckHead {
             item: (&item.path).into(),
             since,
             protection: queue.recipe.protection(),
@@ -152,7 +157,7 @@ pub(super) fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        let fact = FindingFact::QueueGrows {
+        let fact = QueueGrows {
             since: first.at,
             until: last.at,
             added: last.created.wrapping_sub(first.created),
@@ -205,9 +210,12 @@ pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 activity,
             };
             let (fact, severity) = if is_long(stat.ctime) {
-                (FindingFact::TakenLong { claim }, Severity::Warn)
+                (FindingFact::from(TakenLong { claim }), Severity::Warn)
             } else {
-                (FindingFact::ConsumerDisconnected { claim }, Severity::Info)
+                (
+                    FindingFact::from(ConsumerDisconnected { claim }),
+                    Severity::Info,
+                )
             };
 
             found.push(queue_finding(path, fact, severity, vec![item, claim_path]));
@@ -241,7 +249,7 @@ pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
             };
 
             let (evidence, severity) = retry_evidence(item);
-            let fact = FindingFact::PoisonLoop {
+            let fact = PoisonLoop {
                 item: (&znode).into(),
                 min_retries: round_down(item.times),
                 since: item.since,

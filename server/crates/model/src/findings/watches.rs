@@ -1,6 +1,9 @@
 //! Findings from the watches on a lock: waiters that never wake, waiters without a znode, and many that wake at once.
 
 use zooscope_protocol::fact::Client;
+use zooscope_protocol::finding::watches::{
+    Herd, HolderWaits, NeverWakes, PhantomWaiter, PredecessorGone, WatchesSuccessor,
+};
 use zooscope_protocol::{
     Finding, FindingFact, Member, MemberState, SessionId, Severity, ZnodePath,
 };
@@ -54,21 +57,21 @@ fn silent_waiter_finding(
     let client = Client::of(waiter);
     let znode = (&waiter.path).into();
     let fact = match (later, silent.deleted.first()) {
-        (Some(later), _) => FindingFact::WatchesSuccessor {
+        (Some(later), _) => FindingFact::from(WatchesSuccessor {
             waiter: client,
             znode,
             watched: later.into(),
             has_fix: false,
-        },
-        (None, Some(deleted)) => FindingFact::PredecessorGone {
+        }),
+        (None, Some(deleted)) => FindingFact::from(PredecessorGone {
             waiter: client,
             znode,
             watched: deleted.into(),
-        },
-        (None, None) if silent.watched.is_empty() => FindingFact::NeverWakes {
+        }),
+        (None, None) if silent.watched.is_empty() => FindingFact::from(NeverWakes {
             waiter: client,
             znode,
-        },
+        }),
         (None, None) => return None,
     };
 
@@ -89,7 +92,7 @@ fn silent_waiter_finding(
 pub(super) fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         for (reader, writer) in state.stuck_readers(&lock) {
-            let fact = FindingFact::WatchesSuccessor {
+            let fact = WatchesSuccessor {
                 waiter: Client::of(&reader),
                 znode: (&reader.path).into(),
                 watched: (&writer.path).into(),
@@ -123,7 +126,7 @@ pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
             });
 
         for holder in holders.take(MAX_REPORTED) {
-            let fact = FindingFact::HolderWaits {
+            let fact = HolderWaits {
                 holder: Client::of(&holder),
             };
             found.push(lock_finding(path, fact, Severity::Warn, vec![holder.path]));
@@ -150,7 +153,7 @@ pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
             .filter(is_current);
 
         for (path, session) in phantoms.take(MAX_REPORTED) {
-            let fact = FindingFact::PhantomWaiter {
+            let fact = PhantomWaiter {
                 session: *session,
                 watched: path.into(),
             };
@@ -208,7 +211,7 @@ pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
         } else {
             Severity::Info
         };
-        let fact = FindingFact::Herd {
+        let fact = Herd {
             znode: path.into(),
             session_count: saturating_u32(sessions.len()),
         };

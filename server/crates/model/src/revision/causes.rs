@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
 use zooscope_protocol::problem::{Cause, ProblemKey};
-use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, ZnodePath};
+use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
 use super::Revision;
 use crate::findings::changes_hands;
@@ -291,10 +291,7 @@ fn same_process(
     let mut others = BTreeMap::new();
     for (key, indexes) in by_key {
         let finding = &findings[indexes[0]];
-        let is_missing = matches!(
-            finding.code(),
-            FindingCode::DeadMemberHasWork | FindingCode::NoProvider
-        );
+        let is_missing = finding.profile().role == FindingRole::MissingProcess;
         let Some(process) = finding
             .about
             .path()
@@ -316,10 +313,7 @@ fn stalled_subtrees<'a>(
     revision: &'a Revision,
     finding: &Finding,
 ) -> impl Iterator<Item = &'a ZnodePath> {
-    let lacks_leader = matches!(
-        finding.code(),
-        FindingCode::NoLeader | FindingCode::PartWithoutLeader
-    );
+    let lacks_leader = finding.profile().role == FindingRole::MissingLeader;
 
     let observed = revision
         .observations

@@ -1,6 +1,7 @@
 //! The views of locks.
 
 use zooscope_protocol::fact::{Excerpt, Statement};
+use zooscope_protocol::finding::leases::{LeaseEnded, LeaseValid};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::redact::Reader;
@@ -198,9 +199,9 @@ fn lease_finding(
 
     let end = Excerpt::new(&holder, format!("{end:#}"));
     let fact = if has_ended {
-        FindingFact::LeaseEnded { end }
+        FindingFact::from(LeaseEnded { end })
     } else {
-        FindingFact::LeaseValid { end }
+        FindingFact::from(LeaseValid { end })
     };
 
     Some(lock_finding(

@@ -6,9 +6,9 @@ use std::iter::successors;
 
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::DiGraph;
-use zooscope_protocol::finding::{DeadlockAdvice, DeadlockWait};
+use zooscope_protocol::finding::deadlocks::{self, DeadlockAdvice, DeadlockWait};
 use zooscope_protocol::view::{Deadlock, DeadlockMember, Victim};
-use zooscope_protocol::{Action, Finding, FindingFact, FindingScope, Severity, Timestamp};
+use zooscope_protocol::{Action, Finding, FindingScope, Severity, Timestamp};
 
 use super::KnownDeadlocks;
 use super::input::{ContendedLock, Contender, DeadlockLink, Shown, WaitInput};
@@ -64,7 +64,7 @@ impl TrackedDeadlock {
         });
 
         let advice = victim.as_ref().and_then(|victim| victim.advice.fact());
-        let fact = FindingFact::Deadlock {
+        let fact = deadlocks::Deadlock {
             session_count: saturating_u32(members.len()),
             since: *since,
             cycle: waits.take(MAX_NAMED).collect(),

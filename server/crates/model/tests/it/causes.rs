@@ -3,12 +3,13 @@
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::ensemble::{QuorumAtRisk, ServerUnavailable};
 use zooscope_protocol::finding::{FixKind, HarmLevel};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
+use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
 
 use crate::support::{after_seconds, at, findings, lock_at, overview};
 use crate::test_tree::{TestTree, hex};
@@ -178,11 +179,11 @@ fn moving_line_is_a_long_wait_without_a_fix() {
 
 #[test]
 fn lost_server_explains_the_risk_to_the_quorum() {
-    let risk = FindingFact::QuorumAtRisk {
+    let risk = QuorumAtRisk {
         available: 2,
         voters: 3,
     };
-    let lost = FindingFact::ServerUnavailable {
+    let lost = ServerUnavailable {
         server: Verbatim::new("zk3:2181"),
         since: Timestamp(0),
         is_running: false,

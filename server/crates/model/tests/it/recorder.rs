@@ -6,11 +6,12 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, views};
+use zooscope_protocol::finding::items::OrphanedClaim;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
-    Content, Finding, FindingFact, FindingScope, Queue, SessionId, Severity, View, ZnodePath,
+    Content, Finding, FindingScope, Queue, SessionId, Severity, View, ZnodePath,
 };
 
 use crate::fixture::{Fixture, fixture};
@@ -294,7 +295,7 @@ fn lock_recognised_by_watches_is_recorded() {
 fn queue_sample_is_hidden_if_its_items_may_be() {
     let finding = |queue: &str| {
         let scope = FindingScope::Queue(at(queue));
-        let fact = FindingFact::OrphanedClaim {
+        let fact = OrphanedClaim {
             count: 1,
             example: at(queue).into(),
         };

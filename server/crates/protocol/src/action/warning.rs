@@ -3,7 +3,7 @@
 use crate::action::ReturnPosition;
 use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, fact};
 use crate::files::Certainty;
-use crate::finding::QuotaUnit;
+use crate::finding::directories::QuotaUnit;
 use crate::protection::{Protection, RecipeDirectory};
 use crate::{LockKind, SessionId, Timestamp};
 

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::finding::CheckTopic;
+
 /// The outcome of one check, for all servers together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -10,25 +12,6 @@ pub struct HealthCheck {
     pub result: CheckResult,
     /// Set if the result is `partial` or `unchecked`.
     pub gap: Option<CheckGap>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum CheckTopic {
-    /// Every member serves, keeps up with the leader, and has the same version.
-    Servers,
-    OneEnsemble,
-    WriteSpeed,
-    /// Requests neither pile up nor are throttled.
-    Load,
-    ConnectionLimit,
-    OpenFiles,
-    SessionExpiry,
-    ZxidCounter,
-    DiskGrowth,
-    /// Directories list their ephemeral znodes.
-    Listings,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

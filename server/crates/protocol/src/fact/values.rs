@@ -186,6 +186,12 @@ impl Verbatim {
         Self(text.into())
     }
 
+    /// The texts, separated by commas.
+    pub(crate) fn join(values: &[Self]) -> String {
+        let texts: Vec<&str> = values.iter().map(Self::text).collect();
+        texts.join(", ")
+    }
+
     pub(crate) fn text(&self) -> &str {
         &self.0
     }

@@ -1,10 +1,8 @@
-//! One table that says how each finding is ranked, when it can appear, and what ends it.
+//! How a finding is ranked, when it can appear, and what ends it.
 
 use serde::{Deserialize, Serialize};
 
-use super::FindingCode;
-
-/// The row of a finding in [`FindingCode::profile`].
+/// What is the same for all findings with one code, apart from their texts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Profile {
     pub role: FindingRole,
@@ -36,6 +34,10 @@ pub enum FindingRole {
     LostServer,
     /// It belongs to a lost server, if there is one.
     FollowsLostServer,
+    /// A process of an application is gone. All findings about the same process are one problem.
+    MissingProcess,
+    /// An application lacks a leader. It explains the queues that only this leader works off.
+    MissingLeader,
     /// It is ranked by its severity alone.
     Fault,
 }
@@ -49,8 +51,34 @@ pub enum Evidence {
     Changes(Threshold),
     /// The servers' reports about sessions and watches.
     Reports,
-    /// The samples of the ensemble, which continue while the mirror is not live.
-    Ensemble,
+    /// The samples of the ensemble, which continue while the mirror is not live. With the health check that it fails, if any.
+    Ensemble(Option<CheckTopic>),
+}
+
+/// A health check of the ensemble.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[derive(strum::VariantArray)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckTopic {
+    /// Every member serves, keeps up with the leader, and has the same version.
+    Servers,
+    OneEnsemble,
+    WriteSpeed,
+    /// Requests neither pile up nor are throttled.
+    Load,
+    ConnectionLimit,
+    OpenFiles,
+    SessionExpiry,
+    ZxidCounter,
+    DiskGrowth,
+    /// Directories list their ephemeral znodes.
+    Listings,
+}
+
+impl CheckTopic {
+    /// In the order in which screens list them.
+    pub const ALL: &[Self] = <Self as strum::VariantArray>::VARIANTS;
 }
 
 /// A key of `[thresholds]`.
@@ -84,84 +112,4 @@ pub enum FixKind {
     DeadLetter,
     GiveBack,
     Dismiss,
-}
-
-impl FindingCode {
-    /// There is no default: a new finding compiles only when it has its row.
-    #[rustfmt::skip]
-    pub const fn profile(self) -> Profile {
-        use FixKind::{DeadLetter, Dismiss, GiveBack, Release};
-        use Evidence::{Changes, Ensemble, Reports, Tree};
-        use Figure::{LongestWait, OldestItem, TimeHeld};
-        use FindingRole::{Deadlock, DoubtsHolders, ExplainsStall, Fault, FollowsLostServer, Hold, LostServer, Outage, Routine, Wait};
-        use Threshold::{Abandoned, Growing, Held, LeaderChanges, Queue, Returns, Waiting, Wedged};
-
-        let (role, evidence, fix, figure) = match self {
-            Self::Backlog =>                (Routine,           Changes(Queue),         None,             None),
-            Self::BlockedQueue =>           (ExplainsStall,     Tree,                   None,             Some(OldestItem)),
-            Self::BlockedSemaphore =>       (ExplainsStall,     Changes(Wedged),        None,             None),
-            Self::ConnectionLimit =>        (Fault,             Ensemble,               None,             None),
-            Self::ConsumerDisconnected =>   (Fault,             Reports,                Some(GiveBack),   None),
-            Self::ContendersGiveUp =>       (Wait,              Changes(Held),          Some(Release),    None),
-            Self::DeadMemberHasWork =>      (Fault,             Changes(Waiting),       None,             None),
-            Self::Deadlock =>               (Deadlock,          Tree,                   Some(Release),    None),
-            Self::EnsembleDown =>           (Outage,            Ensemble,               None,             None),
-            Self::FilesRunOut =>            (Fault,             Ensemble,               None,             None),
-            Self::FollowerLags =>           (Fault,             Ensemble,               None,             None),
-            Self::ForeignChild =>           (DoubtsHolders,     Tree,                   None,             None),
-            Self::GrowingName =>            (Fault,             Tree,                   None,             None),
-            Self::HeldLong =>               (Hold,              Tree,                   Some(Release),    Some(TimeHeld)),
-            Self::HeldLongOrElection =>     (Hold,              Tree,                   Some(Release),    Some(TimeHeld)),
-            Self::Herd =>                   (Fault,             Reports,                None,             None),
-            Self::HolderDisconnected =>     (Fault,             Reports,                None,             None),
-            Self::HolderWaits =>            (DoubtsHolders,     Reports,                None,             None),
-            Self::HolderWithoutSession =>   (ExplainsStall,     Reports,                None,             None),
-            Self::InactiveMember =>         (Fault,             Changes(Abandoned),     None,             None),
-            Self::JobBlocked =>             (Fault,             Changes(Queue),         None,             None),
-            Self::LeaderFlapping =>         (ExplainsStall,     Changes(LeaderChanges), None,             None),
-            Self::LeakedContender =>        (ExplainsStall,     Tree,                   None,             None),
-            Self::LeaseEnded =>             (Fault,             Tree,                   None,             None),
-            Self::LeaseValid =>             (Fault,             Tree,                   None,             None),
-            Self::LeftOverDirectories =>    (Fault,             Tree,                   None,             None),
-            Self::ListSize =>               (Fault,             Tree,                   None,             None),
-            Self::MixedVersions =>          (Fault,             Ensemble,               None,             None),
-            Self::NeverPurged =>            (Fault,             Ensemble,               None,             None),
-            Self::NeverWakes =>             (ExplainsStall,     Reports,                None,             None),
-            Self::NoConsumer =>             (Fault,             Changes(Queue),         None,             Some(OldestItem)),
-            Self::NoLeader =>               (Fault,             Changes(Waiting),       None,             None),
-            Self::NoProvider =>             (Fault,             Changes(Waiting),       None,             None),
-            Self::OrphanedClaim =>          (Fault,             Tree,                   None,             None),
-            Self::PartWithoutLeader =>      (Fault,             Changes(Waiting),       None,             None),
-            Self::PersistentContender =>    (Fault,             Tree,                   None,             None),
-            Self::PersistentRegistration => (Fault,             Tree,                   None,             None),
-            Self::PhantomWaiter =>          (Routine,           Reports,                None,             None),
-            Self::PoisonLoop =>             (ExplainsStall,     Changes(Returns),       Some(DeadLetter), None),
-            Self::PossiblyAbandoned =>      (ExplainsStall,     Tree,                   Some(Release),    None),
-            Self::PredecessorGone =>        (ExplainsStall,     Reports,                None,             None),
-            Self::PublishedLeaderDiffers => (DoubtsHolders,     Changes(Waiting),       None,             None),
-            Self::QueueGrows =>             (Fault,             Changes(Growing),       None,             None),
-            Self::QuorumAtRisk =>           (FollowsLostServer, Ensemble,               None,             None),
-            Self::QuotaNearlyFull =>        (Fault,             Ensemble,               None,             None),
-            Self::ReleasedHolderAlive =>    (Fault,             Reports,                Some(Dismiss),    None),
-            Self::RequestsPileUp =>         (Fault,             Ensemble,               None,             None),
-            Self::RequestsThrottled =>      (Fault,             Ensemble,               None,             None),
-            Self::SelfWait =>               (ExplainsStall,     Tree,                   None,             None),
-            Self::SeparateServers =>        (Fault,             Ensemble,               None,             None),
-            Self::SequenceEnd =>            (Fault,             Tree,                   None,             None),
-            Self::ServerUnavailable =>      (LostServer,        Ensemble,               None,             None),
-            Self::SessionsLost =>           (Fault,             Ensemble,               None,             None),
-            Self::SlowWrites =>             (Fault,             Ensemble,               None,             None),
-            Self::StuckHead =>              (Fault,             Changes(Queue),         None,             Some(OldestItem)),
-            Self::TakenLong =>              (ExplainsStall,     Tree,                   Some(GiveBack),   None),
-            Self::TwoLibraries =>           (DoubtsHolders,     Tree,                   None,             None),
-            Self::UnlistedZnode =>          (Fault,             Ensemble,               None,             None),
-            Self::WaitingLong =>            (Wait,              Tree,                   None,             Some(LongestWait)),
-            Self::WatchesSuccessor =>       (ExplainsStall,     Reports,                None,             None),
-            Self::WedgedSemaphore =>        (ExplainsStall,     Changes(Wedged),        None,             None),
-            Self::ZxidRunsOut =>            (Fault,             Ensemble,               None,             None),
-            Self::ZxidWentBack =>           (Fault,             Tree,                   None,             None),
-        };
-
-        Profile { role, evidence, fix, figure }
-    }
 }

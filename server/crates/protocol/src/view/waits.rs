@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
-use crate::finding::{DeadlockAdvice, HarmLevel};
+use crate::finding::HarmLevel;
+use crate::finding::deadlocks::DeadlockAdvice;
 use crate::redact::{Reader, Redact};
 use crate::{SessionId, ZnodePath};
 

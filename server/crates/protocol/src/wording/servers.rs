@@ -4,9 +4,10 @@ use super::counted;
 use super::session::failed_queries;
 use crate::duration::format_duration;
 use crate::ensemble::{
-    CheckGap, CheckResult, CheckTopic, ClientHost, ClientHosts, ConsoleLoad, Ensemble,
-    EnsembleServer, HealthCheck, ServerRole,
+    CheckGap, CheckResult, ClientHost, ClientHosts, ConsoleLoad, Ensemble, EnsembleServer,
+    HealthCheck, ServerRole,
 };
+use crate::finding::CheckTopic;
 use crate::size::format_size;
 
 impl Ensemble {

@@ -29,29 +29,29 @@ mod startup;
 mod warning;
 
 const ROOT: &str = "/shop";
-const CLIENT_NAME: &str = "ledger-04";
+pub(crate) const CLIENT_NAME: &str = "ledger-04";
 const DATA: &str = "order 4711";
-const DATA_TIME: &str = "2026-12-26 02:00:00 UTC";
+pub(crate) const DATA_TIME: &str = "2026-12-26 02:00:00 UTC";
 
 /// A path below `/shop`, such as `path("locks/pay")`.
-fn path(relative: &str) -> FactPath {
+pub(crate) fn path(relative: &str) -> FactPath {
     znode(relative).into()
 }
 
-fn znode(relative: &str) -> ZnodePath {
+pub(crate) fn znode(relative: &str) -> ZnodePath {
     ZnodePath::parse(&format!("{ROOT}/{relative}")).unwrap()
 }
 
-fn session() -> SessionId {
+pub(crate) fn session() -> SessionId {
     SessionId(0x0100_0000_0000_002a)
 }
 
-fn client() -> Client {
+pub(crate) fn client() -> Client {
     let member = znode("locks/pay/lock-0000000007");
     Client::new(&member, Some(CLIENT_NAME), Some(session()))
 }
 
-fn excerpt() -> Excerpt {
+pub(crate) fn excerpt() -> Excerpt {
     Excerpt::new(&znode("jobs/entry-0000000003"), DATA)
 }
 

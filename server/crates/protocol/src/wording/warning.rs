@@ -7,7 +7,7 @@ use crate::action::{
     SubtreeChange, Warning,
 };
 use crate::fact::{FactPath, RecipeText};
-use crate::finding::QuotaUnit;
+use crate::finding::directories::QuotaUnit;
 use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
 
 impl Wording for Warning {

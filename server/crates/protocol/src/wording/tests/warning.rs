@@ -5,7 +5,7 @@ use crate::action::{
 };
 use crate::fact::{RecipeText, Verbatim};
 use crate::files::Certainty;
-use crate::finding::QuotaUnit;
+use crate::finding::directories::QuotaUnit;
 use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
 use crate::{LockKind, Timestamp};
 

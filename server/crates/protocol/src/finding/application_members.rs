@@ -1,0 +1,506 @@
+//! The members and leaders of known applications. The field `fix` comes from the description of
+//! the application.
+
+use super::definition::{FindingType, Names, Past};
+#[cfg(test)]
+use super::examples::{
+    ITEM, OTHER_SESSION, SINCE, client, client_name, excerpt, kafka, path, restart, znode,
+};
+use super::profile::{Evidence, FindingRole, Profile, Threshold};
+use crate::Timestamp;
+use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim, counted, fact};
+
+fact!(
+    /// Members of an application are alive, and none of them leads.
+    pub struct NoLeader {
+        pub application: Verbatim,
+        /// The application's name for its leader.
+        pub role: Verbatim,
+        /// One of the live members.
+        pub member: Client,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for NoLeader {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::MissingLeader,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "missing leader",
+        plural: "missing leaders",
+        label: "alive without a leader",
+    };
+    const MEANING: &str = "\
+        Members of an application are alive, but none has been the leader for at least the second \
+        number of `thresholds.waiting_s`. The work that needs the leader has stopped.";
+    const FIX: &str = "\
+        Read the logs of the members to see why none takes over, and follow the advice for that \
+        application in the finding. Don't create or delete its znodes by hand.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} has had no {} since at least {since:#}, although members such as {} are alive. {}",
+            self.application.text(),
+            self.role.text(),
+            self.member.label_in_sentence(&[]),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!("{} has no {}.", self.application.text(), self.role.text())
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} had no {}.",
+            self.application.text(),
+            self.role.text()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            role: Verbatim::new("controller"),
+            member: Client::new(&znode("brokers/ids/7"), None, None),
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+fact!(
+    /// The session that has published itself as the leader of an application is not the first candidate of the election.
+    pub struct PublishedLeaderDiffers {
+        pub application: Verbatim,
+        /// The application's name for its leader.
+        pub role: Verbatim,
+        /// With the znode in which it has published itself.
+        pub published: Client,
+        /// `null` if the election has no candidate.
+        pub first_candidate: Option<Client>,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for PublishedLeaderDiffers {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::DoubtsHolders,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "leader mismatch",
+        plural: "leader mismatches",
+        label: "another session leads",
+    };
+    const MEANING: &str = "\
+        An application such as Solr or Flink publishes its leader in a znode. For the second \
+        number of `thresholds.waiting_s`, that znode has belonged to another session than the \
+        first candidate of the election. The old leader may still be at work, and the new one may \
+        be unable to take over.";
+    const FIX: &str = "\
+        Find the process of the published session, and follow the advice for that application in \
+        the finding. Don't delete candidates: that does not stop the old leader.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        let election = match self.first_candidate.as_ref() {
+            Some(candidate) => format!(
+                "the first candidate is {}",
+                candidate.label_in_sentence(&[])
+            ),
+            None => "the election has no candidate".to_owned(),
+        };
+
+        format!(
+            "{} has published itself as the {} of {}, but {election}, since at least {since:#}. {}",
+            self.published.text(),
+            self.role.text(),
+            self.application.text(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} acts as the {} of {}, but is not the first candidate.",
+            self.published.label(),
+            self.role.text(),
+            self.application.text()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} acted as the {} of {}, but was not the first candidate.",
+            self.published.label(),
+            self.role.text(),
+            self.application.text()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.published.label())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |first_candidate| Self {
+            application: Verbatim::new("Solr"),
+            role: Verbatim::new("overseer"),
+            published: Client::new(&znode("overseer_elect/leader"), None, Some(OTHER_SESSION)),
+            first_candidate,
+            since: SINCE,
+            fix: RecipeText::new("Restart its node."),
+        };
+
+        vec![example(Some(client())), example(None)]
+    }
+}
+
+fact!(
+    /// Parts of a running application have no leader, because none of their replicas is alive.
+    pub struct PartWithoutLeader {
+        pub application: Verbatim,
+        /// The application's name for a part, such as `partition`.
+        pub unit: Verbatim,
+        /// The znode of the first part.
+        pub part: FactPath,
+        /// That part as the application names it, such as `orders-0`.
+        pub name: Excerpt,
+        pub count: u32,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for PartWithoutLeader {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::MissingLeader,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "part without a leader",
+        plural: "parts without a leader",
+        label: "no leader",
+    };
+    const MEANING: &str = "\
+        A partition or a shard has no leader, because no replica that could lead is alive. Other \
+        members of the application run.";
+    const FIX: &str = "Start the members that have the replicas.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} has had {} without a leader since at least {since:#}, such as {}. {}",
+            self.application.text(),
+            counted(self.count, self.unit.text()),
+            self.name.text(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} has {} without a leader, such as {}.",
+            self.application.text(),
+            counted(self.count, self.unit.text()),
+            self.name.text()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} had {} without a leader, such as {}.",
+            self.application.text(),
+            counted(self.count, self.unit.text()),
+            self.name.text()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            unit: Verbatim::new("partition"),
+            part: path(ITEM),
+            name: client_name(),
+            count: 3,
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+fact!(
+    /// A member of an application is registered, but not running.
+    pub struct InactiveMember {
+        pub application: Verbatim,
+        pub member: FactPath,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for InactiveMember {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Changes(Threshold::Abandoned),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "inactive member",
+        plural: "inactive members",
+        label: "not running",
+    };
+    const MEANING: &str = "\
+        A member of an application, such as a replica of ClickHouse, is registered, but has had \
+        no ephemeral znode for `thresholds.abandoned_s`. Its process is stopped, or has no \
+        session.";
+    const FIX: &str = "\
+        Start the member. If it is gone for good, remove it with the application's own command, \
+        not by deleting znodes.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} is registered in {}, but has had no session since at least {since:#}. {}",
+            self.member.name(),
+            self.application.text(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} is registered with {}, but not running.",
+            self.member.name(),
+            self.application.text()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} was registered with {}, but not running.",
+            self.member.name(),
+            self.application.text()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.member.name().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            member: path("brokers/ids/7"),
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+fact!(
+    /// Members of an application are registered with znodes that outlive their processes.
+    pub struct PersistentRegistration {
+        pub application: Verbatim,
+        pub example: FactPath,
+        pub count: u32,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for PersistentRegistration {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "persistent registration",
+        plural: "persistent registrations",
+        label: "persistent: remains when its process ends",
+    };
+    const MEANING: &str = "\
+        Members of an application are registered with persistent znodes, where ephemeral ones are \
+        expected. They stay listed after their processes have ended, and the console cannot tell \
+        whether they run.";
+    const FIX: &str = "\
+        Check that each listed member runs. Remove the others with the application's own tools.";
+
+    fn sentence(&self) -> String {
+        let count = self.count;
+        let others = match self.count {
+            ..2 => String::new(),
+            _ => format!(" This directory has {count} such registrations."),
+        };
+
+        format!(
+            "The registration {} is persistent, so {} treats this member as alive after its \
+             process has ended. Check that it still runs.{others} {}",
+            self.example.name(),
+            self.application.text(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "Members of {} are registered with persistent znodes.",
+            self.application.text()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "Members of {} were registered with persistent znodes.",
+            self.application.text()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |count| Self {
+            application: kafka(),
+            example: path("brokers/ids/7"),
+            count,
+            fix: restart(),
+        };
+
+        vec![example(1), example(2)]
+    }
+}
+
+fact!(
+    /// Clients of an application use a service that no member provides.
+    pub struct NoProvider {
+        pub application: Verbatim,
+        /// The applications that have provided it, if the registry names them.
+        pub applications: Option<Excerpt>,
+        pub service: FactPath,
+        pub consumer_count: u32,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for NoProvider {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::MissingProcess,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "service without a provider",
+        plural: "services without a provider",
+        label: "no provider",
+    };
+    const MEANING: &str = "\
+        Clients have subscribed to a service for which no provider is registered. Their calls \
+        fail, unless they also use another registry. The console cannot see that.";
+    const FIX: &str = "Start a provider, or read its log to see why it has not registered.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        let providers = self
+            .applications
+            .as_ref()
+            .map(|names| format!(" It was provided by {}.", names.text()));
+
+        format!(
+            "{} has {}, but has had no provider in this ZooKeeper since at least {since:#}.{} {}",
+            self.service.name(),
+            counted(self.consumer_count, "consumer"),
+            providers.unwrap_or_default(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!("{} has consumers, but no provider.", self.service.name())
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} had consumers, but no provider.",
+            self.service.name()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        self.applications
+            .as_ref()
+            .map(|names| names.text().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            applications: Some(excerpt()),
+            service: path("com.example.Stock"),
+            consumer_count: 1,
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}

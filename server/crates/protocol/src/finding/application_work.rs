@@ -1,0 +1,356 @@
+//! Work that waits in a known application. The field `fix` comes from the description of the
+//! application.
+
+use super::definition::{FindingType, Names, Past};
+#[cfg(test)]
+use super::examples::{ITEM, SINCE, client_name, kafka, path, restart};
+use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
+use crate::Timestamp;
+use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, counted, fact};
+
+fact!(
+    /// Work of an application waits, outside a queue of its own.
+    pub struct Backlog {
+        pub application: Verbatim,
+        /// The application's name for one piece of work, such as `ledger`.
+        pub unit: Verbatim,
+        pub oldest: FactPath,
+        /// The member or the peer that should take the work, if the tree names it.
+        pub worker: Option<Excerpt>,
+        pub count: u32,
+        /// Since when the console has seen no progress.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for Backlog {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Routine,
+        evidence: Evidence::Changes(Threshold::Queue),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "backlog",
+        plural: "backlogs",
+        label: "backlog",
+    };
+    const MEANING: &str = "\
+        An application has work that waits: ledgers that lack a copy, logs for a replication \
+        peer, messages for a participant, or topics to delete. It is information at first, and a \
+        warning when nothing has left for `thresholds.queue_s`.";
+    const FIX: &str = "\
+        Follow the advice for that application in the finding. Don't delete the znodes: the work \
+        would be lost.";
+
+    fn sentence(&self) -> String {
+        let size = self.size();
+        let since = self.since;
+        format!(
+            "{} has a backlog of {size}, which has been stuck since {since:#}. The oldest is {}. \
+             {}",
+            self.application.text(),
+            self.oldest.name(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} has a backlog of {}.",
+            self.application.text(),
+            self.size()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} had a backlog of {}.",
+            self.application.text(),
+            self.size()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        self.worker.as_ref().map(|worker| worker.text().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            unit: Verbatim::new("topic"),
+            oldest: path("admin/delete_topics/orders"),
+            worker: None,
+            count: 2,
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+impl Backlog {
+    /// Such as `3 logs for archive`.
+    fn size(&self) -> String {
+        let size = counted(self.count, self.unit.text());
+        match &self.worker {
+            Some(worker) => format!("{size} for {}", worker.text()),
+            None => size,
+        }
+    }
+}
+
+fact!(
+    /// One host does not finish an item of an application's queue, so later items wait.
+    pub struct BlockedQueue {
+        pub application: Verbatim,
+        pub item: FactPath,
+        pub host: Excerpt,
+        pub since: Timestamp,
+        /// Whether the host has started the item.
+        pub is_running: bool,
+        /// The number of later items that wait for the host.
+        pub waiting: u32,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for BlockedQueue {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::ExplainsStall,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: Some(Figure::OldestItem),
+    };
+    const NAMES: Names = Names {
+        singular: "queue blocked by a host",
+        plural: "queues blocked by a host",
+        label: "blocked by a host",
+    };
+    const MEANING: &str = "\
+        One host has not finished an item of an application's queue for `thresholds.queue_s`, and \
+        later items wait for it. In ClickHouse, the items are distributed DDL queries.";
+    const FIX: &str = "\
+        Check that the named host runs and makes progress. Use the application's own commands, \
+        and don't delete the item: other hosts read it too.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        let activity = if self.is_running {
+            "has been running"
+        } else {
+            "has not started"
+        };
+        let later = match self.waiting {
+            1 => "1 later item waits".to_owned(),
+            count => format!("{count} later items wait"),
+        };
+
+        format!(
+            "Host {} {activity} {} since {since:#}. {later} for this host. {}",
+            self.host.text(),
+            self.item.name(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} has not finished {}, so later items wait.",
+            self.host.text(),
+            self.item.name()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} did not finish {}, so later items waited.",
+            self.host.text(),
+            self.item.name()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.host.text().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |is_running, waiting| Self {
+            application: kafka(),
+            item: path(ITEM),
+            host: client_name(),
+            since: SINCE,
+            is_running,
+            waiting,
+            fix: restart(),
+        };
+
+        vec![example(true, 1), example(false, 3)]
+    }
+}
+
+fact!(
+    /// Work of an application belongs to a member that has no session.
+    pub struct DeadMemberHasWork {
+        pub application: Verbatim,
+        /// The first of its shards.
+        pub shard: FactPath,
+        pub member: Excerpt,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for DeadMemberHasWork {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::MissingProcess,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "shard of a dead member",
+        plural: "shards of dead members",
+        label: "assigned to a dead member",
+    };
+    const MEANING: &str = "\
+        A shard of a job is assigned to an instance that is gone, and no new assignment is \
+        pending. The shard does not run.";
+    const FIX: &str = "\
+        Restart a live instance, or start a new one. Either makes the leader assign the shards \
+        again.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "Shard {} is assigned to {}, which has had no session since at least {since:#}. {}",
+            self.shard.name(),
+            self.member.text(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} is gone, but shard {} is still assigned to it.",
+            self.member.text(),
+            self.shard.name()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} was gone, but shard {} was still assigned to it.",
+            self.member.text(),
+            self.shard.name()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.member.text().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            shard: path("sharding/1"),
+            member: client_name(),
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+fact!(
+    /// An application cannot assign its work until one member has finished a shard.
+    pub struct JobBlocked {
+        pub application: Verbatim,
+        pub shard: FactPath,
+        pub member: Excerpt,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for JobBlocked {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Changes(Threshold::Queue),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "blocked job",
+        plural: "blocked jobs",
+        label: "blocks the job",
+    };
+    const MEANING: &str = "\
+        The shards of a job must be assigned again, and the leader waits for a shard that still \
+        runs. No instance starts a run meanwhile. It is reported after `thresholds.queue_s`, and \
+        only when a run must have been due.";
+    const FIX: &str = "Check the named process, and stop it if it hangs.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} has had to assign the shards of this job again since at least {since:#}, but {} \
+             still runs shard {}. {}",
+            self.application.text(),
+            self.member.text(),
+            self.shard.name(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} does not finish shard {}, which blocks the whole job.",
+            self.member.text(),
+            self.shard.name()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} did not finish shard {}, which blocked the whole job.",
+            self.member.text(),
+            self.shard.name()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.member.text().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            shard: path("sharding/1"),
+            member: client_name(),
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}

@@ -1,0 +1,374 @@
+//! Sessions that wait for each other, or for themselves.
+
+use super::definition::{FindingType, Names, Past};
+#[cfg(test)]
+use super::examples::{
+    HOLDER, OTHER_SESSION, SINCE, WAITER, client, path, session, unnamed_client,
+};
+use super::profile::{Evidence, FindingRole, FixKind, Profile};
+use crate::fact::{Client, FactPath, Wording, fact};
+use crate::{SessionId, Timestamp};
+
+fact!(
+    /// Sessions wait for each other.
+    pub struct Deadlock {
+        pub session_count: u32,
+        pub since: Timestamp,
+        /// The first eight sessions of the cycle.
+        pub cycle: Vec<DeadlockWait>,
+        pub advice: DeadlockAdvice,
+    }
+);
+
+impl FindingType for Deadlock {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Deadlock,
+        evidence: Evidence::Tree,
+        fix: Some(FixKind::Release),
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "deadlock",
+        plural: "deadlocks",
+        label: "in a deadlock",
+    };
+    const MEANING: &str = "\
+        Each of these sessions holds a lock and waits for a lock that the next one holds. None \
+        continues until one gives up or ends. The console sees sessions, not threads: if threads \
+        share a session, the cycle may dissolve by itself.";
+    const FIX: &str = "\
+        Stop the process of one session, or release the lock that the Waits page names. To \
+        prevent it, make all clients acquire their locks in the same order, or with a timeout.";
+
+    fn sentence(&self) -> String {
+        let Self {
+            session_count,
+            since,
+            ..
+        } = *self;
+        let mut waits = self.waits("holds", "waits for");
+        let unnamed = (self.session_count as usize).saturating_sub(waits.len());
+        if unnamed > 0 {
+            waits.push(format!("and {unnamed} more"));
+        }
+
+        format!(
+            "{session_count} sessions have been waiting for each other since {since:#}, and none \
+             of them can continue: {}. {}",
+            waits.join("; "),
+            self.advice.sentence()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!("{} wait for each other's locks.", self.clients())
+    }
+
+    fn past(&self) -> Past {
+        let waits = self.waits("held", "waited for").join("; ");
+
+        Past {
+            sentence: format!(
+                "{} sessions waited for each other: {waits}.",
+                self.session_count
+            ),
+            summary: format!("{} were deadlocked.", self.clients()),
+        }
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.clients())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let wait = |client, holds, waits_for| DeadlockWait {
+            client,
+            holds: path(holds),
+            waits_for: path(waits_for),
+        };
+        let example = |session_count, advice| Self {
+            session_count,
+            since: SINCE,
+            cycle: vec![
+                wait(client(), "locks/pay", "locks/ship"),
+                wait(unnamed_client(), "locks/ship", "locks/pay"),
+            ],
+            advice,
+        };
+        let release = DeadlockAdvice::ReleaseLock {
+            lock: path("locks/pay"),
+            holder: client(),
+            next_holder: Some(unnamed_client()),
+        };
+
+        vec![example(2, release), example(12, DeadlockAdvice::EndProcess)]
+    }
+}
+
+impl Deadlock {
+    /// Both clients, or the first one and the number of the others.
+    fn clients(&self) -> String {
+        let clients: Vec<&Client> = self.cycle.iter().map(|wait| &wait.client).collect();
+
+        match clients.as_slice() {
+            [first, second] => format!(
+                "{} and {}",
+                first.label_among(&clients),
+                second.label_in_sentence(&clients)
+            ),
+            [first, _, _, ..] => format!(
+                "{} and {} others",
+                first.label_among(&clients),
+                self.session_count.saturating_sub(1)
+            ),
+            _ => format!("{} sessions", self.session_count),
+        }
+    }
+
+    /// One clause for each session of the cycle, with the given forms of the two verbs.
+    fn waits(&self, holds: &str, waits_for: &str) -> Vec<String> {
+        let clients: Vec<&Client> = self.cycle.iter().map(|wait| &wait.client).collect();
+        let describe = |wait: &DeadlockWait| {
+            format!(
+                "{} {holds} {} and {waits_for} {}",
+                wait.client.label_in_sentence(&clients),
+                wait.holds.text(),
+                wait.waits_for.text()
+            )
+        };
+
+        self.cycle.iter().map(describe).collect()
+    }
+}
+
+fact!(
+    /// One session in the cycle of a deadlock.
+    pub struct DeadlockWait {
+        pub client: Client,
+        pub holds: FactPath,
+        pub waits_for: FactPath,
+    }
+);
+
+fact!(
+    #[code(DeadlockAdviceCode)]
+    /// How to resolve a deadlock.
+    pub enum DeadlockAdvice {
+        /// Release the lock whose holder has the fewest waiters.
+        ReleaseLock {
+            lock: FactPath,
+            holder: Client,
+            next_holder: Option<Client>,
+        },
+        /// No single release resolves it.
+        EndProcess,
+    }
+);
+
+impl Wording for DeadlockAdvice {
+    fn sentence(&self) -> String {
+        match self {
+            Self::ReleaseLock {
+                lock,
+                holder,
+                next_holder,
+            } => {
+                let next = next_holder.as_ref().map_or_else(String::new, |next| {
+                    format!(" {} gets it next.", next.label_among(&[holder]))
+                });
+
+                format!(
+                    "Release {}, held by {}.{next} This release affects the fewest waiters.",
+                    lock.text(),
+                    holder.label_in_sentence(next_holder.as_ref().as_slice())
+                )
+            }
+            Self::EndProcess => {
+                "The console cannot resolve this with one release. End the process of one of the \
+                 sessions."
+                    .to_owned()
+            }
+        }
+    }
+}
+
+fact!(
+    /// A session holds a lock and waits for it.
+    pub struct SelfWait {
+        pub session: SessionId,
+        pub waiter: FactPath,
+        /// The contender of another session that is right before the waiter.
+        pub predecessor: Option<OwnedZnode>,
+    }
+);
+
+impl FindingType for SelfWait {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::ExplainsStall,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "session that waits for itself",
+        plural: "sessions that wait for themselves",
+        label: "waits for its own session",
+    };
+    const MEANING: &str = "\
+        A session holds a lock and also waits for it. That is harmless if two threads share the \
+        session. If one thread acquires a lock that is not reentrant a second time, it waits for \
+        ever.";
+    const FIX: &str = "\
+        Take a thread dump of the client. If the waiting thread is also the holder, restart the \
+        process, and correct the application.";
+
+    fn sentence(&self) -> String {
+        let consequence = match &self.predecessor {
+            Some(OwnedZnode { znode, session }) => format!(
+                "It queues behind {} of session {session}, which waits for this lock, too. Unless \
+                 another thread releases the lock, neither session continues. End one of the two \
+                 processes.",
+                znode.name()
+            ),
+            None => "Either two threads share this session, or one thread waits for itself \
+                forever."
+                .to_owned(),
+        };
+
+        format!(
+            "Session {} holds this lock and also waits for it with the znode {}. {consequence}",
+            self.session,
+            self.waiter.name()
+        )
+    }
+
+    fn summary(&self) -> String {
+        let session = self.session;
+        format!("Session {session} holds this lock and also waits for it.")
+    }
+
+    fn past(&self) -> Past {
+        let session = self.session;
+        Past::brief(format!(
+            "Session {session} held this lock and also waited for it."
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.session.to_string())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |predecessor| Self {
+            session: session(),
+            waiter: path(WAITER),
+            predecessor,
+        };
+        let predecessor = OwnedZnode {
+            znode: path("locks/pay/lock-0000000008"),
+            session: OTHER_SESSION,
+        };
+
+        vec![example(None), example(Some(predecessor))]
+    }
+}
+
+fact!(
+    /// An ephemeral znode.
+    pub struct OwnedZnode {
+        pub znode: FactPath,
+        pub session: SessionId,
+    }
+);
+
+fact!(
+    /// One `Lock` object of kazoo has created two contenders (kazoo#732).
+    pub struct LeakedContender {
+        pub session: SessionId,
+        pub first: FactPath,
+        pub second: FactPath,
+        /// Whether the first one holds the lock.
+        pub is_holding: bool,
+    }
+);
+
+impl FindingType for LeakedContender {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::ExplainsStall,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "leaked contender",
+        plural: "leaked contenders",
+        label: "leaked",
+    };
+    const MEANING: &str = "\
+        One lock object of kazoo has created two contenders, because a reply was lost \
+        (kazoo#732). The client knows only one. Once the other holds the lock, it stays until the \
+        session ends.";
+    const FIX: &str = "\
+        Restart that client. If the leaked znode already holds the lock, you can release it \
+        instead.";
+
+    fn sentence(&self) -> String {
+        let session = self.session;
+        let consequence = if self.is_holding {
+            ", so the other one remains until the session ends. Restart that client, or release \
+             the holder if it does no work."
+        } else {
+            ". When the other one gets the lock, nobody releases it until the session ends. \
+             Restart that client."
+        };
+
+        format!(
+            "The client of session {session} created both {} and {} for one lock object, because \
+             a reply was lost. It knows only one of them{consequence}",
+            self.first.name(),
+            self.second.name()
+        )
+    }
+
+    fn summary(&self) -> String {
+        let session = self.session;
+        format!("The client of session {session} has created two znodes for one lock object.")
+    }
+
+    fn past(&self) -> Past {
+        let session = self.session;
+        Past::brief(format!(
+            "The client of session {session} created two znodes for one lock object."
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.session.to_string())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |is_holding| Self {
+            session: session(),
+            first: path(HOLDER),
+            second: path(WAITER),
+            is_holding,
+        };
+
+        vec![example(true), example(false)]
+    }
+}

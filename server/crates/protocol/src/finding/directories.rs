@@ -1,0 +1,524 @@
+//! Directories with unexpected children, or near one of their limits.
+
+use super::definition::{FindingType, Names, Past};
+#[cfg(test)]
+use super::examples::{SINCE, path};
+use super::period::{Period, time_to_limit};
+use super::profile::{Evidence, FindingRole, Profile};
+use crate::Timestamp;
+use crate::fact::{FactPath, Verbatim, counted, fact};
+
+fact!(
+    /// A lock or queue has a child that its clients did not create.
+    pub struct ForeignChild {
+        /// `null` if none was among the sampled children.
+        pub example: Option<FactPath>,
+        pub is_only: bool,
+        pub expected_creator: Creator,
+        pub effect: ForeignChildEffect,
+    }
+);
+
+impl FindingType for ForeignChild {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::DoubtsHolders,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "directory with unexpected children",
+        plural: "directories with unexpected children",
+        label: "unexpected child",
+    };
+    const MEANING: &str = "\
+        The directory of a lock or queue has a child that its recipe does not create. Some \
+        libraries ignore such a child. Others fail, or take it for the holder, a lease or an \
+        item. The finding says which applies.";
+    const FIX: &str = "\
+        Find the application that created the child, and give it another directory. Delete the \
+        child if it does harm, but not if it may be the contender of another application.";
+
+    fn sentence(&self) -> String {
+        let example = self.example.as_ref().map(FactPath::name);
+        let consequence = match &self.effect {
+            ForeignChildEffect::BlocksLock { library } => {
+                return format!(
+                    "{} is not a contender, but {} takes it for the holder, because it sorts \
+                     first. No client can acquire this lock until you delete that znode.",
+                    example.unwrap_or("A child"),
+                    library.text()
+                );
+            }
+            ForeignChildEffect::MayBeContender => {
+                "It has a sequence number, so it may hold this lock for another application, and \
+                 block the other clients. Find that application before you change anything."
+            }
+            ForeignChildEffect::SortsLast => {
+                "It sorts after the contenders, so the lock still works."
+            }
+            ForeignChildEffect::FailsGoLock => {
+                "go-zookeeper expects a number at the end of every name. Without one, its Lock() \
+                 fails and leaves its own znode behind. Delete the child."
+            }
+            ForeignChildEffect::FailsLeaderElectionSupport => {
+                "LeaderElectionSupport reads a number in every name and fails on this one. If you \
+                 use it, delete the child."
+            }
+            ForeignChildEffect::IgnoredByKazoo => "kazoo ignores such children.",
+            ForeignChildEffect::CountsAsLease => {
+                "kazoo counts every child as a lease, so fewer clients than allowed can hold the \
+                 semaphore. Delete the child."
+            }
+            ForeignChildEffect::TakenAsItem => {
+                "kazoo's consumers take it like an item. Delete the child."
+            }
+            ForeignChildEffect::IgnoredByConsumers => "Consumers ignore such children.",
+            ForeignChildEffect::NotDeclared => {
+                "Its name does not match `members` of the declared recipe, or its number is \
+                 invalid."
+            }
+            ForeignChildEffect::Unknown => "It is not known how this library treats it.",
+        };
+
+        let (children, example) = match (self.is_only, example) {
+            (true, Some(name)) => ("a child", format!(": {name}")),
+            (true, None) => ("a child", String::new()),
+            (false, Some(name)) => ("children", format!(", for example {name}")),
+            (false, None) => ("children", String::new()),
+        };
+        let creator = match self.expected_creator {
+            Creator::Contender => "contender",
+            Creator::Producer => "producer",
+        };
+
+        format!("This directory has {children} that no {creator} created{example}. {consequence}")
+    }
+
+    fn summary(&self) -> String {
+        "This directory has children that its clients did not create.".to_owned()
+    }
+
+    fn past(&self) -> Past {
+        Past::brief("This directory had children that its clients did not create.".to_owned())
+    }
+
+    fn blocker(&self) -> Option<String> {
+        self.example.as_ref().map(|child| child.name().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let only_child = |expected_creator, effect| Self {
+            example: Some(path("locks/pay/config")),
+            is_only: true,
+            expected_creator,
+            effect,
+        };
+        let in_lock = |effect| only_child(Creator::Contender, effect);
+        let ignored = |is_only, example| Self {
+            example,
+            is_only,
+            expected_creator: Creator::Producer,
+            effect: ForeignChildEffect::IgnoredByConsumers,
+        };
+
+        vec![
+            in_lock(ForeignChildEffect::BlocksLock {
+                library: Verbatim::new("Curator"),
+            }),
+            in_lock(ForeignChildEffect::SortsLast),
+            in_lock(ForeignChildEffect::FailsGoLock),
+            in_lock(ForeignChildEffect::FailsLeaderElectionSupport),
+            in_lock(ForeignChildEffect::IgnoredByKazoo),
+            in_lock(ForeignChildEffect::CountsAsLease),
+            in_lock(ForeignChildEffect::NotDeclared),
+            in_lock(ForeignChildEffect::Unknown),
+            in_lock(ForeignChildEffect::MayBeContender),
+            only_child(Creator::Producer, ForeignChildEffect::TakenAsItem),
+            ignored(false, Some(path("jobs/config"))),
+            ignored(false, None),
+            ignored(true, None),
+        ]
+    }
+}
+
+fact!(
+    /// The role of the clients that create the members of a directory.
+    #[derive(Copy)]
+    pub enum Creator {
+        Contender,
+        Producer,
+    }
+);
+
+fact!(
+    /// How the library of a lock or queue treats a child that it did not create.
+    pub enum ForeignChildEffect {
+        /// It sorts first, so the library takes it for the holder.
+        BlocksLock {
+            library: Verbatim,
+        },
+        SortsLast,
+        FailsGoLock,
+        FailsLeaderElectionSupport,
+        IgnoredByKazoo,
+        CountsAsLease,
+        TakenAsItem,
+        IgnoredByConsumers,
+        /// It does not match the declared recipe.
+        NotDeclared,
+        Unknown,
+        /// It has a sequence number, so it may hold the lock for an unknown application.
+        MayBeContender,
+    }
+);
+
+fact!(
+    /// A directory has many empty directories of unused locks.
+    pub struct LeftOverDirectories {
+        pub count: u32,
+        pub example: FactPath,
+        pub created: Timestamp,
+    }
+);
+
+impl FindingType for LeftOverDirectories {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "location with leftover directories",
+        plural: "locations with leftover directories",
+        label: "leftover directories",
+    };
+    const MEANING: &str = "\
+        A directory has at least 50 empty directories of unused locks, and one is older than \
+        `thresholds.left_over_s`. Their library never deletes them, and they use memory on every \
+        server.";
+    const FIX: &str = "\
+        Delete those whose names will not be used again. To prevent it, let the application \
+        create them as containers.";
+
+    fn sentence(&self) -> String {
+        let Self { count, created, .. } = *self;
+        format!(
+            "This directory contains {count} empty directories of unused locks, for example {}, \
+             created at {created:#}. Their library never deletes them, and they use memory on \
+             every server. Delete those whose names will not be used again, or create them as \
+             containers.",
+            self.example.name()
+        )
+    }
+
+    fn summary(&self) -> String {
+        let count = self.count;
+        format!("This directory contains {count} empty directories of unused locks.")
+    }
+
+    fn past(&self) -> Past {
+        let count = self.count;
+        Past::brief(format!(
+            "This directory contained {count} empty directories of unused locks."
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            count: 55,
+            example: path("locks/order-17"),
+            created: SINCE,
+        }]
+    }
+}
+
+fact!(
+    /// The list of a directory's children approaches the reply limit of Java clients.
+    pub struct ListSize {
+        /// The size in percent of the limit: 70, 80, 90, or 100 for everything above the limit.
+        pub percent: u32,
+        /// How soon a growing queue reaches the limit.
+        pub full_in: Option<Period>,
+    }
+);
+
+impl FindingType for ListSize {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "directory near the listing limit",
+        plural: "directories near the listing limit",
+        label: "too many children",
+    };
+    const MEANING: &str = "\
+        The list of a directory's children has reached 70 % of the 1 MB that a Java client \
+        accepts by default. Above that limit, `getChildren` fails and the client loses its \
+        connection, so consumers can no longer drain a queue.";
+    const FIX: &str = "\
+        Let the consumers catch up, or delete children. If the limit is exceeded, raise \
+        `-Djute.maxbuffer` on every client that lists the directory.";
+
+    fn sentence(&self) -> String {
+        let percent = self.percent;
+        let size = if self.percent < 100 {
+            format!("has reached {percent} % of the 1 MB that a Java client accepts by default")
+        } else {
+            "exceeds the 1 MB that a Java client accepts by default, so getChildren fails"
+                .to_owned()
+        };
+
+        let estimate = time_to_limit(self.full_in);
+
+        format!(
+            "The list of this directory's children {size}. Let consumers catch up, or raise \
+             -Djute.maxbuffer on every client.{estimate}"
+        )
+    }
+
+    fn summary(&self) -> String {
+        let percent = self.percent;
+        format!(
+            "The list of this directory's children has reached {percent} % of the limit of Java \
+             clients."
+        )
+    }
+
+    fn past(&self) -> Past {
+        let percent = self.percent;
+        Past::brief(format!(
+            "The list of this directory's children reached {percent} % of the limit of Java \
+             clients."
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |percent, full_in| Self { percent, full_in };
+
+        vec![
+            example(70, Some(Period::Week)),
+            example(80, Some(Period::Day)),
+            example(90, Some(Period::Hour)),
+            example(100, None),
+        ]
+    }
+}
+
+fact!(
+    /// The sequence numbers of a directory are nearly or completely used up.
+    pub struct SequenceEnd {
+        pub next: u32,
+        pub last: u32,
+        /// How many contenders hold the lock there at once because of it. 0 if at most one does.
+        pub holder_count: u32,
+    }
+);
+
+impl FindingType for SequenceEnd {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "sequence number near its limit",
+        plural: "sequence numbers near their limit",
+        label: "sequence numbers run out",
+    };
+    const MEANING: &str = "\
+        The sequence numbers of a directory have passed 2,000,000,000. At 2,147,483,647 they stop \
+        growing. Clients that use one name then fail to create their znode, and all clients of a \
+        kazoo lock hold it at once.";
+    const FIX: &str = "\
+        Stop the clients of the directory, and let a queue drain. Then delete the directory and \
+        create it again, which resets its counter.";
+
+    fn sentence(&self) -> String {
+        const EFFECT: &str = "Clients that use one name then fail to create their znode, and all \
+            clients of a kazoo lock hold it at once.";
+
+        let Self {
+            holder_count,
+            last,
+            next,
+        } = *self;
+        let problem = if self.holder_count > 0 {
+            format!(
+                "{holder_count} clients hold this lock at the same time. Its sequence numbers are \
+                 used up, so all have the number {last}, and none waits for another."
+            )
+        } else if self.next < self.last {
+            format!(
+                "The next child here gets the number {next}. At {last} the numbers stop growing. \
+                 {EFFECT}"
+            )
+        } else {
+            format!(
+                "The sequence numbers of this directory are used up, and stay at {last}. {EFFECT}"
+            )
+        };
+
+        format!("{problem} Delete and recreate this directory while nobody uses it.")
+    }
+
+    fn summary(&self) -> String {
+        let Self { next, last, .. } = *self;
+        format!("The sequence numbers of this directory have reached {next} of {last}.")
+    }
+
+    fn past(&self) -> Past {
+        let Self { next, last, .. } = *self;
+        Past::brief(format!(
+            "The sequence numbers of this directory reached {next} of {last}."
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let last = 2_147_483_647;
+        let example = |next, holder_count| Self {
+            next,
+            last,
+            holder_count,
+        };
+
+        vec![
+            example(2_000_000_001, 0),
+            example(last, 0),
+            example(last, 3),
+        ]
+    }
+}
+
+fact!(
+    /// A subtree uses at least 90 % of its quota.
+    pub struct QuotaNearlyFull {
+        pub znode: FactPath,
+        pub percent: u32,
+        pub limit: u64,
+        pub unit: QuotaUnit,
+        pub is_hard: bool,
+    }
+);
+
+impl FindingType for QuotaNearlyFull {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Ensemble(None),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "nearly full quota",
+        plural: "nearly full quotas",
+        label: "Quota nearly full",
+    };
+    const MEANING: &str = "\
+        A subtree uses at least 90 % of its quota of znodes or bytes. With `enforceQuota`, \
+        ZooKeeper refuses writes beyond a hard quota, also those that acquire a lock. It only \
+        logs writes beyond a soft quota.";
+    const FIX: &str = "\
+        Delete znodes that are no longer needed, or raise the quota with `setquota` in `zkCli`.";
+
+    fn sentence(&self) -> String {
+        let percent = self.percent;
+        let limit = match self.unit {
+            QuotaUnit::Znodes => counted(self.limit, "znode"),
+            QuotaUnit::Bytes => counted(self.limit, "byte"),
+        };
+        let (kind, effect) = if self.is_hard {
+            ("hard", "With enforceQuota, ZooKeeper refuses writes")
+        } else {
+            ("soft", "ZooKeeper only logs writes")
+        };
+
+        format!(
+            "{} uses {percent} % of its {kind} quota of {limit}. {effect} beyond it. Delete \
+             znodes, or raise the quota.",
+            self.znode.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        let percent = self.percent;
+        format!("{} uses {percent} % of its quota.", self.znode.text())
+    }
+
+    fn past(&self) -> Past {
+        let percent = self.percent;
+        Past::brief(format!(
+            "{} used {percent} % of its quota.",
+            self.znode.text()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |unit, is_hard| Self {
+            znode: path("jobs"),
+            percent: 93,
+            limit: 1_000,
+            unit,
+            is_hard,
+        };
+
+        vec![
+            example(QuotaUnit::Znodes, true),
+            example(QuotaUnit::Bytes, false),
+        ]
+    }
+}
+
+fact!(
+    /// The quantity that a quota limits.
+    #[derive(Copy)]
+    pub enum QuotaUnit {
+        Znodes,
+        Bytes,
+    }
+);

@@ -1,0 +1,271 @@
+//! Queues that stand still or grow.
+
+use super::definition::{FindingType, Names, Past};
+#[cfg(test)]
+use super::examples::{ITEM, SINCE, path, protection};
+use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
+use crate::Timestamp;
+use crate::fact::{FactPath, Wording, fact};
+use crate::protection::Protection;
+
+fact!(
+    /// No item has left a queue for longer than the threshold.
+    pub struct NoConsumer {
+        pub since: Timestamp,
+        pub first_item: FactPath,
+        pub created: Timestamp,
+        /// Why the queue should be left alone, if it belongs to another application.
+        pub protection: Option<Protection>,
+    }
+);
+
+impl FindingType for NoConsumer {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Changes(Threshold::Queue),
+        fix: None,
+        figure: Some(Figure::OldestItem),
+    };
+    const NAMES: Names = Names {
+        singular: "queue without consumers",
+        plural: "queues without consumers",
+        label: "no consumer",
+    };
+    const MEANING: &str = "\
+        A queue has items, none has left for `thresholds.queue_s`, and there is no sign of a \
+        consumer. For the queue of an application, or one that is known only by its shape, this \
+        is only information.";
+    const FIX: &str = "\
+        Start a consumer, or read its log to see why it does not take the first item. Repair the \
+        queue of an application with that application's tools.";
+
+    fn sentence(&self) -> String {
+        let Self { since, created, .. } = *self;
+        let advice = queue_advice(
+            self.protection.as_ref(),
+            "Start a consumer, or find out why it does not take this item.",
+        );
+
+        format!(
+            "No item has left this queue since {since:#}, and there is no sign of a consumer. The \
+             first item is {}, created at {created:#}. {advice}",
+            self.first_item.name()
+        )
+    }
+
+    fn summary(&self) -> String {
+        let since = self.since;
+        format!("No item has left this queue since {since:#}.")
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "No item left this queue. The first one was {}.",
+            self.first_item.name()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |protection| Self {
+            since: SINCE,
+            first_item: path(ITEM),
+            created: SINCE,
+            protection,
+        };
+
+        vec![example(None), example(Some(protection()))]
+    }
+}
+
+fact!(
+    /// More items arrive than consumers take, so the queue grows steadily.
+    pub struct QueueGrows {
+        pub since: Timestamp,
+        /// The end of the last measurement.
+        pub until: Timestamp,
+        /// The number of items that arrived between these two times.
+        pub added: u32,
+        /// The number of items that left between them.
+        pub removed: u32,
+        /// Why the queue should be left alone, if it belongs to another application.
+        pub protection: Option<Protection>,
+    }
+);
+
+impl FindingType for QueueGrows {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Changes(Threshold::Growing),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "growing queue",
+        plural: "growing queues",
+        label: "grows steadily",
+    };
+    const MEANING: &str = "\
+        Consumers take items, but more arrive. The least depth of the queue has kept rising for \
+        `thresholds.growing_s`, by at least 20 items. A shorter burst, or a queue that drains in \
+        batches, is not reported.";
+    const FIX: &str = "\
+        Add consumers, find out why they are slow, or slow down the producers. The finding ends \
+        when half of the growth is worked off, or when the depth has stayed level for most of \
+        that time.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        let advice = queue_advice(
+            self.protection.as_ref(),
+            "Add consumers, or find out why they are slow.",
+        );
+
+        format!(
+            "Grows by {}. That is the average since {since:#}. {advice}",
+            self.rate()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!("This queue grows by {}.", self.rate())
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!("This queue grew by {}.", self.rate()))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |minutes: i64, added, removed, protection| Self {
+            since: SINCE,
+            until: Timestamp(SINCE.0 + minutes * 60_000),
+            added,
+            removed,
+            protection,
+        };
+
+        vec![
+            example(10, 600, 540, None),
+            example(120, 90, 60, Some(protection())),
+            example(2_880, 100, 70, None),
+        ]
+    }
+}
+
+impl QueueGrows {
+    /// `6 a minute: 60 in, 54 out`, with a longer unit if the growth is slow.
+    fn rate(&self) -> String {
+        const DAY: (&str, u64) = ("a day", 86_400_000);
+        const UNITS: [(&str, u64); 2] = [("a minute", 60_000), ("an hour", 3_600_000)];
+
+        let millis = self.since.millis_until(self.until).max(1);
+        let rate = |count: u32, unit_ms: u64| (u64::from(count) * unit_ms + millis / 2) / millis;
+        let surplus = self.added.saturating_sub(self.removed);
+        let mut units = UNITS.into_iter();
+        let unit = units.find(|(_, unit_ms)| rate(surplus, *unit_ms) >= 2);
+        let (unit, unit_ms) = unit.unwrap_or(DAY);
+
+        // Rounding all three numbers would make them disagree.
+        let growth = rate(surplus, unit_ms);
+        let out = rate(self.removed, unit_ms);
+        format!("{growth} {unit}: {} in, {out} out", out + growth)
+    }
+}
+
+fact!(
+    /// The first item of a queue stays while later ones leave.
+    pub struct StuckHead {
+        pub item: FactPath,
+        pub since: Timestamp,
+        /// Why the queue should be left alone, if it belongs to another application.
+        pub protection: Option<Protection>,
+    }
+);
+
+impl FindingType for StuckHead {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Changes(Threshold::Queue),
+        fix: None,
+        figure: Some(Figure::OldestItem),
+    };
+    const NAMES: Names = Names {
+        singular: "queue with a stuck head",
+        plural: "queues with a stuck head",
+        label: "first item does not leave",
+    };
+    const MEANING: &str = "\
+        The first item of a queue has stayed for `thresholds.queue_s` while later items have \
+        left. Its consumer hangs, is slow, or cannot process it.";
+    const FIX: &str = "\
+        Read the item's data. If it blocks a consumer, requeue it, or move it to the dead letters.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        let advice = queue_advice(
+            self.protection.as_ref(),
+            "Look at its data, and move it to the end of the queue if it blocks a consumer.",
+        );
+
+        format!(
+            "{} has been the first item of this queue since {since:#}, while others behind it \
+             have left. Its consumer hangs, is slow, or cannot process it. {advice}",
+            self.item.name()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} stays first in this queue while later items leave.",
+            self.item.name()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} stayed first in this queue while later items left.",
+            self.item.name()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.item.name().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |protection| Self {
+            item: path(ITEM),
+            since: SINCE,
+            protection,
+        };
+
+        vec![example(None), example(Some(protection()))]
+    }
+}
+
+/// The usual advice does not apply to a protected queue.
+fn queue_advice(protection: Option<&Protection>, usual: &str) -> String {
+    protection.map_or_else(|| usual.to_owned(), Wording::sentence)
+}

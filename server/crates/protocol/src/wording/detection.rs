@@ -1,0 +1,30 @@
+//! Why a directory is taken for a lock or a queue.
+
+use super::Wording;
+use crate::fact::Verbatim;
+use crate::recipe::DetectionReason;
+
+impl Wording for DetectionReason {
+    fn sentence(&self) -> String {
+        match self {
+            Self::Layout { libraries, layout } => {
+                let libraries: Vec<&str> = libraries.iter().map(Verbatim::text).collect();
+                format!(
+                    "It has the layout of {}: {}",
+                    libraries.join(" or "),
+                    layout.text()
+                )
+            }
+            Self::Declared {
+                recipe,
+                path,
+                members,
+            } => format!(
+                "The configuration declares it as `{}`: the path matches `{}`, and its members are named `{}`.",
+                recipe.text(),
+                path.text(),
+                members.text()
+            ),
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The steps in the course of a problem. Redact blockers and actions first.
+
+use super::event::action;
+use crate::event::EventNote;
+use crate::fact::Verbatim;
+use crate::problem::{
+    Blocker, HoldEnd, HoldStart, ProblemRow, ProblemState, ProblemStep, StepKind,
+};
+use crate::{Event, Timestamp};
+
+impl ProblemRow {
+    /// The course of its newest occurrence, from all blockers and actions of that occurrence.
+    pub fn steps(&self, blockers: &[Blocker], actions: &[Event]) -> Vec<ProblemStep> {
+        let mut steps: Vec<ProblemStep> = blockers.iter().flat_map(hold_steps).collect();
+
+        let is_explained = |began: &Timestamp| {
+            self.since == Some(*began) || steps.iter().any(|step| step.at <= *began)
+        };
+        let began = self.began.filter(|began| !is_explained(began));
+
+        steps.extend(began.map(|at| step(at, StepKind::Began, "Began")));
+        steps.extend(
+            self.since
+                .map(|at| step(at, StepKind::Detected, "Detected")),
+        );
+        steps.extend(actions.iter().filter_map(action_step));
+        steps.extend(self.until.map(|at| match self.state {
+            ProblemState::Unwatched => step(at, StepKind::Unwatched, "No longer watched"),
+            _ => step(at, StepKind::Resolved, "Resolved"),
+        }));
+
+        // An eviction has one event for each lock.
+        steps.sort_by_key(|step| (step.at, step.kind));
+        steps.dedup();
+        steps
+    }
+}
+
+fn step(at: Timestamp, kind: StepKind, label: impl Into<String>) -> ProblemStep {
+    ProblemStep {
+        at,
+        kind,
+        label: label.into(),
+        note: None,
+    }
+}
+
+fn hold_steps(blocker: &Blocker) -> Vec<ProblemStep> {
+    let client = blocker.client.label();
+    let lock = blocker.lock.name();
+    let verb = match blocker.start {
+        HoldStart::Acquired => "acquired",
+        HoldStart::Queued => "requested",
+        HoldStart::Found => "was first seen holding",
+    };
+
+    let mut steps = vec![step(
+        blocker.since,
+        StepKind::Began,
+        format!("{client} {verb} {lock}"),
+    )];
+    if blocker.end == Some(HoldEnd::Left) {
+        steps.push(step(
+            blocker.until,
+            StepKind::HolderLeft,
+            format!("{client} left {lock}"),
+        ));
+    }
+    steps
+}
+
+fn action_step(event: &Event) -> Option<ProblemStep> {
+    let EventNote::Action {
+        kind,
+        user,
+        outcome,
+        reason,
+        detail,
+    } = event.fact()?
+    else {
+        return None;
+    };
+
+    let user = user.as_ref().map_or("local user", Verbatim::text);
+    let reason = reason.as_ref().map(|reason| reason.text().to_owned());
+
+    Some(ProblemStep {
+        note: reason.or_else(|| detail.as_ref().map(ToString::to_string)),
+        ..step(event.at, StepKind::Action, action(*kind, user, *outcome))
+    })
+}
