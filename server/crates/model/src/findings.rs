@@ -27,32 +27,17 @@ mod watches;
 
 pub(crate) use locks::{changes_hands, contended_locks};
 
-const CHECKS: &[fn(&ClusterState, &mut Vec<Finding>)] = &[
-    leaders::released_holder_alive,
-    libraries::two_libraries,
-    locks::held_long,
-    locks::waiting_long,
-    locks::possibly_abandoned,
-    locks::holder_disconnected,
-    locks::wedged_semaphore,
-    locks::blocked_semaphore,
-    locks::holder_without_session,
-    locks::contenders_give_up,
-    queues::orphaned_claim,
-    queues::no_consumer,
-    queues::stuck_head,
-    queues::queue_grows,
-    queues::taken_long,
-    queues::poison_loop,
-    applications::lasting_symptoms,
-    leaders::leader_flapping,
-    watches::never_wakes,
-    watches::watches_successor,
-    watches::holder_waits,
-    watches::phantom_waiter,
-    watches::herd,
-    left_over_directories,
-    rollback,
+/// Adds the findings that it detects. Their order does not matter, because they are sorted afterwards.
+type Check = fn(&ClusterState, &mut Vec<Finding>);
+
+const CHECKS: &[&[Check]] = &[
+    applications::CHECKS,
+    leaders::CHECKS,
+    libraries::CHECKS,
+    locks::CHECKS,
+    queues::CHECKS,
+    watches::CHECKS,
+    &[left_over_directories, rollback],
 ];
 
 /// All findings, the worst first.
@@ -80,7 +65,7 @@ impl Findings {
         all.extend(directories.map(|(path, finding)| directory_finding(state, path, finding)));
         all.extend(waits.deadlock_findings());
 
-        for check in CHECKS {
+        for check in CHECKS.iter().copied().flatten() {
             check(state, &mut all);
         }
 

@@ -10,11 +10,14 @@ use zooscope_protocol::finding::application_work::{
 };
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
 
+use super::Check;
 use crate::observations::ObservedSymptom;
 use crate::recipes::{Symptom, SymptomKind, mapping_of};
 use crate::state::ClusterState;
 
-pub(super) fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
+pub(super) const CHECKS: &[Check] = &[lasting_symptoms];
+
+fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
     for observed in state.observations.symptoms.iter() {
         let symptom = &observed.symptom;
         let Some(severity) = severity(state, observed) else {

@@ -4,10 +4,13 @@ use zooscope_protocol::fact::{Client, Verbatim};
 use zooscope_protocol::finding::holders::{LeaderFlapping, ReleasedHolderAlive};
 use zooscope_protocol::{Finding, FindingScope, Severity};
 
+use super::Check;
 use crate::directory_findings::lock_finding;
 use crate::state::ClusterState;
 
-pub(super) fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
+pub(super) const CHECKS: &[Check] = &[released_holder_alive, leader_flapping];
+
+fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
     let threshold = state.thresholds.leader_changes.max(1);
 
     for (path, terms) in &state.observations.short_terms {
@@ -35,7 +38,7 @@ pub(super) fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 /// Its scope is the directory, so that it is a problem of its own: the release has ended the problem of the lock.
-pub(super) fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
+fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
     for holder in state.released_holders.iter() {
         let fact = ReleasedHolderAlive {
             lock: (&holder.lock).into(),

@@ -4,11 +4,14 @@ use zooscope_protocol::fact::Client;
 use zooscope_protocol::finding::holders::{Exclusion, TwoLibraries};
 use zooscope_protocol::{Finding, LockMode, Member, MemberState, Severity, ZnodePath};
 
+use super::Check;
 use crate::directory_findings::lock_finding;
 use crate::holders::SeveralLibraries;
 use crate::state::ClusterState;
 
-pub(super) fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
+pub(super) const CHECKS: &[Check] = &[two_libraries];
+
+fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
     for path in state.locks_of_several_libraries() {
         let Some(directory) = state.directory(path) else {
             continue;

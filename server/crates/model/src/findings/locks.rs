@@ -8,11 +8,23 @@ use zooscope_protocol::finding::holds::{
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
 use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
 
+use super::Check;
 use crate::directory_findings::lock_finding;
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
 use crate::recipes::DetectedLock;
 use crate::state::ClusterState;
+
+pub(super) const CHECKS: &[Check] = &[
+    held_long,
+    waiting_long,
+    possibly_abandoned,
+    holder_disconnected,
+    wedged_semaphore,
+    blocked_semaphore,
+    holder_without_session,
+    contenders_give_up,
+];
 
 /// Excludes elections, because leaders are expected to stay.
 pub(crate) fn contended_locks(
@@ -36,7 +48,7 @@ pub(crate) fn changes_hands(state: &ClusterState, path: &ZnodePath, lock: &Detec
     }
 }
 
-pub(super) fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
+fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
     let thresholds = &state.thresholds;
 
     for (path, lock) in contended_locks(state) {
@@ -103,7 +115,7 @@ fn round_down(seconds: u64) -> u64 {
     seconds - seconds % step
 }
 
-pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
+fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, lock) in contended_locks(state) {
         let Some(since) = lock.counts.waiting_since else {
             continue;
@@ -133,7 +145,7 @@ pub(super) fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 /// Old persistent leases of a semaphore. They belong to no session, so they stay when their client dies.
-pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
+fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_SCANNED: usize = 1_000;
     const MAX_REPORTED: usize = 10;
 
@@ -176,7 +188,7 @@ pub(super) fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>)
     }
 }
 
-pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
+fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_HOLDERS: usize = 8;
 
     if state.session_report.clients.is_empty() {
@@ -213,7 +225,7 @@ pub(super) fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>
 /// Observed with `InterProcessSemaphoreV2`, 5.7.1: if the first znode of `locks` is deleted, the next client creates its lease too early,
 /// and two pending leases wait for each other. A pending lease that is older than the last return of a lease should have been granted
 /// within milliseconds.
-pub(super) fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
+fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, stalled) in state.wedged_semaphores() {
         let fact = WedgedSemaphore {
             lease: (&stalled.znode).into(),
@@ -225,7 +237,7 @@ pub(super) fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 /// A znode that its client has forgotten is first in the inner lock of a semaphore (kazoo#429).
-pub(super) fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
+fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, stalled) in state.blocked_semaphores() {
         let Some((.., waiter)) = state.contender(&stalled.znode) else {
             continue;
@@ -245,7 +257,7 @@ pub(super) fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) 
     }
 }
 
-pub(super) fn holder_without_session(state: &ClusterState, found: &mut Vec<Finding>) {
+fn holder_without_session(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, holder) in state.holders_without_session() {
         let Some(session) = holder.session else {
             continue;
@@ -263,7 +275,7 @@ pub(super) fn holder_without_session(state: &ClusterState, found: &mut Vec<Findi
 }
 
 /// Never critical, because some applications elect their leader this way: the standby tries the lock on a timer.
-pub(super) fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
+fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, attempts) in &state.observations.failed_attempts {
         let Some(since) = attempts.repeated_since() else {
             continue;

@@ -11,12 +11,22 @@ use zooscope_protocol::{
     ClientInfo, Finding, FindingFact, FindingScope, Item, QueueKind, Severity, Timestamp, ZnodePath,
 };
 
+use super::Check;
 use crate::directory_findings::{MAX_REPLY_BYTES, list_bytes};
 use crate::members::MemberKind;
 use crate::observations::{QueueFlow, ReturningItem};
 use crate::recipes::{DetectedQueue, TakenItems};
 use crate::saturating_u32;
 use crate::state::ClusterState;
+
+pub(super) const CHECKS: &[Check] = &[
+    orphaned_claim,
+    no_consumer,
+    stuck_head,
+    queue_grows,
+    taken_long,
+    poison_loop,
+];
 
 /// The maximum number of items that are reported for one queue.
 const MAX_REPORTED: usize = 16;
@@ -31,7 +41,7 @@ fn queue_finding(
 }
 
 /// Claims of consumers whose items do not exist. Curator deletes an item before its claim, so they are ignored for some seconds.
-pub(super) fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
+fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
 
     for (path, orphans) in &state.observations.orphans {
@@ -97,7 +107,7 @@ fn stall_severity(queue: &DetectedQueue) -> Severity {
     }
 }
 
-pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
+fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         let since = flow
             .stalled_since
@@ -122,7 +132,7 @@ pub(super) fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
+fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         let since = flow
             .head_passed_over()
@@ -143,7 +153,7 @@ pub(super) fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-pub(super) fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
+fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         let Some((first, last)) = flow.growth.steady() else {
             continue;
@@ -169,7 +179,7 @@ pub(super) fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 /// Items that are taken for too long, or by a session without a connection.
-pub(super) fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
+fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
     let is_long = |since: Timestamp| state.seconds_since(since) >= state.thresholds.taken;
     for (path, queue) in state
         .catalog
@@ -232,7 +242,7 @@ fn consumer_activity(client: Option<&ClientInfo>) -> ConsumerActivity {
 }
 
 /// Items that consumers take and return again and again.
-pub(super) fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
+fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, items) in &state.observations.returning_items {
         let Some(queue) = state.queue(path) else {
             continue;

@@ -8,16 +8,25 @@ use zooscope_protocol::{
     Finding, FindingFact, Member, MemberState, SessionId, Severity, ZnodePath,
 };
 
+use super::Check;
 use crate::directory_findings::lock_finding;
 use crate::members::sequence;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::watch_analysis::{SilentWaiter, WatchedLock};
 
+pub(super) const CHECKS: &[Check] = &[
+    never_wakes,
+    watches_successor,
+    holder_waits,
+    phantom_waiter,
+    herd,
+];
+
 /// The maximum number of findings of one kind for one lock.
 const MAX_REPORTED: usize = 3;
 
-pub(super) fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
+fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         let path = lock.directory.path;
         // The lock has another recipe, so the expected watches are unknown.
@@ -89,7 +98,7 @@ fn silent_waiter_finding(
     ))
 }
 
-pub(super) fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
+fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         for (reader, writer) in state.stuck_readers(&lock) {
             let fact = WatchesSuccessor {
@@ -109,7 +118,7 @@ pub(super) fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) 
     }
 }
 
-pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
+fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state
         .watched_locks()
         .filter(|lock| lock.lock.recipe.declared.is_none())
@@ -134,7 +143,7 @@ pub(super) fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-pub(super) fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
+fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
     // Clients watch a leader to find it, as Accumulo's tablet servers do.
     let is_followed = |lock: &WatchedLock<'_>| {
         lock.lock.recipe.application.is_some() || state.is_election(lock.directory.path, lock.lock)
@@ -188,7 +197,7 @@ fn has_lost_successor(lock: &WatchedLock<'_>, watched: &Member) -> bool {
 }
 
 /// Many sessions that watch one znode.
-pub(super) fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
+fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
     const INFO_WATCHERS: usize = 20;
     const WARN_WATCHERS: usize = 100;
 
