@@ -283,7 +283,7 @@ impl FindingType for NeverPurged {
     }
 
     fn began(&self) -> Option<Timestamp> {
-        None
+        Some(self.since)
     }
 
     #[cfg(test)]

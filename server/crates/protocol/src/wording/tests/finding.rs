@@ -1,12 +1,17 @@
 use strum::IntoEnumIterator as _;
 
 use super::{CLIENT_NAME, assert_sentences, client, path, znode};
-use crate::fact::{Client, RecipeText, Verbatim};
+use crate::fact::{Client, Fact as _, RecipeText, Verbatim};
 use crate::finding::Names;
 use crate::finding::deadlocks::DeadlockAdvice;
 use crate::finding::examples::{OTHER_SESSION, WAITER, unnamed_client};
 use crate::recipe::DetectionReason;
 use crate::{Finding, FindingCode, FindingFact, FindingScope, Severity};
+
+fn finding(fact: FindingFact) -> Finding {
+    let about = FindingScope::Lock(znode("locks/pay"));
+    Finding::new(fact, Severity::Warn, about, Vec::new())
+}
 
 fn release_advice(next_holder: Option<Client>) -> DeadlockAdvice {
     DeadlockAdvice::ReleaseLock {
@@ -24,8 +29,7 @@ fn findings_have_sentences() {
 #[test]
 fn findings_have_titles_and_past_sentences() {
     let line = |fact| {
-        let about = FindingScope::Lock(znode("locks/pay"));
-        let finding = Finding::new(fact, Severity::Warn, about, Vec::new());
+        let finding = finding(fact);
         format!("{} | {}\n", finding.title(), finding.past_sentence())
     };
     let mut lines: Vec<String> = FindingFact::examples().into_iter().map(line).collect();
@@ -39,11 +43,23 @@ fn findings_have_titles_and_past_sentences() {
 #[test]
 fn summaries_have_at_most_25_words() {
     for fact in FindingFact::examples() {
-        let about = FindingScope::Lock(znode("locks/pay"));
-        let finding = Finding::new(fact, Severity::Warn, about, Vec::new());
+        let finding = finding(fact);
 
         for summary in [finding.summary(), finding.past_summary()] {
             assert!(summary.split(' ').count() <= 25, "{summary}");
+        }
+    }
+}
+
+#[test]
+fn finding_with_a_since_began_then() {
+    for fact in FindingFact::examples() {
+        let code = fact.code();
+        let json = serde_json::to_value(&fact).unwrap();
+
+        if let Some(since) = json[code.to_string()].get("since") {
+            let since = serde_json::from_value(since.clone()).unwrap();
+            assert_eq!(finding(fact).began(), Some(since), "{code}");
         }
     }
 }
