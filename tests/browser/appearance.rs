@@ -56,7 +56,7 @@ async fn every_screen_fits_and_is_accessible() {
 
     let (item, session) = create_sample_data(&connect, &kazoo).await;
     for (screen, name, text) in [
-        ("overview", "overview", "wait for each other"),
+        ("overview", "overview", "waiting for each other"),
         ("locks", "locks", "billing"),
         ("locks?q=nothing", "locks-nothing-found", "No results"),
         ("lock?path=/app/locks/billing", "lock", "worker-1"),

@@ -65,7 +65,10 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .click_selector(&format!("{deadlock} [data-testid=problem-link]"))
         .await;
     browser
-        .wait_for_texts(ANSWER, &["ann", "bob", "wait for each other's locks."])
+        .wait_for_texts(
+            ANSWER,
+            &["ann", "bob", "are waiting for each other's locks."],
+        )
         .await;
     browser.wait_for_texts(BLOCKER, &["ann", "bob"]).await;
     browser.wait_for_text(PAGE, "Consequences").await;
@@ -145,7 +148,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     // The page of that moment does not know the end.
     browser.click("moment-problem").await;
     browser
-        .wait_for_text(ANSWER, "wait for each other's locks.")
+        .wait_for_text(ANSWER, "are waiting for each other's locks.")
         .await;
     let steps = browser.wait_for_texts(STEPS, &["ann ", "bob "]).await;
     assert!(!steps.contains("Resolved"), "{steps}");
@@ -261,7 +264,7 @@ async fn election_without_evidence_is_marked_from_the_banner() {
     let mark = format!("{BANNER} [data-testid=mark-election]");
     browser.wait_until_enabled(&mark, true).await;
     browser
-        .wait_for_texts(BANNER, &["ann has held /app/poller", "1 client waits"])
+        .wait_for_texts(BANNER, &["ann has held /app/poller", "1 client is waiting"])
         .await;
     check_appearance(&browser, "lock-or-election").await;
 

@@ -87,7 +87,7 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
     ];
     let rows = wait_for_problems(console, &expected).await;
     assert!(
-        rows[0].sentence.contains(", usually "),
+        rows[0].sentence.contains(" (typically "),
         "{}",
         rows[0].sentence
     );
@@ -131,7 +131,7 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
     let (code, output) = run_command(&arguments).await;
     assert_eq!(code, Some(0), "{output}");
     for part in [
-        "api-1 has held /locks/deploy for up to 1m. 1 client waits.",
+        "api-1 has held /locks/deploy for up to 1m, and 1 client is waiting.",
         "If /locks/deploy elects a leader",
     ] {
         assert!(output.contains(part), "{output}");

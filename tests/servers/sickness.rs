@@ -161,7 +161,7 @@ async fn host_at_its_limit_is_named() {
     );
     let sentence = wait_for_problem(&console, FindingCode::ConnectionLimit).await;
     assert!(
-        sentence.starts_with("127.0.0.7 has used all 10 "),
+        sentence.starts_with("127.0.0.7 has been using all 10 "),
         "{sentence}"
     );
 

@@ -67,11 +67,10 @@ fn list_page() -> AnyView {
 
     let code_filter = move || {
         let code: FindingCode = router.query("type").parse().ok()?;
-        let plural = code.names().plural;
 
         Some(view! {
             <p class="footnote">
-                {format!("Only {plural}. ")}
+                {format!("Type: {}. ", code.title())}
                 <button type="button" class="link" data-testid="clear-filter" on:click=move |_| router.set_query("type", "")>
                     "Show all types"
                 </button>

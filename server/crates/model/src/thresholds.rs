@@ -116,3 +116,59 @@ impl SeverityLevels {
             .map(|(_, severity)| severity)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::FindingCode;
+
+    use super::*;
+
+    #[test]
+    fn explanations_state_the_defaults() {
+        let default = Thresholds::default();
+        let seconds = |seconds| format!("{seconds} second");
+        let minutes = |seconds: u64| format!("{} minute", seconds / 60);
+        let days = |seconds: u64| format!("{} day", seconds / 86_400);
+
+        let limits = [
+            (FindingCode::Backlog, minutes(default.queue)),
+            (FindingCode::BlockedQueue, minutes(default.queue)),
+            (FindingCode::BlockedSemaphore, minutes(default.wedged)),
+            (FindingCode::ContendersGiveUp, minutes(default.held.info)),
+            (FindingCode::HeldLong, minutes(default.held.info)),
+            (FindingCode::HeldLong, seconds(default.waiting.warn)),
+            (FindingCode::InactiveMember, minutes(default.abandoned)),
+            (FindingCode::JobBlocked, minutes(default.queue)),
+            (
+                FindingCode::LeaderFlapping,
+                format!("{} or more", default.leader_changes),
+            ),
+            (FindingCode::LeftOverDirectories, days(default.left_over)),
+            (FindingCode::NeverPurged, days(default.unpurged)),
+            (FindingCode::NoConsumer, minutes(default.queue)),
+            (FindingCode::NoLeader, seconds(default.waiting.warn)),
+            (
+                FindingCode::PoisonLoop,
+                format!("{} times", default.returns),
+            ),
+            (FindingCode::PossiblyAbandoned, minutes(default.abandoned)),
+            (
+                FindingCode::PublishedLeaderDiffers,
+                seconds(default.waiting.warn),
+            ),
+            (FindingCode::QueueGrows, minutes(default.growing)),
+            (FindingCode::StuckHead, minutes(default.queue)),
+            (FindingCode::TakenLong, minutes(default.taken)),
+            (FindingCode::WaitingLong, seconds(default.waiting.info)),
+            (FindingCode::WedgedSemaphore, minutes(default.wedged)),
+        ];
+
+        for (code, limit) in limits {
+            let meaning = code.explanation().meaning;
+            assert!(
+                meaning.contains(&format!(" {limit}")),
+                "{code} lacks {limit}"
+            );
+        }
+    }
+}

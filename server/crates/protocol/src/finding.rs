@@ -97,7 +97,7 @@ pub struct FindingCount {
     pub count: u32,
 }
 
-/// The documentation of a finding's code, for people. Keys and commands are between backticks.
+/// The documentation of a finding's code, for people. Hints on how to configure have their keys between backticks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Explanation {
@@ -151,7 +151,7 @@ impl Finding {
     fn past(&self) -> Past {
         let Some(fact) = self.statement.fact() else {
             let name = self.code().names().singular;
-            return Past::brief(format!("Zooscope reported 1 {name}."));
+            return Past::brief(format!("Zooscope reported a problem: {name}."));
         };
         fact.past()
     }

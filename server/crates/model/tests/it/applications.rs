@@ -355,7 +355,11 @@ fn stopped_work_is_reported_once_it_has_lasted() {
             30,
             &["no_provider: com.example.Orders has 1 consumer"],
         ),
-        ("elasticjob-blocked", 300, &["@-@21930 still runs shard 0"]),
+        (
+            "elasticjob-blocked",
+            300,
+            &["@-@21930 is still running shard 0"],
+        ),
         (
             "elasticjob-dead-instance",
             30,
@@ -381,7 +385,7 @@ fn stopped_work_is_reported_once_it_has_lasted() {
             300,
             &[
                 "backlog: Kafka has a backlog of 1 topic",
-                "such as single-0",
+                "including single-0",
             ],
         ),
         (

@@ -98,7 +98,10 @@ fn long_held_lock_is_reported_by_thresholds() {
         "the sentence does not change every second"
     );
     // The console did not see it acquire.
-    assert_contains(&sentences[0], "has held /m for up to 2m. 1 client waits.");
+    assert_contains(
+        &sentences[0],
+        "is blocking 1 client on /m. Held for up to 2m.",
+    );
 }
 
 #[test]
@@ -383,7 +386,7 @@ fn first_item_that_stays_is_stuck() {
         expect_finding(&now, FindingCode::StuckHead)
             .statement
             .to_string()
-            .starts_with("queue-0000000000 has been the first item")
+            .starts_with("queue-0000000000 has been at the head of this queue")
     );
 }
 
@@ -529,14 +532,14 @@ fn item_of_disconnected_consumer_is_reported() {
             .unwrap()
             .statement
             .to_string()
-            .contains("nothing but pings")
+            .contains("only sending pings")
     );
 
     let disconnected = [10, 400].map(|seconds| finding_with(Some(false), "PING", seconds).unwrap());
     assert!(
         disconnected
             .iter()
-            .all(|finding| finding.statement.to_string().contains("no connection"))
+            .all(|finding| finding.statement.to_string().contains("is disconnected"))
     );
 
     assert_eq!(
@@ -708,7 +711,7 @@ fn growing_queue_is_reported_with_time_until_full() {
         finding
             .statement
             .to_string()
-            .ends_with("the limit is reached within an hour."),
+            .contains("the limit will be reached within an hour."),
         "{}",
         finding.statement
     );

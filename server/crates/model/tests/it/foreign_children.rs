@@ -100,19 +100,19 @@ fn foreign_child_explains_known_library_behaviour() {
             native,
             "a-0000000001",
             Severity::Warn,
-            "it may hold this lock for another application",
+            "another application may be using it to hold this lock",
         ),
         (
             native,
             "a-!",
             Severity::Critical,
-            "zoo_lock takes it for the holder",
+            "zoo_lock mistakes it for the holder",
         ),
         (
             native,
             "zz-00",
             Severity::Critical,
-            "zoo_lock takes it for the holder",
+            "zoo_lock mistakes it for the holder",
         ),
         (
             java,
@@ -124,7 +124,7 @@ fn foreign_child_explains_known_library_behaviour() {
             java,
             "zz-3",
             Severity::Critical,
-            "WriteLock takes it for the holder",
+            "WriteLock mistakes it for the holder",
         ),
         (
             "/l/{A}__lock__0000000000 @1",
@@ -136,7 +136,7 @@ fn foreign_child_explains_known_library_behaviour() {
             "/l/lock-{A}-0000000000 @1",
             "config",
             Severity::Info,
-            "is not known how this library treats it.",
+            "does not know how this library treats it.",
         ),
     ] {
         let finding = foreign(&LayoutTree::parse(&format!("{holder}\n/l/{child}")));

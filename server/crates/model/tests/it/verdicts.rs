@@ -185,7 +185,7 @@ fn hold_without_evidence_has_facts_and_both_fixes() {
     let cause = run.causes().remove(0);
     assert_eq!(
         run.sentence(),
-        "api-1 has held /locks/deploy for 12m. 1 client waits."
+        "api-1 has held /locks/deploy for 12m, and 1 client is waiting."
     );
     assert_eq!(cause.fix.map(|fix| fix.kind), Some(FixKind::Release));
     assert_eq!(cause.possible_elections, [at("/locks/deploy")]);
@@ -313,7 +313,7 @@ fn short_holds_of_removed_siblings_show_a_lock() {
     assert_eq!(run.verdicts(), [STUCK, UNSURE]);
     assert_eq!(
         run.sentence(),
-        "api-1 has held /locks/order-17 for 12m, usually 1.0 s. 1 client waits."
+        "api-1 is blocking 1 client on /locks/order-17. Held for 12m (typically 1.0 s)."
     );
     assert_eq!(run.causes()[0].possible_elections, []);
     assert_eq!(
@@ -535,7 +535,10 @@ fn released_leader_is_named_until_its_session_ends() {
     assert_eq!(cause.key().as_str(), "released_holder_alive:/leader");
     assert_eq!(cause.clients[0].label(), "api-1");
     assert_eq!(cause.fix.map(|fix| fix.kind), Some(FixKind::Dismiss));
-    assert_contains(&run.sentence(), "cannot see whether its session lives on");
+    assert_contains(
+        &run.sentence(),
+        "cannot tell whether its session is still alive",
+    );
 
     let report = |now: &Revision, sessions: &[i64], lists_all_sessions| {
         let clients = sessions
@@ -554,7 +557,7 @@ fn released_leader_is_named_until_its_session_ends() {
     run.now = run.now.with_session_report(Arc::default(), run.now.at);
     assert_contains(
         &run.sentence(),
-        "Its session lives on, so it may still act as the leader",
+        "Its session is still alive, so it may still be acting as the leader",
     );
 
     run.now = report(&run.now, &[2], false);

@@ -227,7 +227,7 @@ fn readers_waiting_to_write_are_deadlocked() {
         .remove(0);
     assert_contains(
         &finding.statement.to_string(),
-        "End the process of one of the sessions.",
+        "Stop the process behind one of the sessions.",
     );
 
     let mut released = zk.clone();
@@ -384,7 +384,7 @@ fn deadlock_is_reported_with_victim() {
     );
     assert_contains(
         &findings.rows[0].statement.to_string(),
-        "holds /l/a and waits for /l/b",
+        "holds /l/a and is waiting for /l/b",
     );
 
     let victim = deadlock.victim.unwrap();

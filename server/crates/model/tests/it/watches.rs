@@ -141,7 +141,7 @@ fn watching_session_without_znode_is_reported() {
     assert_eq!(finding.severity, Severity::Info);
     assert_contains(
         &finding.statement.to_string(),
-        "Most likely it stopped waiting after a timeout",
+        "Most likely it gave up after a timeout",
     );
     let once = with_reports(&now, "/l", [&[(&first, &[2])], watched]);
     assert_eq!(find(&once, FindingCode::PhantomWaiter), None);
@@ -185,7 +185,7 @@ fn many_watches_of_one_znode_are_reported() {
             .unwrap()
             .statement
             .to_string()
-            .starts_with("30 sessions watch ")
+            .starts_with("30 sessions are watching ")
     );
 }
 

@@ -34,14 +34,15 @@ impl FindingType for NoLeader {
     const NAMES: Names = Names {
         singular: "missing leader",
         plural: "missing leaders",
-        label: "alive without a leader",
+        label: "running without a leader",
     };
     const MEANING: &str = "\
-        Members of an application are alive, but none has been the leader for at least the second \
-        number of `thresholds.waiting_s`. The work that needs the leader has stopped.";
+        An application has live members, but none of them has been the leader for at least 30 \
+        seconds (by default). Any work that needs the leader has stopped. To change the limit, \
+        set the second value of `thresholds.waiting_s`.";
     const FIX: &str = "\
-        Read the logs of the members to see why none takes over, and follow the advice for that \
-        application in the finding. Don't create or delete its znodes by hand.";
+        Check the members' logs to see why none is taking over, and follow the advice for this \
+        application in the problem's description. Do not create or delete its znodes by hand.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -112,20 +113,20 @@ impl FindingType for PublishedLeaderDiffers {
     const NAMES: Names = Names {
         singular: "leader mismatch",
         plural: "leader mismatches",
-        label: "another session leads",
+        label: "another session is leading",
     };
     const MEANING: &str = "\
-        An application such as Solr or Flink publishes its leader in a znode. For the second \
-        number of `thresholds.waiting_s`, that znode has belonged to another session than the \
-        first candidate of the election. The old leader may still be at work, and the new one may \
-        be unable to take over.";
+        Applications such as Solr and Flink publish their leader in a znode. For at least 30 \
+        seconds (by default), that znode has belonged to a session other than the election's \
+        first candidate. The old leader may still be running, and the new one may be unable to \
+        take over. To change the limit, set the second value of `thresholds.waiting_s`.";
     const FIX: &str = "\
-        Find the process of the published session, and follow the advice for that application in \
-        the finding. Don't delete candidates: that does not stop the old leader.";
+        Find the process behind the published session, and follow the advice for this application \
+        in the problem's description. Do not delete candidates: that will not stop the old leader.";
 
     fn sentence(&self) -> String {
         let since = self.since;
-        let election = match self.first_candidate.as_ref() {
+        let election = match &self.first_candidate {
             Some(candidate) => format!(
                 "the first candidate is {}",
                 candidate.label_in_sentence(&[])
@@ -134,29 +135,30 @@ impl FindingType for PublishedLeaderDiffers {
         };
 
         format!(
-            "{} has published itself as the {} of {}, but {election}, since at least {since:#}. {}",
+            "{} has published itself as the {} {}, but {election}. This has been the case since \
+             at least {since:#}. {}",
             self.published.text(),
-            self.role.text(),
             self.application.text(),
+            self.role.text(),
             self.fix.text()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} acts as the {} of {}, but is not the first candidate.",
+            "{} is acting as the {} {} but is not the first candidate.",
             self.published.label(),
-            self.role.text(),
-            self.application.text()
+            self.application.text(),
+            self.role.text()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} acted as the {} of {}, but was not the first candidate.",
+            "{} acted as the {} {} but was not the first candidate.",
             self.published.label(),
-            self.role.text(),
-            self.application.text()
+            self.application.text(),
+            self.role.text()
         ))
     }
 
@@ -208,21 +210,21 @@ impl FindingType for PartWithoutLeader {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "part without a leader",
-        plural: "parts without a leader",
+        singular: "leaderless partition or shard",
+        plural: "leaderless partitions or shards",
         label: "no leader",
     };
     const MEANING: &str = "\
-        A partition or a shard has no leader, because no replica that could lead is alive. Other \
-        members of the application run.";
-    const FIX: &str = "Start the members that have the replicas.";
+        A partition or shard has no leader, because none of the replicas that could lead it is \
+        alive. Other members of the application are still running.";
+    const FIX: &str = "Start the members that host its replicas.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} has had {} without a leader since at least {since:#}, such as {}. {}",
+            "{} has had {} without a leader since at least {since:#}, including {}. {}",
             self.application.text(),
-            counted(self.count, self.unit.text()),
+            self.parts(),
             self.name.text(),
             self.fix.text()
         )
@@ -230,18 +232,18 @@ impl FindingType for PartWithoutLeader {
 
     fn summary(&self) -> String {
         format!(
-            "{} has {} without a leader, such as {}.",
+            "{} has {} without a leader, including {}.",
             self.application.text(),
-            counted(self.count, self.unit.text()),
+            self.parts(),
             self.name.text()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} had {} without a leader, such as {}.",
+            "{} had {} without a leader, including {}.",
             self.application.text(),
-            counted(self.count, self.unit.text()),
+            self.parts(),
             self.name.text()
         ))
     }
@@ -265,6 +267,13 @@ impl FindingType for PartWithoutLeader {
             since: SINCE,
             fix: restart(),
         }]
+    }
+}
+
+impl PartWithoutLeader {
+    /// Such as `3 partitions`.
+    fn parts(&self) -> String {
+        counted(self.count, self.unit.text())
     }
 }
 
@@ -292,9 +301,9 @@ impl FindingType for InactiveMember {
         label: "not running",
     };
     const MEANING: &str = "\
-        A member of an application, such as a replica of ClickHouse, is registered, but has had \
-        no ephemeral znode for `thresholds.abandoned_s`. Its process is stopped, or has no \
-        session.";
+        A member of an application, such as a ClickHouse replica, is registered but has had no \
+        ephemeral znode for 10 minutes (by default). Its process has stopped or lost its session. \
+        To change the limit, set `thresholds.abandoned_s`.";
     const FIX: &str = "\
         Start the member. If it is gone for good, remove it with the application's own command, \
         not by deleting znodes.";
@@ -302,7 +311,7 @@ impl FindingType for InactiveMember {
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} is registered in {}, but has had no session since at least {since:#}. {}",
+            "{} is registered with {} but has had no session since at least {since:#}. {}",
             self.member.name(),
             self.application.text(),
             self.fix.text()
@@ -311,7 +320,7 @@ impl FindingType for InactiveMember {
 
     fn summary(&self) -> String {
         format!(
-            "{} is registered with {}, but not running.",
+            "{} is registered with {} but is not running.",
             self.member.name(),
             self.application.text()
         )
@@ -319,7 +328,7 @@ impl FindingType for InactiveMember {
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} was registered with {}, but not running.",
+            "{} was registered with {} but was not running.",
             self.member.name(),
             self.application.text()
         ))
@@ -364,25 +373,25 @@ impl FindingType for PersistentRegistration {
     const NAMES: Names = Names {
         singular: "persistent registration",
         plural: "persistent registrations",
-        label: "persistent: remains when its process ends",
+        label: "persistent: stays if its process exits",
     };
     const MEANING: &str = "\
-        Members of an application are registered with persistent znodes, where ephemeral ones are \
-        expected. They stay listed after their processes have ended, and the console cannot tell \
-        whether they run.";
+        An application's members are registered with persistent znodes instead of ephemeral ones. \
+        They stay listed after their processes exit, so the console cannot tell whether they are \
+        running.";
     const FIX: &str = "\
-        Check that each listed member runs. Remove the others with the application's own tools.";
+        Check that each listed member is running. Remove the others with the application's own \
+        tools.";
 
     fn sentence(&self) -> String {
-        let count = self.count;
         let others = match self.count {
             ..2 => String::new(),
-            _ => format!(" This directory has {count} such registrations."),
+            count => format!(" This directory has {count} such registrations."),
         };
 
         format!(
-            "The registration {} is persistent, so {} treats this member as alive after its \
-             process has ended. Check that it still runs.{others} {}",
+            "{} is registered with a persistent znode, so {} will treat this member as alive even \
+             after its process exits. Check that it is still running.{others} {}",
             self.example.name(),
             self.application.text(),
             self.fix.text()
@@ -391,14 +400,14 @@ impl FindingType for PersistentRegistration {
 
     fn summary(&self) -> String {
         format!(
-            "Members of {} are registered with persistent znodes.",
+            "{} has members that are registered with persistent znodes.",
             self.application.text()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "Members of {} were registered with persistent znodes.",
+            "{} had members that were registered with persistent znodes.",
             self.application.text()
         ))
     }
@@ -451,9 +460,9 @@ impl FindingType for NoProvider {
         label: "no provider",
     };
     const MEANING: &str = "\
-        Clients have subscribed to a service for which no provider is registered. Their calls \
-        fail, unless they also use another registry. The console cannot see that.";
-    const FIX: &str = "Start a provider, or read its log to see why it has not registered.";
+        Clients have subscribed to a service that has no registered provider. Their calls will \
+        fail unless they also use another registry, which the console cannot see.";
+    const FIX: &str = "Start a provider, or check its log to see why it has not registered.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -472,12 +481,12 @@ impl FindingType for NoProvider {
     }
 
     fn summary(&self) -> String {
-        format!("{} has consumers, but no provider.", self.service.name())
+        format!("{} has consumers but no provider.", self.service.name())
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} had consumers, but no provider.",
+            "{} had consumers but no provider.",
             self.service.name()
         ))
     }

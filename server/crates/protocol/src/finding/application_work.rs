@@ -37,20 +37,20 @@ impl FindingType for Backlog {
         label: "backlog",
     };
     const MEANING: &str = "\
-        An application has work that waits: ledgers that lack a copy, logs for a replication \
-        peer, messages for a participant, or topics to delete. It is information at first, and a \
-        warning when nothing has left for `thresholds.queue_s`.";
+        An application has pending work, such as under-replicated ledgers, logs for a replication \
+        peer, messages for a participant, or topics to delete. This is informational at first, \
+        and becomes a warning when nothing has been processed for 5 minutes (by default). To \
+        change the limit, set `thresholds.queue_s`.";
     const FIX: &str = "\
-        Follow the advice for that application in the finding. Don't delete the znodes: the work \
-        would be lost.";
+        Follow the advice for this application in the problem's description. Do not delete the \
+        znodes, or the work will be lost.";
 
     fn sentence(&self) -> String {
-        let size = self.size();
         let since = self.since;
         format!(
-            "{} has a backlog of {size}, which has been stuck since {since:#}. The oldest is {}. \
-             {}",
+            "{} has a backlog of {} that has been stuck since {since:#}. The oldest is {}. {}",
             self.application.text(),
+            self.size(),
             self.oldest.name(),
             self.fix.text()
         )
@@ -133,11 +133,12 @@ impl FindingType for BlockedQueue {
         label: "blocked by a host",
     };
     const MEANING: &str = "\
-        One host has not finished an item of an application's queue for `thresholds.queue_s`, and \
-        later items wait for it. In ClickHouse, the items are distributed DDL queries.";
+        One host has not finished an item in an application's queue for 5 minutes (by default), \
+        and later items are waiting for it. In ClickHouse, the items are distributed DDL queries. \
+        To change the limit, set `thresholds.queue_s`.";
     const FIX: &str = "\
-        Check that the named host runs and makes progress. Use the application's own commands, \
-        and don't delete the item: other hosts read it too.";
+        Check that the host is running and making progress. Use the application's own commands, \
+        and do not delete the item: other hosts read it too.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -146,13 +147,10 @@ impl FindingType for BlockedQueue {
         } else {
             "has not started"
         };
-        let later = match self.waiting {
-            1 => "1 later item waits".to_owned(),
-            count => format!("{count} later items wait"),
-        };
+        let later = counted(self.waiting, "later item");
 
         format!(
-            "Host {} {activity} {} since {since:#}. {later} for this host. {}",
+            "Host {} {activity} {} since {since:#}, and is blocking {later}. {}",
             self.host.text(),
             self.item.name(),
             self.fix.text()
@@ -161,7 +159,7 @@ impl FindingType for BlockedQueue {
 
     fn summary(&self) -> String {
         format!(
-            "{} has not finished {}, so later items wait.",
+            "{} has not finished {} and is blocking later items.",
             self.host.text(),
             self.item.name()
         )
@@ -169,7 +167,7 @@ impl FindingType for BlockedQueue {
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} did not finish {}, so later items waited.",
+            "{} had not finished {} and blocked later items.",
             self.host.text(),
             self.item.name()
         ))
@@ -220,16 +218,15 @@ impl FindingType for DeadMemberHasWork {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "shard of a dead member",
-        plural: "shards of dead members",
+        singular: "shard on a dead member",
+        plural: "shards on dead members",
         label: "assigned to a dead member",
     };
     const MEANING: &str = "\
-        A shard of a job is assigned to an instance that is gone, and no new assignment is \
-        pending. The shard does not run.";
+        A job's shard is assigned to an instance that is gone, and no reassignment is pending. \
+        The shard is not running.";
     const FIX: &str = "\
-        Restart a live instance, or start a new one. Either makes the leader assign the shards \
-        again.";
+        Restart a live instance, or start a new one. Either makes the leader reassign the shards.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -299,29 +296,30 @@ impl FindingType for JobBlocked {
     const NAMES: Names = Names {
         singular: "blocked job",
         plural: "blocked jobs",
-        label: "blocks the job",
+        label: "blocking the job",
     };
     const MEANING: &str = "\
-        The shards of a job must be assigned again, and the leader waits for a shard that still \
-        runs. No instance starts a run meanwhile. It is reported after `thresholds.queue_s`, and \
-        only when a run must have been due.";
-    const FIX: &str = "Check the named process, and stop it if it hangs.";
+        A job's shards need to be reassigned, but the leader is waiting for a shard that is still \
+        running. Until it finishes, no instance starts a new run. This is reported after 5 \
+        minutes (by default), and only if a run must have been due. To change the limit, set \
+        `thresholds.queue_s`.";
+    const FIX: &str = "Check the process that is running the shard, and stop it if it is hung.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} has had to assign the shards of this job again since at least {since:#}, but {} \
-             still runs shard {}. {}",
-            self.application.text(),
+            "{} is still running shard {}. {} has been waiting to reassign this job's shards \
+             since at least {since:#}. {}",
             self.member.text(),
             self.shard.name(),
+            self.application.text(),
             self.fix.text()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} does not finish shard {}, which blocks the whole job.",
+            "{} has not finished shard {} and is blocking the whole job.",
             self.member.text(),
             self.shard.name()
         )
@@ -329,7 +327,7 @@ impl FindingType for JobBlocked {
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} did not finish shard {}, which blocked the whole job.",
+            "{} had not finished shard {} and blocked the whole job.",
             self.member.text(),
             self.shard.name()
         ))

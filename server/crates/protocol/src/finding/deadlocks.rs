@@ -33,12 +33,13 @@ impl FindingType for Deadlock {
         label: "in a deadlock",
     };
     const MEANING: &str = "\
-        Each of these sessions holds a lock and waits for a lock that the next one holds. None \
-        continues until one gives up or ends. The console sees sessions, not threads: if threads \
-        share a session, the cycle may dissolve by itself.";
+        Each of these sessions holds a lock and is waiting for a lock that the next one holds. \
+        None of them can continue until one gives up or ends. The console sees sessions, not \
+        threads: if several threads share a session, the cycle may clear on its own.";
     const FIX: &str = "\
-        Stop the process of one session, or release the lock that the Waits page names. To \
-        prevent it, make all clients acquire their locks in the same order, or with a timeout.";
+        Stop the process behind one of the sessions, or release the lock suggested on the Waits \
+        page. To prevent deadlocks, make all clients acquire their locks in the same order, or \
+        use timeouts.";
 
     fn sentence(&self) -> String {
         let Self {
@@ -46,7 +47,7 @@ impl FindingType for Deadlock {
             since,
             ..
         } = *self;
-        let mut waits = self.waits("holds", "waits for");
+        let mut waits = self.waits("holds", "is waiting for");
         let unnamed = (self.session_count as usize).saturating_sub(waits.len());
         if unnamed > 0 {
             waits.push(format!("and {unnamed} more"));
@@ -61,7 +62,7 @@ impl FindingType for Deadlock {
     }
 
     fn summary(&self) -> String {
-        format!("{} wait for each other's locks.", self.clients())
+        format!("{} are waiting for each other's locks.", self.clients())
     }
 
     fn past(&self) -> Past {
@@ -179,7 +180,10 @@ impl Wording for DeadlockAdvice {
                 next_holder,
             } => {
                 let next = next_holder.as_ref().map_or_else(String::new, |next| {
-                    format!(" {} gets it next.", next.label_among(&[holder]))
+                    format!(
+                        " The lock will go to {}.",
+                        next.label_in_sentence(&[holder])
+                    )
                 });
 
                 format!(
@@ -189,8 +193,8 @@ impl Wording for DeadlockAdvice {
                 )
             }
             Self::EndProcess => {
-                "The console cannot resolve this with one release. End the process of one of the \
-                 sessions."
+                "The console cannot resolve this with one release. Stop the process behind one \
+                 of the sessions."
                     .to_owned()
             }
         }
@@ -215,33 +219,32 @@ impl FindingType for SelfWait {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "session that waits for itself",
-        plural: "sessions that wait for themselves",
-        label: "waits for its own session",
+        singular: "session waiting for itself",
+        plural: "sessions waiting for themselves",
+        label: "waiting for its own session",
     };
     const MEANING: &str = "\
-        A session holds a lock and also waits for it. That is harmless if two threads share the \
-        session. If one thread acquires a lock that is not reentrant a second time, it waits for \
-        ever.";
+        A session holds a lock and is also waiting for it. This is harmless if two threads share \
+        the session. But a thread that acquires a non-reentrant lock twice will wait forever.";
     const FIX: &str = "\
         Take a thread dump of the client. If the waiting thread is also the holder, restart the \
-        process, and correct the application.";
+        process and fix the application.";
 
     fn sentence(&self) -> String {
         let consequence = match &self.predecessor {
             Some(OwnedZnode { znode, session }) => format!(
-                "It queues behind {} of session {session}, which waits for this lock, too. Unless \
-                 another thread releases the lock, neither session continues. End one of the two \
-                 processes.",
+                "It is queued behind {} of session {session}, which is also waiting for this \
+                 lock. Unless another thread releases the lock, neither session can continue. \
+                 Stop one of the two processes.",
                 znode.name()
             ),
-            None => "Either two threads share this session, or one thread waits for itself \
+            None => "Either two threads share this session, or one thread will wait for itself \
                 forever."
                 .to_owned(),
         };
 
         format!(
-            "Session {} holds this lock and also waits for it with the znode {}. {consequence}",
+            "Session {} holds this lock and is also waiting for it, as {}. {consequence}",
             self.session,
             self.waiter.name()
         )
@@ -249,7 +252,7 @@ impl FindingType for SelfWait {
 
     fn summary(&self) -> String {
         let session = self.session;
-        format!("Session {session} holds this lock and also waits for it.")
+        format!("Session {session} holds this lock and is also waiting for it.")
     }
 
     fn past(&self) -> Past {
@@ -315,8 +318,8 @@ impl FindingType for LeakedContender {
         label: "leaked",
     };
     const MEANING: &str = "\
-        One lock object of kazoo has created two contenders, because a reply was lost \
-        (kazoo#732). The client knows only one. Once the other holds the lock, it stays until the \
+        A kazoo lock object created two znodes because a reply was lost (kazoo#732), and the \
+        client only knows about one. Once the other one gets the lock, it holds it until the \
         session ends.";
     const FIX: &str = "\
         Restart that client. If the leaked znode already holds the lock, you can release it \
@@ -325,16 +328,16 @@ impl FindingType for LeakedContender {
     fn sentence(&self) -> String {
         let session = self.session;
         let consequence = if self.is_holding {
-            ", so the other one remains until the session ends. Restart that client, or release \
-             the holder if it does no work."
+            ", so the other will stay until the session ends. Restart that client, or release the \
+             holder if it is not doing any work."
         } else {
-            ". When the other one gets the lock, nobody releases it until the session ends. \
+            ". When the other gets the lock, nothing will release it until the session ends. \
              Restart that client."
         };
 
         format!(
-            "The client of session {session} created both {} and {} for one lock object, because \
-             a reply was lost. It knows only one of them{consequence}",
+            "Session {session} created both {} and {} for one lock object, because a reply was \
+             lost. Its client only knows about one of them{consequence}",
             self.first.name(),
             self.second.name()
         )
@@ -342,13 +345,13 @@ impl FindingType for LeakedContender {
 
     fn summary(&self) -> String {
         let session = self.session;
-        format!("The client of session {session} has created two znodes for one lock object.")
+        format!("Session {session} has created two znodes for one lock object.")
     }
 
     fn past(&self) -> Past {
         let session = self.session;
         Past::brief(format!(
-            "The client of session {session} created two znodes for one lock object."
+            "Session {session} created two znodes for one lock object."
         ))
     }
 

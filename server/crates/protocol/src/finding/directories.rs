@@ -32,27 +32,28 @@ impl FindingType for ForeignChild {
         label: "unexpected child",
     };
     const MEANING: &str = "\
-        The directory of a lock or queue has a child that its recipe does not create. Some \
-        libraries ignore such a child. Others fail, or take it for the holder, a lease or an \
-        item. The finding says which applies.";
+        A lock or queue directory contains a child that does not belong to its recipe. Some \
+        libraries ignore such a child. Others fail, or mistake it for the holder, a lease or an \
+        item. The problem's description says which applies here.";
     const FIX: &str = "\
-        Find the application that created the child, and give it another directory. Delete the \
-        child if it does harm, but not if it may be the contender of another application.";
+        Find the application that created the child, and give it a directory of its own. Delete \
+        the child if it is causing harm, but not if it may be another application's lock znode.";
 
     fn sentence(&self) -> String {
         let example = self.example.as_ref().map(FactPath::name);
         let consequence = match &self.effect {
             ForeignChildEffect::BlocksLock { library } => {
+                let child = example.unwrap_or("A child");
                 return format!(
-                    "{} is not a contender, but {} takes it for the holder, because it sorts \
-                     first. No client can acquire this lock until you delete that znode.",
-                    example.unwrap_or("A child"),
+                    "{child} is not a contender, but {} mistakes it for the holder because it \
+                     sorts first. No client can acquire this lock until you delete that znode.",
                     library.text()
                 );
             }
             ForeignChildEffect::MayBeContender => {
-                "It has a sequence number, so it may hold this lock for another application, and \
-                 block the other clients. Find that application before you change anything."
+                "It has a sequence number, so another application may be using it to hold this \
+                 lock and block the other clients. Find that application before you change \
+                 anything."
             }
             ForeignChildEffect::SortsLast => {
                 "It sorts after the contenders, so the lock still works."
@@ -62,23 +63,23 @@ impl FindingType for ForeignChild {
                  fails and leaves its own znode behind. Delete the child."
             }
             ForeignChildEffect::FailsLeaderElectionSupport => {
-                "LeaderElectionSupport reads a number in every name and fails on this one. If you \
-                 use it, delete the child."
+                "LeaderElectionSupport expects a number in every name and fails on this one. If \
+                 you use that class, delete the child."
             }
             ForeignChildEffect::IgnoredByKazoo => "kazoo ignores such children.",
             ForeignChildEffect::CountsAsLease => {
-                "kazoo counts every child as a lease, so fewer clients than allowed can hold the \
-                 semaphore. Delete the child."
+                "kazoo counts every child as a lease, so the semaphore admits fewer clients than \
+                 it should. Delete the child."
             }
             ForeignChildEffect::TakenAsItem => {
-                "kazoo's consumers take it like an item. Delete the child."
+                "kazoo's consumers treat it as an item. Delete the child."
             }
             ForeignChildEffect::IgnoredByConsumers => "Consumers ignore such children.",
             ForeignChildEffect::NotDeclared => {
-                "Its name does not match `members` of the declared recipe, or its number is \
-                 invalid."
+                "Its name does not match the member pattern of the declared recipe, or its number \
+                 is invalid."
             }
-            ForeignChildEffect::Unknown => "It is not known how this library treats it.",
+            ForeignChildEffect::Unknown => "The console does not know how this library treats it.",
         };
 
         let (children, example) = match (self.is_only, example) {
@@ -195,39 +196,37 @@ impl FindingType for LeftOverDirectories {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "location with leftover directories",
-        plural: "locations with leftover directories",
+        singular: "path with leftover directories",
+        plural: "paths with leftover directories",
         label: "leftover directories",
     };
     const MEANING: &str = "\
-        A directory has at least 50 empty directories of unused locks, and one is older than \
-        `thresholds.left_over_s`. Their library never deletes them, and they use memory on every \
-        server.";
+        A directory contains at least 50 empty directories left over from unused locks, and at \
+        least one is more than 1 day old (by default). Their library never deletes them, and they \
+        take up memory on every server. To change the age, set `thresholds.left_over_s`.";
     const FIX: &str = "\
-        Delete those whose names will not be used again. To prevent it, let the application \
-        create them as containers.";
+        Delete the ones that will not be used again. To prevent this, have the application create \
+        them as container znodes.";
 
     fn sentence(&self) -> String {
         let Self { count, created, .. } = *self;
         format!(
-            "This directory contains {count} empty directories of unused locks, for example {}, \
-             created at {created:#}. Their library never deletes them, and they use memory on \
-             every server. Delete those whose names will not be used again, or create them as \
-             containers.",
+            "Unused locks have left {count} empty directories here, such as {}, created at \
+             {created:#}. Their library never deletes them, and they take up memory on every \
+             server. Delete the ones that will not be used again, or create them as container \
+             znodes.",
             self.example.name()
         )
     }
 
     fn summary(&self) -> String {
         let count = self.count;
-        format!("This directory contains {count} empty directories of unused locks.")
+        format!("Unused locks have left {count} empty directories here.")
     }
 
     fn past(&self) -> Past {
         let count = self.count;
-        Past::brief(format!(
-            "This directory contained {count} empty directories of unused locks."
-        ))
+        Past::brief(format!("Unused locks left {count} empty directories here."))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -271,43 +270,42 @@ impl FindingType for ListSize {
         label: "too many children",
     };
     const MEANING: &str = "\
-        The list of a directory's children has reached 70 % of the 1 MB that a Java client \
-        accepts by default. Above that limit, `getChildren` fails and the client loses its \
-        connection, so consumers can no longer drain a queue.";
+        A directory's list of children has reached 70 % of the 1 MB that Java clients accept by \
+        default. Above that limit, getChildren fails and the client loses its connection, so \
+        consumers can no longer drain a queue.";
     const FIX: &str = "\
-        Let the consumers catch up, or delete children. If the limit is exceeded, raise \
-        `-Djute.maxbuffer` on every client that lists the directory.";
+        Let the consumers catch up, or delete some children. If the list is already over the \
+        limit, raise `-Djute.maxbuffer` on every client that lists the directory.";
 
     fn sentence(&self) -> String {
-        let percent = self.percent;
-        let size = if self.percent < 100 {
-            format!("has reached {percent} % of the 1 MB that a Java client accepts by default")
-        } else {
-            "exceeds the 1 MB that a Java client accepts by default, so getChildren fails"
-                .to_owned()
+        let size = match self.percent {
+            percent @ ..100 => {
+                format!("has reached {percent} % of the 1 MB that Java clients accept by default")
+            }
+            _ => "exceeds the 1 MB that Java clients accept by default, so getChildren fails"
+                .to_owned(),
         };
-
         let estimate = time_to_limit(self.full_in);
 
         format!(
-            "The list of this directory's children {size}. Let consumers catch up, or raise \
-             -Djute.maxbuffer on every client.{estimate}"
+            "This directory's list of children {size}.{estimate} Let consumers catch up, or raise \
+             -Djute.maxbuffer on every client."
         )
     }
 
     fn summary(&self) -> String {
         let percent = self.percent;
         format!(
-            "The list of this directory's children has reached {percent} % of the limit of Java \
-             clients."
+            "This directory's list of children has reached {percent} % of the Java client's size \
+             limit."
         )
     }
 
     fn past(&self) -> Past {
         let percent = self.percent;
         Past::brief(format!(
-            "The list of this directory's children reached {percent} % of the limit of Java \
-             clients."
+            "This directory's list of children reached {percent} % of the Java client's size \
+             limit."
         ))
     }
 
@@ -352,53 +350,51 @@ impl FindingType for SequenceEnd {
     const NAMES: Names = Names {
         singular: "sequence number near its limit",
         plural: "sequence numbers near their limit",
-        label: "sequence numbers run out",
+        label: "sequence numbers running out",
     };
     const MEANING: &str = "\
-        The sequence numbers of a directory have passed 2,000,000,000. At 2,147,483,647 they stop \
-        growing. Clients that use one name then fail to create their znode, and all clients of a \
-        kazoo lock hold it at once.";
+        A directory's sequence numbers have passed 2,000,000,000, and they stop increasing at \
+        2,147,483,647. After that, clients that share a name prefix cannot create their znodes, \
+        and all clients of a kazoo lock hold it at once.";
     const FIX: &str = "\
-        Stop the clients of the directory, and let a queue drain. Then delete the directory and \
-        create it again, which resets its counter.";
+        Stop the clients that use the directory. If it is a queue, let it drain. Then delete and \
+        recreate the directory, which resets its counter.";
 
     fn sentence(&self) -> String {
-        const EFFECT: &str = "Clients that use one name then fail to create their znode, and all \
-            clients of a kazoo lock hold it at once.";
+        const EFFECT: &str = "Clients that share a name prefix then cannot create their znodes, \
+            and all clients of a kazoo lock hold it at once.";
 
         let Self {
-            holder_count,
-            last,
             next,
+            last,
+            holder_count,
         } = *self;
-        let problem = if self.holder_count > 0 {
+        let problem = if holder_count > 0 {
             format!(
-                "{holder_count} clients hold this lock at the same time. Its sequence numbers are \
-                 used up, so all have the number {last}, and none waits for another."
+                "{holder_count} clients hold this lock at the same time. Its sequence numbers \
+                 have run out, so they all got the number {last} and none waits for another."
             )
-        } else if self.next < self.last {
+        } else if next < last {
             format!(
-                "The next child here gets the number {next}. At {last} the numbers stop growing. \
-                 {EFFECT}"
+                "This directory's next sequence number is {next}, and the numbers stop increasing \
+                 at {last}. {EFFECT}"
             )
         } else {
-            format!(
-                "The sequence numbers of this directory are used up, and stay at {last}. {EFFECT}"
-            )
+            format!("This directory has run out of sequence numbers: they stay at {last}. {EFFECT}")
         };
 
-        format!("{problem} Delete and recreate this directory while nobody uses it.")
+        format!("{problem} Delete and recreate the directory while it is not in use.")
     }
 
     fn summary(&self) -> String {
         let Self { next, last, .. } = *self;
-        format!("The sequence numbers of this directory have reached {next} of {last}.")
+        format!("This directory's sequence numbers have reached {next} of {last}.")
     }
 
     fn past(&self) -> Past {
         let Self { next, last, .. } = *self;
         Past::brief(format!(
-            "The sequence numbers of this directory reached {next} of {last}."
+            "This directory's sequence numbers reached {next} of {last}."
         ))
     }
 
@@ -448,14 +444,15 @@ impl FindingType for QuotaNearlyFull {
     const NAMES: Names = Names {
         singular: "nearly full quota",
         plural: "nearly full quotas",
-        label: "Quota nearly full",
+        label: "quota nearly full",
     };
     const MEANING: &str = "\
-        A subtree uses at least 90 % of its quota of znodes or bytes. With `enforceQuota`, \
-        ZooKeeper refuses writes beyond a hard quota, also those that acquire a lock. It only \
-        logs writes beyond a soft quota.";
+        A subtree is using at least 90 % of its znode or byte quota. If quotas are enforced, \
+        ZooKeeper rejects writes beyond a hard quota, including those that acquire a lock. Writes \
+        beyond a soft quota are only logged.";
     const FIX: &str = "\
-        Delete znodes that are no longer needed, or raise the quota with `setquota` in `zkCli`.";
+        Delete znodes that are no longer needed, or raise the quota with the setquota command in \
+        zkCli.";
 
     fn sentence(&self) -> String {
         let percent = self.percent;
@@ -464,13 +461,13 @@ impl FindingType for QuotaNearlyFull {
             QuotaUnit::Bytes => counted(self.limit, "byte"),
         };
         let (kind, effect) = if self.is_hard {
-            ("hard", "With enforceQuota, ZooKeeper refuses writes")
+            ("hard", "If quotas are enforced, ZooKeeper rejects writes")
         } else {
             ("soft", "ZooKeeper only logs writes")
         };
 
         format!(
-            "{} uses {percent} % of its {kind} quota of {limit}. {effect} beyond it. Delete \
+            "{} is using {percent} % of its {kind} quota of {limit}. {effect} beyond it. Delete \
              znodes, or raise the quota.",
             self.znode.text()
         )
@@ -478,7 +475,7 @@ impl FindingType for QuotaNearlyFull {
 
     fn summary(&self) -> String {
         let percent = self.percent;
-        format!("{} uses {percent} % of its quota.", self.znode.text())
+        format!("{} is using {percent} % of its quota.", self.znode.text())
     }
 
     fn past(&self) -> Past {

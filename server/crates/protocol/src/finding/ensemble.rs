@@ -24,45 +24,45 @@ impl FindingType for EnsembleDown {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "outage of ZooKeeper",
-        plural: "outages of ZooKeeper",
+        singular: "ZooKeeper outage",
+        plural: "ZooKeeper outages",
         label: "ZooKeeper is unavailable",
     };
     const MEANING: &str = "\
-        Too few voting servers are available to elect a leader, or no server answers the console. \
-        Without a leader, no client can acquire or release a lock. The console shows the last \
-        known state.";
+        Either too few voting servers are available to elect a leader, or the console cannot \
+        reach any server. Without a leader, no client can acquire or release a lock. The console \
+        is showing the last known state.";
     const FIX: &str = "\
-        Start the stopped servers, and check the network between them. If applications still \
-        work, check the network between the console and ZooKeeper.";
+        Start the stopped servers, and check the network between them. If applications are still \
+        working, check the network between the console and ZooKeeper.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         if self.answering == 0 {
             return format!(
-                "No ZooKeeper server has answered the console since {since:#}. Check that the \
-                 servers run, and the network to them."
+                "The console has been unable to reach any ZooKeeper server since {since:#}. Check \
+                 that the servers are running and reachable."
             );
         }
 
+        let servers = counted(self.answering, "server");
         format!(
-            "ZooKeeper has had no leader since {since:#}, with {} answering. No client can \
-             acquire or release a lock. Start the stopped servers, and check the network between \
-             them.",
-            counted(self.answering, "server")
+            "ZooKeeper has had no leader since {since:#}, with {servers} responding. No client \
+             can acquire or release a lock. Start the stopped servers, and check the network \
+             between them."
         )
     }
 
     fn summary(&self) -> String {
         match self.answering {
-            0 => "No server of ZooKeeper answers the console.".to_owned(),
+            0 => "Cannot reach any ZooKeeper server.".to_owned(),
             _ => "ZooKeeper has no leader.".to_owned(),
         }
     }
 
     fn past(&self) -> Past {
         let sentence = match self.answering {
-            0 => "No server of ZooKeeper answered the console.".to_owned(),
+            0 => "The console could not reach any ZooKeeper server.".to_owned(),
             _ => "ZooKeeper had no leader.".to_owned(),
         };
         Past::brief(sentence)
@@ -105,18 +105,20 @@ impl FindingType for QuorumAtRisk {
     const NAMES: Names = Names {
         singular: "quorum at risk",
         plural: "quorums at risk",
-        label: "Quorum at risk",
+        label: "quorum at risk",
     };
     const MEANING: &str = "\
-        A voting server is out, and the others are just enough for a quorum. The loss of one more \
-        stops ZooKeeper.";
-    const FIX: &str = "Bring the missing servers back. Until then, don't restart any other server.";
+        A voting server is down, and the remaining servers are just enough for a quorum. If one \
+        more fails, ZooKeeper stops serving.";
+    const FIX: &str = "\
+        Bring the missing servers back. Until then, do not restart any other server.";
 
     fn sentence(&self) -> String {
         let Self { available, voters } = *self;
         format!(
-            "Only {available} of {voters} voting servers are available. One more loss ends the \
-             quorum. Bring the others back before you restart any server."
+            "Only {available} of {voters} voting servers are available. If one more fails, \
+             ZooKeeper loses its quorum. Bring the missing servers back before you restart any \
+             other."
         )
     }
 
@@ -169,28 +171,29 @@ impl FindingType for ServerUnavailable {
     const NAMES: Names = Names {
         singular: "unavailable server",
         plural: "unavailable servers",
-        label: "Server unavailable",
+        label: "server unavailable",
     };
     const MEANING: &str = "\
-        A server does not answer the console, or runs outside the quorum. Its clients move to \
-        other servers, and the ensemble tolerates one failure less.";
+        A server is not responding to the console, or is running outside the quorum. Its clients \
+        move to other servers, and the ensemble can tolerate one failure fewer.";
     const FIX: &str = "\
-        Check that the server runs, and read its log. Then check its network to the other servers \
-        and to the console. A server also seems silent if the console's own host has reached \
-        `maxClientCnxns`.";
+        Check that the server is running, and read its log. Then check its network connection to \
+        the other servers and to the console. A server also appears unresponsive if the console's \
+        host has reached its connection limit there (to raise it, set `maxClientCnxns`).";
 
     fn sentence(&self) -> String {
-        let since = self.since;
         let server = self.server.text();
+        let since = self.since;
+
         if self.is_running {
             format!(
-                "{server} runs, but has been outside the quorum since {since:#}. Check its log \
-                 and its network to the other servers."
+                "{server} is running but has been outside the quorum since {since:#}. Check its \
+                 log and its network connection to the other servers."
             )
         } else {
             format!(
-                "{server} has not answered since {since:#}. Check that it runs, and the network \
-                 to it."
+                "{server} has not responded since {since:#}. Check that it is running and \
+                 reachable."
             )
         }
     }
@@ -200,7 +203,7 @@ impl FindingType for ServerUnavailable {
         if self.is_running {
             format!("{server} is outside the quorum.")
         } else {
-            format!("{server} does not answer.")
+            format!("{server} is not responding.")
         }
     }
 
@@ -209,7 +212,7 @@ impl FindingType for ServerUnavailable {
         let sentence = if self.is_running {
             format!("{server} was outside the quorum.")
         } else {
-            format!("{server} did not answer.")
+            format!("{server} was not responding.")
         };
         Past::brief(sentence)
     }
@@ -252,25 +255,25 @@ impl FindingType for FollowerLags {
     const NAMES: Names = Names {
         singular: "lagging follower",
         plural: "lagging followers",
-        label: "Follower lags",
+        label: "lagging",
     };
     const MEANING: &str = "\
-        A follower or an observer lacks a transaction that the leader had three seconds ago. Its \
-        clients read old data, and their watches fire late.";
+        A follower or observer is missing a transaction that the leader had three seconds ago. \
+        Its clients read stale data, and their watches fire late.";
     const FIX: &str = "\
-        Check the server's disk, its garbage collection and its network to the leader.";
+        Check the server's disk, garbage collection and network connection to the leader.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} has been behind its leader since {since:#}. Its clients read old data. Check its \
-             disk and its network to the leader.",
+            "{} has been lagging behind the leader since {since:#}. Its clients are reading stale \
+             data. Check its disk and its network connection to the leader.",
             self.server.text()
         )
     }
 
     fn summary(&self) -> String {
-        format!("{} lags behind the leader.", self.server.text())
+        format!("{} is lagging behind the leader.", self.server.text())
     }
 
     fn past(&self) -> Past {
@@ -311,22 +314,22 @@ impl FindingType for MixedVersions {
     const NAMES: Names = Names {
         singular: "version mismatch",
         plural: "version mismatches",
-        label: "Versions differ",
+        label: "versions differ",
     };
     const MEANING: &str = "\
-        The servers of the ensemble run different versions of ZooKeeper. This is normal during a \
-        rolling upgrade.";
-    const FIX: &str = "Finish the upgrade. The Ensemble page shows the version of each server.";
+        The servers are running different ZooKeeper versions. This is normal during a rolling \
+        upgrade.";
+    const FIX: &str = "Finish the upgrade. The Ensemble page shows each server's version.";
 
     fn sentence(&self) -> String {
         format!(
-            "The servers run different versions of ZooKeeper: {}. Finish the upgrade.",
+            "The servers are running different ZooKeeper versions: {}. Finish the upgrade.",
             Verbatim::join(&self.versions)
         )
     }
 
     fn summary(&self) -> String {
-        "The servers run different versions.".to_owned()
+        "The servers are running different versions.".to_owned()
     }
 
     fn past(&self) -> Past {
@@ -368,15 +371,17 @@ impl FindingType for SeparateServers {
     const NAMES: Names = Names {
         singular: "split ensemble",
         plural: "split ensembles",
-        label: "Not one ensemble",
+        label: "not one ensemble",
     };
     const MEANING: &str = "\
-        The connect string leads to standalone servers, or to several ensembles. Each has its own \
-        tree, and grants each lock again. The console shows only the tree of its own server.";
+        The connect string points to standalone servers or to more than one ensemble. Each has \
+        its own tree and grants every lock independently. The console only shows the tree of the \
+        server that it is connected to.";
     const FIX: &str = "\
-        Correct the connect string if it is wrong. Otherwise stop the clients, choose the server \
-        whose data to keep, and move the data of the others away. Give all the same `server.N` \
-        lines and each its `myid`. Start the chosen one first.";
+        If the connect string is wrong, correct it. Otherwise, stop the clients, choose the \
+        server whose data you want to keep, and move the other servers' data aside. Configure the \
+        same `server.N` lines on all servers, and a unique `myid` on each. Start the chosen \
+        server first.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -385,22 +390,23 @@ impl FindingType for SeparateServers {
             SplitEvidence::Leaders => "leaders",
             SplitEvidence::OtherEnsemble => "in another ensemble",
         };
+        let servers = Verbatim::join(&self.servers);
 
         format!(
-            "The servers have not been one ensemble since at least {since:#} ({sign}: {}). They \
-             have separate trees, so a lock can have several holders. Check the connect string, \
-             and the server.N lines of each zoo.cfg.",
-            Verbatim::join(&self.servers)
+            "The servers have not formed a single ensemble since at least {since:#} ({sign}: \
+             {servers}). They have separate trees, so a lock can have several holders. Check the \
+             connect string and the server.N lines in each zoo.cfg."
         )
     }
 
     fn summary(&self) -> String {
-        "The servers are not one ensemble, so a lock can have several holders.".to_owned()
+        "The servers do not form a single ensemble, so a lock can have several holders.".to_owned()
     }
 
     fn past(&self) -> Past {
         Past::brief(
-            "The servers were not one ensemble, so a lock could have several holders.".to_owned(),
+            "The servers did not form a single ensemble, so a lock could have several holders."
+                .to_owned(),
         )
     }
 
@@ -458,36 +464,35 @@ impl FindingType for ZxidWentBack {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "rollback of ZooKeeper",
-        plural: "rollbacks of ZooKeeper",
+        singular: "ZooKeeper rollback",
+        plural: "ZooKeeper rollbacks",
         label: "ZooKeeper rolled back",
     };
     const MEANING: &str = "\
-        ZooKeeper has an earlier state than the console has seen, probably after a restore from a \
-        backup. Clients may believe that they hold locks that they have lost, and finished items \
-        may be back in their queues.";
+        ZooKeeper is in an earlier state than the console has already seen, probably because it \
+        was restored from a backup. Clients may think that they still hold locks they have lost, \
+        and finished items may be back in their queues.";
     const FIX: &str = "\
-        Restart all clients that were connected before, and check the queues for repeated work. \
-        The finding ends after an hour.";
+        Restart all clients that were connected before the rollback, and check the queues for \
+        duplicate work. The problem resolves after an hour.";
 
     fn sentence(&self) -> String {
-        let Self { at, from, to } = *self;
+        let Self { from, to, at } = *self;
         format!(
-            "ZooKeeper went back to an earlier state, noticed at {at:#}: its zxid was {from} and \
-             is now {to}. It was probably restored from a backup. Clients may believe that they \
-             hold locks that they have lost, and finished items may be back in their queues. \
-             Restart the clients that were connected before."
+            "ZooKeeper rolled back from zxid {from} to {to}, which the console noticed at {at:#}. \
+             It was probably restored from a backup. Clients may think that they still hold locks \
+             they have lost, and finished items may be back in their queues. Restart the clients \
+             that were connected before the rollback."
         )
     }
 
     fn summary(&self) -> String {
         let Self { from, to, .. } = *self;
-        format!("ZooKeeper went back from zxid {from} to {to}.")
+        format!("ZooKeeper rolled back from zxid {from} to {to}.")
     }
 
     fn past(&self) -> Past {
-        let Self { from, to, .. } = *self;
-        Past::brief(format!("ZooKeeper went back from zxid {from} to {to}."))
+        Past::brief(self.summary())
     }
 
     fn blocker(&self) -> Option<String> {
@@ -527,22 +532,22 @@ impl FindingType for UnlistedZnode {
     const NAMES: Names = Names {
         singular: "unlisted znode",
         plural: "unlisted znodes",
-        label: "Unlisted znode",
+        label: "unlisted znode",
     };
     const MEANING: &str = "\
-        An ephemeral znode exists, but its directory does not list it. Clients and the console \
-        overlook it, so a held lock is granted again. ZooKeeper 3.9.5 and 3.9.6 can do this after \
-        a restart under load; the cause, ZOOKEEPER-4846, is in 3.8.5 and 3.9.4 too. Only the \
-        server of the console's session is checked.";
+        An ephemeral znode exists, but its directory does not list it. Neither clients nor the \
+        console's tree can see it, so a lock that it holds will be granted again. ZooKeeper 3.9.5 \
+        and 3.9.6 can do this after a restart under load. The underlying bug, ZOOKEEPER-4846, is \
+        also in 3.8.5 and 3.9.4. The console only checks the server that it is connected to.";
     const FIX: &str = "\
         Restart the client that owns the znode, so that its session ends. Then check whether two \
-        clients have worked as the holder.";
+        clients held the lock at the same time.";
 
     fn sentence(&self) -> String {
         let session = self.session;
         format!(
             "{} exists on {}, but its directory does not list it. If it holds a lock, that lock \
-             is granted again. Restart the client of session {session}.",
+             will be granted again. Restart the client that owns session {session}.",
             self.znode.text(),
             self.server.text()
         )

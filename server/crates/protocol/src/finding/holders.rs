@@ -28,36 +28,36 @@ impl FindingType for HolderDisconnected {
         label: "client disconnected",
     };
     const MEANING: &str = "\
-        The holder of a lock with waiters has a session, but no connection to any server. Its \
-        process has died, or its network has failed.";
+        Clients are waiting for a lock whose holder is not connected to any server, although its \
+        session has not expired yet. Either its process has died or its network is down.";
     const FIX: &str = "\
-        Wait. The client either reconnects, or its session expires and the next client gets the \
-        lock. That is safer than a release.";
+        Wait. Either the client reconnects, or its session expires and the next client gets the \
+        lock. Waiting is safer than releasing the lock.";
 
     fn sentence(&self) -> String {
         let end = match self.expires {
             Some(expires) => format!("at about {expires:#}"),
-            None => "when it times out".to_owned(),
+            None => "after its timeout".to_owned(),
         };
 
         format!(
-            "{} holds this lock and has no connection to any server. Unless its client \
-             reconnects, its session ends {end}, and the next client gets the lock. Waiting is \
-             safer than releasing.",
+            "{} holds this lock but is not connected to any server. Unless it reconnects, its \
+             session will expire {end} and the next client will get the lock. Waiting is safer \
+             than releasing.",
             self.holder.label()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} holds this lock without a connection.",
+            "{} holds this lock but is disconnected.",
             self.holder.label()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} held this lock without a connection.",
+            "{} held this lock while disconnected.",
             self.holder.label()
         ))
     }
@@ -102,19 +102,19 @@ impl FindingType for HolderWithoutSession {
         label: "its session is gone",
     };
     const MEANING: &str = "\
-        The ephemeral znode of a holder or leader still exists, but two reports of the servers \
-        lack its session. ZooKeeper has failed to delete it, so it never expires and no client \
-        takes over.";
+        The ephemeral znode of a holder or leader still exists, but its session was missing from \
+        two server reports. ZooKeeper failed to delete the znode, so it will never expire and no \
+        other client can take over.";
     const FIX: &str = "\
-        Use Repair, which deletes the znode. If the lock belongs to an application, follow that \
-        application's procedure.";
+        Use Repair to delete the znode. If the lock belongs to an application such as Solr, \
+        follow that application's procedure.";
 
     fn sentence(&self) -> String {
         let session = self.session;
         format!(
-            "{} is the holder or leader, but its session {session} no longer exists, according to \
-             two reports of the servers. ZooKeeper has failed to delete the znode with its \
-             session, so it never expires and no client takes over. Delete it.",
+            "{} is the holder or leader, but two server reports show that its session {session} \
+             no longer exists. ZooKeeper failed to delete the znode when the session ended, so it \
+             will never expire and no other client can take over. Delete it.",
             self.znode.name()
         )
     }
@@ -166,27 +166,27 @@ impl FindingType for PersistentContender {
     const NAMES: Names = Names {
         singular: "persistent contender",
         plural: "persistent contenders",
-        label: "persistent: remains when its client dies",
+        label: "persistent: stays if its client dies",
     };
     const MEANING: &str = "\
-        A contender of a lock is a persistent znode. It belongs to no session, so it stays when \
-        its client dies, and then blocks the lock for ever.";
+        A client created its lock znode as persistent instead of ephemeral. The znode belongs to \
+        no session, so if the client dies, it stays and blocks the lock forever.";
     const FIX: &str = "\
-        Its data may name the client. Release it if that client no longer runs. If the \
-        application uses persistent znodes on purpose, declare its recipe with `persistent = \
-        true`.";
+        Check the znode's data, which may identify the client. If that client is no longer \
+        running, release the znode. If the application uses persistent znodes on purpose, set \
+        `persistent = true` in its recipe.";
 
     fn sentence(&self) -> String {
         format!(
-            "{} is persistent, so it remains if its client dies. Its data may show who created \
-             it. Release it if that client is no longer running.",
+            "{} is persistent, so it will stay even if its client dies. Its data may show who \
+             created it. Release it if that client is no longer running.",
             self.znode.name()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} is persistent, so it remains if its client dies.",
+            "{} is persistent, so it will stay even if its client dies.",
             self.znode.name()
         )
     }
@@ -235,15 +235,16 @@ impl FindingType for ReleasedHolderAlive {
     const NAMES: Names = Names {
         singular: "previous holder may still be running",
         plural: "previous holders may still be running",
-        label: "released, but may be at work",
+        label: "released, but may still be running",
     };
     const MEANING: &str = "\
-        A lock was released with this console, and the session of the old holder has not been \
-        seen to end. Most libraries do not notice the release, so two clients may now work as the \
-        holder.";
+        A lock was force-released from this console, and the console has not seen the previous \
+        holder's session end. Most libraries do not notice a forced release, so two clients may \
+        now be acting as the holder.";
     const FIX: &str = "\
-        Stop the old holder's process, or dismiss the note if it can do no harm. The note ends \
-        with the session, if a server answers `dump` or has an AdminServer.";
+        Stop the previous holder's process, or dismiss this problem if that process can do no \
+        harm. The problem resolves when the session ends, provided that a server allows the dump \
+        command or has an AdminServer.";
 
     fn sentence(&self) -> String {
         let released = self.released;
@@ -252,18 +253,18 @@ impl FindingType for ReleasedHolderAlive {
             None => String::new(),
         };
         let session = if self.is_confirmed {
-            "Its session lives on, so"
+            "Its session is still alive, so"
         } else {
-            "The console cannot see whether its session lives on. If it does,"
+            "The console cannot tell whether its session is still alive. If it is,"
         };
-        let risk = match self.kind {
-            LockKind::Election => "act as the leader",
-            _ => "work as if it held the lock",
+        let role = match self.kind {
+            LockKind::Election => "leader",
+            _ => "holder",
         };
 
         format!(
-            "{}{address} was released from {} at {released:#}. {session} it may still {risk}. \
-             Stop its process, or dismiss this note.",
+            "{}{address} was released from {} at {released:#}. {session} it may still be acting \
+             as the {role}. Stop its process, or dismiss this problem.",
             self.holder.text(),
             self.lock.text()
         )
@@ -271,7 +272,7 @@ impl FindingType for ReleasedHolderAlive {
 
     fn summary(&self) -> String {
         format!(
-            "{} was released, but may still act as the holder.",
+            "{} was force-released but may still be running.",
             self.holder.label()
         )
     }
@@ -279,7 +280,7 @@ impl FindingType for ReleasedHolderAlive {
     fn past(&self) -> Past {
         let released = self.released;
         Past::brief(format!(
-            "{} may have kept working after its release at {released:#}.",
+            "{} may have kept running after it was force-released at {released:#}.",
             self.holder.label()
         ))
     }
@@ -332,18 +333,19 @@ impl FindingType for LeaderFlapping {
         label: "the leader keeps changing",
     };
     const MEANING: &str = "\
-        An election has had `thresholds.leader_changes` leaders in a row, and none stayed for a \
-        minute. The candidates may fail when they take over, or lose their sessions.";
+        An election has had 10 or more leaders in a row (by default), and none of them lasted a \
+        minute. The candidates may be crashing when they take over, or losing their sessions. To \
+        change the limit, set `thresholds.leader_changes`.";
     const FIX: &str = "\
-        Read the logs of the candidates, and look for long pauses and for outages of ZooKeeper. \
-        If they take turns on purpose, mark the election as a mutex.";
+        Check the candidates' logs, and look for long pauses and ZooKeeper outages. If the \
+        clients take turns on purpose, mark the election as a mutex.";
 
     fn sentence(&self) -> String {
         let Self { min_terms, since } = *self;
         format!(
-            "The leader has changed at least {min_terms} times since {since:#}, and none has led \
-             for a minute. Read the logs of the candidates: they may fail when they take over, or \
-             lose their sessions. If they take turns on purpose, mark this as a mutex."
+            "The leader has changed at least {min_terms} times since {since:#}, and no leader has \
+             lasted a minute. Check the candidates' logs: they may be crashing when they take \
+             over, or losing their sessions. If they take turns on purpose, mark this as a mutex."
         )
     }
 
@@ -402,49 +404,49 @@ impl FindingType for TwoLibraries {
         label: "two libraries",
     };
     const MEANING: &str = "\
-        Clients of two libraries contend for one lock. A library may ignore the znodes of the \
-        other, so both clients can hold the lock at once. It is critical if ZooKeeper's watches \
-        show that they do.";
+        Clients are using the same lock through two different libraries. One library may ignore \
+        the other's znodes, so two clients can hold the lock at once. The problem is critical if \
+        ZooKeeper's watches show that this is happening.";
     const FIX: &str = "\
-        If both hold it, stop one of the applications, and delete neither znode. Then use one \
-        library, or make each recognise the other's znodes, in kazoo with `extra_lock_patterns`.";
+        If both clients hold the lock, stop one of the applications, and do not delete either \
+        znode. Then switch to a single library, or configure each to recognise the other's znodes \
+        (`extra_lock_patterns` in kazoo).";
 
     fn sentence(&self) -> String {
         let state = match self.exclusion {
             Exclusion::Waits => {
-                "The second waits for the first, but in the opposite order both might hold."
+                "The second is waiting for the first, but in the opposite order both might hold \
+                 the lock."
             }
             Exclusion::BothHold => {
-                "Both hold it: ZooKeeper's watches show that the second waits for nobody. Stop \
-                 one of the two applications."
+                "Both hold it: ZooKeeper's watches show that the second is not waiting for \
+                 anyone. Stop one of the two applications."
             }
             Exclusion::Unknown => {
-                "Both may hold it: no watch shows that the second waits. Check both applications, \
-                 and delete neither znode."
+                "Both may hold it: no watch shows that the second is waiting. Check both \
+                 applications, and do not delete either znode."
             }
         };
 
         format!(
-            "Two libraries use this lock: first {}, then {}. {state} Use one library, or make \
-             each recognise the other's znodes (`extra_lock_patterns` in kazoo).",
-            self.first.label_among(&[&self.second]),
-            self.second.label_in_sentence(&[&self.first])
+            "{} are using this lock through different libraries. {state} Switch to a single \
+             library, or configure each to recognise the other's znodes (extra_lock_patterns in \
+             kazoo).",
+            self.clients()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} and {} use this lock with different libraries.",
-            self.first.label_among(&[&self.second]),
-            self.second.label_in_sentence(&[&self.first])
+            "{} are using this lock through different libraries.",
+            self.clients()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} and {} used this lock with different libraries.",
-            self.first.label_among(&[&self.second]),
-            self.second.label_in_sentence(&[&self.first])
+            "{} used this lock through different libraries.",
+            self.clients()
         ))
     }
 
@@ -469,6 +471,14 @@ impl FindingType for TwoLibraries {
             example(Exclusion::BothHold),
             example(Exclusion::Unknown),
         ]
+    }
+}
+
+impl TwoLibraries {
+    fn clients(&self) -> String {
+        let first = self.first.label_among(&[&self.second]);
+        let second = self.second.label_in_sentence(&[&self.first]);
+        format!("{first} and {second}")
     }
 }
 

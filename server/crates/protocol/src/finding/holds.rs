@@ -28,28 +28,42 @@ impl FindingType for HeldLong {
         label: "held too long",
     };
     const MEANING: &str = "\
-        Clients wait for a lock whose holder has kept it for longer than `thresholds.held_s`, or \
-        has blocked a waiter for the second number of `thresholds.waiting_s`. If the lock has a \
-        usual hold, this one is at least twice as long. The holder hangs, is slow, or has \
-        forgotten the lock.";
+        One client is holding a lock while others wait. It has held the lock for at least 1 \
+        minute or blocked another client for at least 30 seconds (by default). If the lock has a \
+        typical hold time, this hold is at least twice as long. The holder is hung or slow, or \
+        has forgotten to release the lock. To change the limits, set `thresholds.held_s` and \
+        `thresholds.waiting_s`.";
     const FIX: &str = "\
-        Look at the holder's process, and let it finish if it still works. Otherwise stop it: the \
-        lock is free when its session ends. Release the lock by force only if you cannot stop it, \
-        because the holder may keep running.";
+        Check the holder's process, and let it finish if it is still making progress. Otherwise, \
+        stop it: the lock is released when its session ends. Force-release the lock only if you \
+        cannot stop the process, because the holder may keep running.";
 
     fn sentence(&self) -> String {
-        self.hold.sentence()
+        let hold = &self.hold;
+        format!(
+            "{} is blocking {} on {}. Held for {}.",
+            hold.holder.label(),
+            hold.waiters(),
+            hold.lock.text(),
+            hold.duration()
+        )
     }
 
     fn summary(&self) -> String {
-        self.sentence()
+        let hold = &self.hold;
+        format!(
+            "{} is blocking {}. Held for {}.",
+            hold.holder.label(),
+            hold.waiters(),
+            hold.duration()
+        )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} held this lock while {} waited.",
+            "{} held this lock and blocked {}.",
             self.hold.holder.label(),
-            counted(self.hold.waiter_count, "client")
+            self.hold.waiters()
         ))
     }
 
@@ -94,15 +108,25 @@ impl FindingType for HeldLongOrElection {
         label: "stuck, or the leader",
     };
     const MEANING: &str = "\
-        One holder has stayed for long while others wait, but the console cannot tell a stuck \
-        lock from a healthy election. kazoo and Curator create the same znodes for both. This \
-        finding is never critical.";
+        One client has held this lock for a long time while others wait. It is either a stuck \
+        lock or a healthy leader election. The console cannot tell which, because kazoo and \
+        Curator create the same znodes for both. This problem is never critical.";
     const FIX: &str = "\
-        If the clients elect a leader here, mark it as an election. If it is a lock, mark it as a \
-        mutex, and stop the holder's process if it hangs.";
+        If the clients use this path to elect a leader, mark it as an election. If it is a lock, \
+        mark it as a mutex, and stop the holder's process if it is hung.";
 
     fn sentence(&self) -> String {
-        self.hold.sentence()
+        // A leader does not block its standbys.
+        let hold = &self.hold;
+        let verb = if hold.waiter_count == 1 { "is" } else { "are" };
+
+        format!(
+            "{} has held {} for {}, and {} {verb} waiting.",
+            hold.holder.label(),
+            hold.lock.text(),
+            hold.duration(),
+            hold.waiters()
+        )
     }
 
     fn summary(&self) -> String {
@@ -113,7 +137,7 @@ impl FindingType for HeldLongOrElection {
         Past::brief(format!(
             "{} held this lock while {} waited.",
             self.hold.holder.label(),
-            counted(self.hold.waiter_count, "client")
+            self.hold.waiters()
         ))
     }
 
@@ -151,7 +175,8 @@ fact!(
 );
 
 impl LongHold {
-    fn sentence(&self) -> String {
+    /// Such as `12m (typically 0.4 s)`.
+    fn duration(&self) -> String {
         let duration = match self.held_s {
             seconds if !self.is_exact => format!("up to {}", format_upper_bound(seconds * 1_000)),
             seconds @ ..60 => format!("{seconds} s"),
@@ -159,19 +184,18 @@ impl LongHold {
             seconds @ ..172_800 => format!("{}h", seconds / 3_600),
             seconds => format!("{}d", seconds / 86_400),
         };
-        let usual = self.usual_ms.map_or_else(String::new, |usual_ms| {
-            format!(", usually {}", format_duration(usual_ms.into()))
-        });
-        let waiters = match self.waiter_count {
-            1 => "1 client waits".to_owned(),
-            count => format!("{count} clients wait"),
-        };
 
-        format!(
-            "{} has held {} for {duration}{usual}. {waiters}.",
-            self.holder.label(),
-            self.lock.text()
-        )
+        match self.usual_ms {
+            Some(usual_ms) => format!(
+                "{duration} (typically {})",
+                format_duration(usual_ms.into())
+            ),
+            None => duration,
+        }
+    }
+
+    fn waiters(&self) -> String {
+        counted(self.waiter_count, "client")
     }
 
     #[cfg(test)]
@@ -209,11 +233,13 @@ impl FindingType for WaitingLong {
         label: "waiting too long",
     };
     const MEANING: &str = "\
-        The first waiter of a lock has waited for longer than `thresholds.waiting_s`. Either one \
-        holder keeps the lock, or many clients take turns too slowly.";
+        The first client in line has been waiting for a lock for at least 10 seconds (by \
+        default). Either one holder is not releasing the lock, or many clients are taking turns \
+        too slowly. To change the limit, set `thresholds.waiting_s`.";
     const FIX: &str = "\
-        Look at the timeline of the lock. If one holder stays, check its process, and stop it if \
-        it hangs. If the holders change, shorten the work under the lock, or split the lock.";
+        Look at the lock's timeline. If one client has held it the whole time, check that process \
+        and stop it if it is hung. If the lock keeps changing hands, do less work while holding \
+        it, or split it into several locks.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -270,37 +296,38 @@ impl FindingType for ContendersGiveUp {
     const NAMES: Names = Names {
         singular: "lock with failed attempts",
         plural: "locks with failed attempts",
-        label: "others give up",
+        label: "others are giving up",
     };
     const MEANING: &str = "\
-        One holder has kept a lock for `thresholds.held_s` while other clients tried it and gave \
-        up, so the lock shows no waiters. This is never critical, because some applications elect \
-        their leader this way.";
+        One client has held a lock for at least 1 minute (by default) while others tried to \
+        acquire it and gave up, so the lock shows no waiters. This is never critical, because \
+        some applications elect their leader this way. To change the limit, set \
+        `thresholds.held_s`.";
     const FIX: &str = "\
-        If the holder hangs or has forgotten the lock, restart its client. If the others are \
-        standbys, mark the lock as an election.";
+        If the holder is hung or has forgotten to release the lock, restart it. If the other \
+        clients are standbys, mark the lock as an election.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} keeps this lock while other clients try to acquire it and give up, again and \
-             again since {since:#}. They do not stay in the queue, but the directory's counters \
-             show their attempts. If the holder hangs or has forgotten the lock, restart its \
-             client.",
+            "{} is holding this lock, and other clients have been trying to acquire it and giving \
+             up since {since:#}. They do not stay in line, but their attempts show up in the \
+             directory's counters. If the holder is hung or has forgotten to release the lock, \
+             restart it.",
             self.holder.label()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} keeps this lock while other clients try it and give up.",
+            "{} is holding this lock. Other clients keep trying to acquire it and giving up.",
             self.holder.label()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} kept this lock while other clients tried it and gave up.",
+            "{} held this lock while other clients tried to acquire it and gave up.",
             self.holder.label()
         ))
     }

@@ -27,11 +27,12 @@ impl FindingType for TakenLong {
         label: "stuck item",
     };
     const MEANING: &str = "\
-        A consumer has kept an item for longer than `thresholds.taken_s`. It is slow, hangs, or \
-        has forgotten the item. Other consumers skip the item meanwhile.";
+        A consumer has had an item for more than 5 minutes (by default). The consumer is slow or \
+        hung, or has forgotten the item. Meanwhile, other consumers skip it. To change the limit, \
+        set `thresholds.taken_s`.";
     const FIX: &str = "\
-        Check the consumer, and stop it if it hangs. You can also return the item to the queue, \
-        but a consumer that still works then processes it too.";
+        Check the consumer, and stop it if it is hung. You can also return the item to the queue, \
+        but if the consumer is still working on it, it will be processed twice.";
 
     fn sentence(&self) -> String {
         self.claim.sentence("is stuck")
@@ -47,7 +48,7 @@ impl FindingType for TakenLong {
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "A consumer took {} at {:#} and kept it.",
+            "A consumer took {} at {:#} and held on to it.",
             self.claim.item.name(),
             self.claim.since
         ))
@@ -91,31 +92,31 @@ impl FindingType for ConsumerDisconnected {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "item of a disconnected consumer",
-        plural: "items of disconnected consumers",
+        singular: "disconnected consumer",
+        plural: "disconnected consumers",
         label: "consumer disconnected",
     };
     const MEANING: &str = "\
-        A consumer has taken an item, and its session has no connection to any server. Other \
-        consumers skip the item meanwhile.";
+        A consumer took an item and is no longer connected to any server. Meanwhile, other \
+        consumers skip the item.";
     const FIX: &str = "\
-        Wait: the item is free again when the session expires. If the consumer is certainly dead, \
-        you can return the item to the queue at once.";
+        Wait: the item becomes available again when the consumer's session expires. If you are \
+        sure that the consumer is dead, you can return the item to the queue now.";
 
     fn sentence(&self) -> String {
-        self.claim.sentence("is not finished")
+        self.claim.sentence("is unfinished")
     }
 
     fn summary(&self) -> String {
         format!(
-            "The consumer that took {} has no connection.",
+            "The consumer that took {} is disconnected.",
             self.claim.item.name()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "A consumer took {} at {:#} and kept it.",
+            "A consumer took {} at {:#} and held on to it.",
             self.claim.item.name(),
             self.claim.since
         ))
@@ -160,15 +161,16 @@ impl ItemClaim {
 
         let explanation = match self.activity {
             ConsumerActivity::Disconnected => {
-                "The session has no connection; the item is free again when it expires."
+                "The consumer is disconnected. The item will be available again when its session \
+                 expires."
             }
             ConsumerActivity::Idle => {
-                "The session sends nothing but pings: the consumer is still working, or has \
-                 forgotten the item."
+                "The session is only sending pings, so the consumer is either still working or \
+                 has forgotten the item."
             }
             ConsumerActivity::Unknown => {
-                "Check the consumer. The item is free again when it is given back or the session \
-                 ends."
+                "Check the consumer. The item will be available again when it is returned or the \
+                 session ends."
             }
         };
 
@@ -236,42 +238,38 @@ impl FindingType for OrphanedClaim {
         label: "claim without an item",
     };
     const MEANING: &str = "\
-        A consumer has had a claim on an item that no longer exists, for at least five seconds. \
-        Either the item was deleted while it was processed, or the consumer did not delete its \
-        claim.";
+        For at least five seconds, a consumer has had a claim on an item that no longer exists. \
+        Either the item was deleted while it was being processed, or the consumer did not delete \
+        its claim.";
     const FIX: &str = "\
-        The claim blocks no other item, and ends with the consumer's session. If such claims \
-        accumulate, check how the consumer finishes its items.";
+        The claim does not block other items, and disappears when the consumer's session ends. If \
+        such claims pile up, check how the consumer finishes its items.";
 
     fn sentence(&self) -> String {
-        let count = self.count;
         let example = self.example.name();
         let problem = match self.count {
             1 => format!("{example} is marked as taken but no longer exists"),
-            _ => {
-                format!(
-                    "{count} items are marked as taken but no longer exist, for example {example}"
-                )
-            }
+            count => format!(
+                "{count} items are marked as taken but no longer exist, for example {example}"
+            ),
         };
 
         format!(
-            "{problem}. Either the item was deleted while its consumer processed it, or the \
-             consumer did not delete its claim. The claim is deleted when the session of the \
-             consumer ends."
+            "{problem}. Either the item was deleted while it was being processed, or the consumer \
+             did not delete its claim. The claim will disappear when the consumer's session ends."
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} is marked as taken, but no longer exists.",
+            "{} is marked as taken but no longer exists.",
             self.example.name()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} was marked as taken, but no longer existed.",
+            "{} was marked as taken but no longer existed.",
             self.example.name()
         ))
     }
@@ -319,32 +317,35 @@ impl FindingType for PoisonLoop {
         label: "poison item",
     };
     const MEANING: &str = "\
-        An item was taken and returned at least `thresholds.returns` times within ten minutes, so \
-        its consumers probably fail on it. Where a queue has no claims, the console recognises \
-        the item by its data. A producer that repeats the same data looks alike.";
+        An item was taken and returned at least 5 times (by default) within ten minutes, so its \
+        consumers are probably failing on it. In a queue without claims, the console recognises \
+        the item by its data, so a producer that keeps sending the same data looks the same. To \
+        change the limit, set `thresholds.returns`.";
     const FIX: &str = "\
-        Read the item's data and the consumer's log. If it cannot be processed, move it to the \
-        dead letters. You can put it back after the fix.";
+        Check the item's data and the consumer's log. If the item cannot be processed, move it to \
+        the dead-letter queue. You can put it back once the bug is fixed.";
 
     fn sentence(&self) -> String {
-        let retries = self.min_retries;
-        let since = self.since;
-        let (verdict, cause) = match self.evidence {
+        let Self {
+            min_retries, since, ..
+        } = *self;
+        let (verdict, reason) = match self.evidence {
             RetryEvidence::Claims => ("is", ""),
-            RetryEvidence::SameDataAtOnce => {
-                ("is likely", " The same data returns each time it leaves.")
-            }
+            RetryEvidence::SameDataAtOnce => (
+                "is likely",
+                " The same data comes back each time it leaves.",
+            ),
             RetryEvidence::SameDataLater => (
                 "may be",
-                " Either its consumer fails and puts it back, or a producer adds the same data \
-                 regularly.",
+                " Either its consumer keeps failing and putting it back, or a producer regularly \
+                 adds the same data.",
             ),
         };
 
         format!(
-            "{} {verdict} a poison item: it was retried at least {retries} times since \
-             {since:#}.{cause} Look at its data, and move it to the dead letters if it cannot be \
-             processed.",
+            "{} {verdict} a poison item: it has been retried at least {min_retries} times since \
+             {since:#}.{reason} Check its data, and move it to the dead-letter queue if it cannot \
+             be processed.",
             self.item.name()
         )
     }
@@ -426,34 +427,34 @@ impl FindingType for GrowingName {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "name that keeps growing",
-        plural: "names that keep growing",
+        singular: "item with a growing name",
+        plural: "items with growing names",
         label: "name keeps growing",
     };
     const MEANING: &str = "\
-        The name of an item ends with several sequence numbers. Curator appended one when a \
-        consumer returned the item (CURATOR-56). Consumers ignore it now.";
+        An item's name ends with several sequence numbers, because Curator appended one when a \
+        consumer returned the item (CURATOR-56). Consumers now ignore it.";
     const FIX: &str = "Add its data as a new item, and delete the old one.";
 
     fn sentence(&self) -> String {
         format!(
-            "{} ends with several sequence numbers: a consumer returned this item, and another \
-             number was appended to its name (CURATOR-56). Consumers ignore it now. Add its data \
-             as a new item, and delete this one.",
+            "{} ends with several sequence numbers, because Curator appended one when a consumer \
+             returned the item (CURATOR-56). Consumers now ignore it. Add its data as a new item, \
+             and delete this one.",
             self.item.name()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "Consumers ignore {}, because its name has several sequence numbers.",
+            "Consumers are ignoring {} because its name has several sequence numbers.",
             self.item.name()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "Consumers ignored {}, because its name had several sequence numbers.",
+            "Consumers ignored {} because its name had several sequence numbers.",
             self.item.name()
         ))
     }

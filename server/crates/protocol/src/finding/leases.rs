@@ -26,23 +26,23 @@ impl FindingType for BlockedSemaphore {
     const NAMES: Names = Names {
         singular: "blocked semaphore",
         plural: "blocked semaphores",
-        label: "does not take its turn",
+        label: "not taking its turn",
     };
     const MEANING: &str = "\
-        The first waiter of a semaphore has not taken its turn for `thresholds.wedged_s`. Its \
-        client has probably forgotten its znode after a lost connection. No other client gets a \
-        lease, even a free one.";
+        The first client in line for a semaphore has not taken its turn for 2 minutes (by \
+        default). It probably lost track of its znode after a connection loss. No other client \
+        can get a lease, even if one is free. To change the limit, set `thresholds.wedged_s`.";
     const FIX: &str = "\
-        Restart that client. Or use Repair, which deletes the forgotten znode, so that the next \
-        waiter takes its turn.";
+        Restart that client, or use Repair to delete the forgotten znode so that the next waiter \
+        gets its turn.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} is the first waiter of this semaphore and has not taken its turn since at least \
-             {since:#}. A working client does that at once, so this one has probably forgotten \
-             its znode after a lost connection. No other client gets a lease, even a free one. \
-             Restart that client, or delete {}.",
+            "{} is blocking this semaphore: it is first in line and has not taken its turn since \
+             at least {since:#}. A healthy client does so immediately, so this one probably lost \
+             track of its znode after a connection loss. No other client can get a lease, even if \
+             one is free. Restart that client, or delete {}.",
             self.waiter.label(),
             self.znode.name()
         )
@@ -50,14 +50,14 @@ impl FindingType for BlockedSemaphore {
 
     fn summary(&self) -> String {
         format!(
-            "{} does not take its turn, and blocks this semaphore.",
+            "{} is blocking this semaphore by not taking its turn.",
             self.waiter.label()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} did not take its turn, and blocked this semaphore.",
+            "{} blocked this semaphore by not taking its turn.",
             self.waiter.label()
         ))
     }
@@ -101,28 +101,29 @@ impl FindingType for WedgedSemaphore {
         label: "wedged semaphore",
     };
     const MEANING: &str = "\
-        A lease of a Curator semaphore was returned, but a pending lease has not been granted for \
-        `thresholds.wedged_s`. Two pending leases wait for each other, because a znode of `locks` \
-        was deleted or the number of leases was reduced.";
+        A lease of a Curator semaphore was returned, but a pending lease has still not been \
+        granted after 2 minutes (by default). Two pending leases are waiting for each other, \
+        because a znode in the semaphore's locks directory was deleted or the number of leases \
+        was reduced. To change the limit, set `thresholds.wedged_s`.";
     const FIX: &str = "\
-        Use Repair, which deletes one pending lease; its client tries again. Wait for the next \
-        finding before you delete another one.";
+        Use Repair to delete one pending lease. Its client will try again. Do not delete another \
+        one unless the problem is reported again.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
             "This semaphore is stuck: a lease was returned, but {} has been pending since at \
-             least {since:#}. Two clients have created leases at the same time and wait for each \
-             other, because a znode of `locks` was deleted, or because the maximum number of \
-             leases was reduced. Delete the pending lease, and wait for the next finding before \
-             you delete another one.",
+             least {since:#}. Two clients created leases at the same time and are waiting for \
+             each other, because a znode in its locks directory was deleted or the maximum number \
+             of leases was reduced. Delete the pending lease, and do not delete another one \
+             unless the problem is reported again.",
             self.lease.name()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "This semaphore grants no leases while {} is pending.",
+            "This semaphore is not granting leases while {} is pending.",
             self.lease.name()
         )
     }
@@ -173,18 +174,20 @@ impl FindingType for PossiblyAbandoned {
         label: "possibly abandoned",
     };
     const MEANING: &str = "\
-        A persistent lease of a kazoo semaphore is older than `thresholds.abandoned_s`. ZooKeeper \
-        keeps such a lease when its client dies, so it may occupy a slot for ever.";
-    const FIX: &str = "Check whether the named client still runs. If not, release the lease.";
+        A persistent lease of a kazoo semaphore is more than 10 minutes old (by default). \
+        ZooKeeper does not delete such a lease when its client dies, so it may take up a slot \
+        forever. To change the limit, set `thresholds.abandoned_s`.";
+    const FIX: &str = "Check whether the client is still running. If it is not, release the lease.";
 
     fn sentence(&self) -> String {
         let since = self.since;
+        let name = self.holder_name.as_ref();
+        let holder = name.map_or("An unnamed client", Excerpt::text);
+
         format!(
-            "{} has held a persistent lease since {since:#}. It may be abandoned: ZooKeeper keeps \
-             the lease when its client dies. If the client is no longer running, release {}.",
-            self.holder_name
-                .as_ref()
-                .map_or("A client without an identifier", Excerpt::text),
+            "{holder} has held a persistent lease since {since:#}. It may be abandoned, because \
+             ZooKeeper does not delete the lease when its client dies. If the client is no longer \
+             running, release {}.",
             self.lease.name()
         )
     }
@@ -238,21 +241,21 @@ impl FindingType for LeaseEnded {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "ended lease",
-        plural: "ended leases",
-        label: "lease ended",
+        singular: "expired lease",
+        plural: "expired leases",
+        label: "lease expired",
     };
     const MEANING: &str = "\
-        A lease with a fixed end has passed that end, according to the time that its holder \
-        wrote. Its znode remains, but blocks no client.";
+        A fixed-term lease has expired, according to the end time that its holder wrote. Its \
+        znode still exists but is not blocking any client.";
     const FIX: &str = "\
-        No action is needed: the next client that requests the lease gets it. If the holder \
+        No action is needed: the next client that requests the lease will get it. If the holder \
         should have renewed it, check that process.";
 
     fn sentence(&self) -> String {
         format!(
-            "The lease ended at {}, according to its holder's clock. The next client that \
-             requests it gets it.",
+            "The lease expired at {}, according to its holder's clock. The next client that \
+             requests it will get it.",
             self.end.text()
         )
     }
@@ -299,15 +302,17 @@ impl FindingType for LeaseValid {
         label: "lease is valid",
     };
     const MEANING: &str = "\
-        A lease with a fixed end is valid, according to the time that its holder wrote. It does \
-        not end with the holder's session, so it also blocks others after a crash.";
+        A fixed-term lease is still valid, according to the end time that its holder wrote. It is \
+        not tied to the holder's session, so it keeps blocking other clients even if the holder \
+        crashes.";
     const FIX: &str = "\
-        No action is needed. If the holder has died, the next client gets the lease after its end.";
+        No action is needed. If the holder has died, the next client will get the lease once it \
+        expires.";
 
     fn sentence(&self) -> String {
         format!(
-            "The lease is valid until {}, according to its holder's clock. It does not end with \
-             the holder's session.",
+            "The lease is valid until {}, according to its holder's clock. It stays valid even if \
+             the holder's session ends.",
             self.end.text()
         )
     }

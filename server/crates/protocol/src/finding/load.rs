@@ -27,51 +27,52 @@ impl FindingType for ConnectionLimit {
     const NAMES: Names = Names {
         singular: "connection limit reached",
         plural: "connection limits reached",
-        label: "Connection limit",
+        label: "connection limit",
     };
     const MEANING: &str = "\
-        A host has as many connections to a server as `maxClientCnxns` allows, or the server \
-        keeps refusing connections. New clients on that host cannot connect, and others cannot \
-        come back after an interruption.";
+        A host has reached its connection limit on a server, or the server keeps refusing \
+        connections. New clients on that host cannot connect, and existing ones cannot reconnect \
+        after an interruption.";
     const FIX: &str = "\
-        Restart the application that leaks connections on that host. If many clients share its \
-        address, as behind NAT, raise `maxClientCnxns`. Without such a host, check `maxCnxns`.";
+        Restart the application that is leaking connections on that host. If many clients share \
+        one address, for example behind NAT, raise `maxClientCnxns`. If no host is at its limit, \
+        check the `maxCnxns` setting.";
 
     fn sentence(&self) -> String {
-        const FIX: &str =
-            "Restart the client that leaks connections there, or raise maxClientCnxns.";
+        const FIX: &str = "Restart the client that is leaking connections there, or raise \
+            maxClientCnxns.";
 
         let server = self.server.text();
         let since = self.since;
         let refusal = format!(
-            "{server} has refused {} since {since:#}.",
+            "{server} has been refusing {} since {since:#}.",
             self.host.connections()
         );
 
         match &self.host {
             RefusedHost::AtLimit { host, limit } => format!(
-                "{} has used all {limit} of its connections to {server} since {since:#}, so new \
-                 ones are refused. {FIX}",
+                "{} has been using all {limit} of its allowed connections to {server} since \
+                 {since:#}, so new ones are refused. {FIX}",
                 host.text()
             ),
             RefusedHost::Busiest { host } => format!(
-                "{refusal} {} has the most, and may be at its limit. {FIX}",
+                "{refusal} Host {} has the most connections and may be at its limit. {FIX}",
                 host.text()
             ),
             RefusedHost::Console => format!("{refusal} That host is probably at its limit. {FIX}"),
             RefusedHost::NoneAtLimit => format!(
-                "{refusal} No host is at maxClientCnxns now. Check maxCnxns, and read the \
-                 server's log."
+                "{refusal} No host is at its own limit right now. Check the server's log and its \
+                 maxCnxns setting."
             ),
-            RefusedHost::Unknown => {
-                format!("{refusal} A host may be at maxClientCnxns. The server's log names it.")
-            }
+            RefusedHost::Unknown => format!(
+                "{refusal} A host may have reached its limit. The server's log shows which one."
+            ),
         }
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} refuses {}.",
+            "{} is refusing {}.",
             self.server.text(),
             self.host.connections()
         )
@@ -168,23 +169,23 @@ impl FindingType for FilesRunOut {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "shortage of file descriptors",
-        plural: "shortages of file descriptors",
-        label: "File descriptors run out",
+        singular: "file descriptor shortage",
+        plural: "file descriptor shortages",
+        label: "low on file descriptors",
     };
     const MEANING: &str = "\
-        A server uses at least 90 % of its file descriptors. Each connection takes one. At the \
-        limit it accepts no more clients.";
+        A server is using at least 90 % of its file descriptors. Each connection takes one, so at \
+        the limit the server cannot accept new clients.";
     const FIX: &str = "\
-        Look for a host with many connections on the Ensemble page. Otherwise raise the server's \
-        limit of open files.";
+        Look for a host with many connections on the Ensemble page. If there is none, raise the \
+        server's open-file limit.";
 
     fn sentence(&self) -> String {
         let Self { limit, since, .. } = *self;
         format!(
-            "{} has used at least 90 % of its {limit} file descriptors since {since:#}. Without a \
-             free one it accepts no client. Look for a host with many connections, or raise the \
-             limit.",
+            "{} has been using at least 90 % of its {limit} file descriptors since {since:#}. If \
+             they run out, it cannot accept new clients. Look for a host with many connections, \
+             or raise the limit.",
             self.server.text()
         )
     }
@@ -192,7 +193,7 @@ impl FindingType for FilesRunOut {
     fn summary(&self) -> String {
         let limit = self.limit;
         format!(
-            "{} uses nearly all of its {limit} file descriptors.",
+            "{} is using nearly all of its {limit} file descriptors.",
             self.server.text()
         )
     }
@@ -243,21 +244,21 @@ impl FindingType for NeverPurged {
     const NAMES: Names = Names {
         singular: "unpurged data directory",
         plural: "unpurged data directories",
-        label: "Logs never purged",
+        label: "logs never purged",
     };
     const MEANING: &str = "\
-        The files of a server have not shrunk for `thresholds.unpurged_s`, and have grown by at \
-        least 1 GB. By default ZooKeeper deletes no snapshot and no log. The console cannot see \
-        how much of the disk is free.";
+        A server's files have grown by at least 1 GB and have not shrunk for 2 days (by default). \
+        ZooKeeper never deletes snapshots or logs unless it is configured to. The console cannot \
+        see how much disk space is left. To change the period, set `thresholds.unpurged_s`.";
     const FIX: &str = "\
-        Set `autopurge.purgeInterval=1` in `zoo.cfg`, and restart one server at a time. \
-        `zkCleanup.sh` purges without a restart. Never delete logs by hand.";
+        Set `autopurge.purgeInterval=1` in `zoo.cfg`, and restart the servers one at a time. To \
+        purge without a restart, run `zkCleanup.sh`. Never delete logs by hand.";
 
     fn sentence(&self) -> String {
         let Self { size_gb, since, .. } = *self;
         format!(
-            "{} has {size_gb} GB of snapshots and logs, and they have only grown since {since:#}. \
-             Set autopurge.purgeInterval=1 in zoo.cfg before its disk is full.",
+            "{} has {size_gb} GB of snapshots and logs, and they have kept growing since \
+             {since:#}. Set autopurge.purgeInterval=1 in zoo.cfg before the disk fills up.",
             self.server.text()
         )
     }
@@ -265,7 +266,7 @@ impl FindingType for NeverPurged {
     fn summary(&self) -> String {
         let size_gb = self.size_gb;
         format!(
-            "{} has {size_gb} GB of snapshots and logs, and purges none.",
+            "{} has {size_gb} GB of snapshots and logs and is not purging them.",
             self.server.text()
         )
     }
@@ -273,7 +274,7 @@ impl FindingType for NeverPurged {
     fn past(&self) -> Past {
         let size_gb = self.size_gb;
         Past::brief(format!(
-            "{} had {size_gb} GB of snapshots and logs, and purged none.",
+            "{} had {size_gb} GB of snapshots and logs and was not purging them.",
             self.server.text()
         ))
     }
@@ -315,13 +316,14 @@ impl FindingType for RequestsPileUp {
     const NAMES: Names = Names {
         singular: "overloaded server",
         plural: "overloaded servers",
-        label: "Requests pile up",
+        label: "requests piling up",
     };
     const MEANING: &str = "\
-        A server has reported at least 100 outstanding requests twice in a row, and more than it \
-        receives in a second. Its clients get slow answers, and may lose their sessions.";
+        Twice in a row, a server has reported at least 100 outstanding requests, and more than it \
+        receives in a second. Its clients get slow responses and may lose their sessions.";
     const FIX: &str = "\
-        Check the server's disk and its garbage collection, and look for a client that floods it.";
+        Check the server's disk and garbage collection, and look for a client that is flooding it \
+        with requests.";
 
     fn sentence(&self) -> String {
         let Self {
@@ -331,7 +333,7 @@ impl FindingType for RequestsPileUp {
         } = *self;
         format!(
             "{} has had at least {min_outstanding} outstanding requests since {since:#}. Check \
-             its disk and its garbage collection, and look for a client that floods it.",
+             its disk and garbage collection, and look for a client that is flooding it.",
             self.server.text()
         )
     }
@@ -339,7 +341,7 @@ impl FindingType for RequestsPileUp {
     fn summary(&self) -> String {
         let min_outstanding = self.min_outstanding;
         format!(
-            "{} has at least {min_outstanding} unanswered requests.",
+            "{} has at least {min_outstanding} outstanding requests.",
             self.server.text()
         )
     }
@@ -347,7 +349,7 @@ impl FindingType for RequestsPileUp {
     fn past(&self) -> Past {
         let min_outstanding = self.min_outstanding;
         Past::brief(format!(
-            "{} had at least {min_outstanding} unanswered requests.",
+            "{} had at least {min_outstanding} outstanding requests.",
             self.server.text()
         ))
     }
@@ -388,34 +390,35 @@ impl FindingType for RequestsThrottled {
     const NAMES: Names = Names {
         singular: "throttling server",
         plural: "throttling servers",
-        label: "Requests throttled",
+        label: "requests throttled",
     };
     const MEANING: &str = "\
-        A server keeps answering requests with the error -127, because they have waited for \
-        longer than `throttled_op_wait_time`. Clients then fail to acquire or release their locks.";
+        A server keeps rejecting requests with error -127 because they have been queued for \
+        longer than it allows. Clients then fail to acquire or release their locks. To change \
+        that time, set `throttled_op_wait_time` on the server.";
     const FIX: &str = "\
-        Find the host with the most requests on the Ensemble page, and slow it down. Otherwise \
-        raise `request_throttle_max_requests`.";
+        Find the host that sends the most requests on the Ensemble page, and slow it down. \
+        Otherwise, raise `request_throttle_max_requests`.";
 
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} has throttled requests since {since:#}, so its clients get errors. Slow down the \
-             host with the most requests.",
+            "{} has been throttling requests since {since:#}, so its clients are getting errors. \
+             Slow down the host that sends the most requests.",
             self.server.text()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} fails requests, because it is overloaded.",
+            "{} is overloaded and is rejecting requests.",
             self.server.text()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} failed requests, because it was overloaded.",
+            "{} was overloaded and rejected requests.",
             self.server.text()
         ))
     }
@@ -459,31 +462,31 @@ impl FindingType for SlowWrites {
     const NAMES: Names = Names {
         singular: "write slowdown",
         plural: "write slowdowns",
-        label: "Slow writes",
+        label: "slow writes",
     };
     const MEANING: &str = "\
-        In three queries, a server has needed at least a second for a write, or to sync its log. \
-        Locks change hands slowly, and clients may lose their connections. Without `mntr`, only \
-        long delays show, and their cause is unknown.";
+        In three samples, a server took at least a second to complete a write or to sync its log. \
+        Locks change hands slowly, and clients may lose their connections. Without the mntr \
+        command, the console only sees long delays and cannot tell what causes them.";
     const FIX: &str = "\
-        Stop other work on the disk of the transaction log, or give `dataLogDir` a disk of its \
-        own. If the disk is fast, check garbage collection and the network between the servers.";
+        Stop other work on the disk that holds the transaction log, or set `dataLogDir` to a \
+        dedicated disk. If the disk is fast, check garbage collection and the network between the \
+        servers.";
 
     fn sentence(&self) -> String {
         let Self { since, seconds, .. } = *self;
-        let start = format!(
-            "Writes on {} have been slow since {since:#}",
-            Verbatim::join(&self.servers)
-        );
+        let servers = Verbatim::join(&self.servers);
+        let start = format!("Writes on {servers} have been slow since {since:#}");
+
         if self.is_disk {
             format!(
                 "{start}: syncing the log has taken {seconds} s. Stop other work on that disk, or \
-                 give dataLogDir a disk of its own."
+                 set dataLogDir to a dedicated disk."
             )
         } else {
             format!(
-                "{start}: requests have waited {seconds} s or more. Check the disks of the \
-                 transaction logs, garbage collection, and the network between the servers."
+                "{start}: requests have waited {seconds} s or more. Check the transaction log \
+                 disks, garbage collection, and the network between the servers."
             )
         }
     }
@@ -536,23 +539,24 @@ impl FindingType for SessionsLost {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "mass expiry of sessions",
-        plural: "mass expiries of sessions",
-        label: "Many sessions lost",
+        singular: "mass session expiry",
+        plural: "mass session expiries",
+        label: "many sessions lost",
     };
     const MEANING: &str = "\
-        Within 30 seconds, at least 10 sessions and a fifth of all have expired, or at least 100, \
-        and three times as many as usual. Their locks went to other clients. Sessions that their \
-        clients close are not counted. The finding ends after a minute.";
+        Many sessions expired within 30 seconds: either 100 or more, or at least 10 and a fifth \
+        of all sessions. That is at least three times the usual number. Their locks went to other \
+        clients. Sessions that clients close themselves are not counted. The problem resolves \
+        after a minute.";
     const FIX: &str = "\
-        Look for a slow period or an election on the Ensemble page, and for a failed host or \
-        network. Check that the old holders have stopped working.";
+        Look for a slow period or an election on the Ensemble page, and for a host or network \
+        failure. Check that the previous lock holders have stopped working.";
 
     fn sentence(&self) -> String {
         let Self { count, since } = *self;
         format!(
-            "{count} sessions have expired since {since:#}, and any locks with them. Look for a \
-             failed host or network, and check that the old holders have stopped working."
+            "{count} sessions have expired since {since:#} and lost any locks they held. Look for \
+             a host or network failure, and check that the previous holders have stopped working."
         )
     }
 
@@ -600,23 +604,23 @@ impl FindingType for ZxidRunsOut {
         figure: None,
     };
     const NAMES: Names = Names {
-        singular: "zxid near its end",
-        plural: "zxids near their end",
-        label: "Zxid runs out",
+        singular: "zxid near its limit",
+        plural: "zxids near their limit",
+        label: "zxids running out",
     };
     const MEANING: &str = "\
-        A leader can number 4.3 billion transactions. It has used 90 % and needs the rest within \
-        a day, or it has used 99.9 %. At the end it forces an election, which disconnects all \
-        clients.";
+        A leader can issue 4.3 billion transaction IDs (zxids). This one has used 99.9 % of them, \
+        or has used 90 % and will need the rest within a day. When they run out, it forces an \
+        election, which disconnects all clients.";
     const FIX: &str = "\
-        Restart the leader at a quiet time, while all other servers serve. Each election resets \
-        the counter.";
+        Restart the leader during a quiet period, while all other servers are healthy. Every \
+        election resets the counter.";
 
     fn sentence(&self) -> String {
         let percent = self.percent;
         format!(
-            "The leader {} has used {percent} % of its zxids.{} The last one forces an election, \
-             which disconnects all clients. Restart the leader at a quiet time.",
+            "The leader, {}, has used {percent} % of its zxids.{} Running out forces an election, \
+             which disconnects all clients. Restart the leader during a quiet period.",
             self.leader.text(),
             time_to_limit(self.ends_in)
         )

@@ -15,9 +15,9 @@ fact!(
 /// A sentence with a space before it, or nothing.
 pub(super) fn time_to_limit(estimate: Option<Period>) -> &'static str {
     match estimate {
-        Some(Period::Hour) => " At the current rate, the limit is reached within an hour.",
-        Some(Period::Day) => " At the current rate, the limit is reached within a day.",
-        Some(Period::Week) => " At the current rate, the limit is reached within a week.",
+        Some(Period::Hour) => " At the current rate, the limit will be reached within an hour.",
+        Some(Period::Day) => " At the current rate, the limit will be reached within a day.",
+        Some(Period::Week) => " At the current rate, the limit will be reached within a week.",
         None => "",
     }
 }

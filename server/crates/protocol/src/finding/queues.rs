@@ -32,19 +32,17 @@ impl FindingType for NoConsumer {
         label: "no consumer",
     };
     const MEANING: &str = "\
-        A queue has items, none has left for `thresholds.queue_s`, and there is no sign of a \
-        consumer. For the queue of an application, or one that is known only by its shape, this \
-        is only information.";
+        A queue has items, but none has left for 5 minutes (by default) and there is no sign of a \
+        consumer. This is only informational if the queue belongs to a known application or was \
+        recognised by its shape alone. To change the limit, set `thresholds.queue_s`.";
     const FIX: &str = "\
-        Start a consumer, or read its log to see why it does not take the first item. Repair the \
-        queue of an application with that application's tools.";
+        Start a consumer, or check its log to see why it is not taking the first item. If the \
+        queue belongs to a known application, repair it with that application's own tools.";
 
     fn sentence(&self) -> String {
         let Self { since, created, .. } = *self;
-        let advice = queue_advice(
-            self.protection.as_ref(),
-            "Start a consumer, or find out why it does not take this item.",
-        );
+        let usual = "Start a consumer, or find out why it is not taking this item.";
+        let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
             "No item has left this queue since {since:#}, and there is no sign of a consumer. The \
@@ -111,32 +109,30 @@ impl FindingType for QueueGrows {
     const NAMES: Names = Names {
         singular: "growing queue",
         plural: "growing queues",
-        label: "grows steadily",
+        label: "growing steadily",
     };
     const MEANING: &str = "\
-        Consumers take items, but more arrive. The least depth of the queue has kept rising for \
-        `thresholds.growing_s`, by at least 20 items. A shorter burst, or a queue that drains in \
-        batches, is not reported.";
+        Items are arriving faster than consumers take them. The queue's minimum depth has kept \
+        rising for 10 minutes (by default), by at least 20 items. Shorter bursts and queues that \
+        drain in batches are not reported. To change the period, set `thresholds.growing_s`.";
     const FIX: &str = "\
-        Add consumers, find out why they are slow, or slow down the producers. The finding ends \
-        when half of the growth is worked off, or when the depth has stayed level for most of \
-        that time.";
+        Add consumers, find out why they are slow, or slow down the producers. The problem \
+        resolves once half of the growth has been worked off, or the depth has stayed level for \
+        most of that period.";
 
     fn sentence(&self) -> String {
         let since = self.since;
-        let advice = queue_advice(
-            self.protection.as_ref(),
-            "Add consumers, or find out why they are slow.",
-        );
+        let usual = "Add consumers, or find out why they are slow.";
+        let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
-            "Grows by {}. That is the average since {since:#}. {advice}",
+            "This queue is growing by {}, averaged since {since:#}. {advice}",
             self.rate()
         )
     }
 
     fn summary(&self) -> String {
-        format!("This queue grows by {}.", self.rate())
+        format!("This queue is growing by {}.", self.rate())
     }
 
     fn past(&self) -> Past {
@@ -209,38 +205,39 @@ impl FindingType for StuckHead {
     const NAMES: Names = Names {
         singular: "queue with a stuck head",
         plural: "queues with a stuck head",
-        label: "first item does not leave",
+        label: "first item is stuck",
     };
     const MEANING: &str = "\
-        The first item of a queue has stayed for `thresholds.queue_s` while later items have \
-        left. Its consumer hangs, is slow, or cannot process it.";
+        The first item has stayed in a queue for 5 minutes (by default) while later items have \
+        left. Its consumer is hung or slow, or cannot process it. To change the limit, set \
+        `thresholds.queue_s`.";
     const FIX: &str = "\
-        Read the item's data. If it blocks a consumer, requeue it, or move it to the dead letters.";
+        Check the item's data. If it is blocking a consumer, requeue it or move it to the \
+        dead-letter queue.";
 
     fn sentence(&self) -> String {
         let since = self.since;
-        let advice = queue_advice(
-            self.protection.as_ref(),
-            "Look at its data, and move it to the end of the queue if it blocks a consumer.",
-        );
+        let usual = "Check its data, and move it to the end of the queue if it is blocking a \
+            consumer.";
+        let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
-            "{} has been the first item of this queue since {since:#}, while others behind it \
-             have left. Its consumer hangs, is slow, or cannot process it. {advice}",
+            "{} has been at the head of this queue since {since:#}, while later items have left. \
+             Its consumer is hung or slow, or cannot process it. {advice}",
             self.item.name()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} stays first in this queue while later items leave.",
+            "{} is stuck at the head of this queue while later items leave.",
             self.item.name()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} stayed first in this queue while later items left.",
+            "{} was stuck at the head of this queue while later items left.",
             self.item.name()
         ))
     }

@@ -28,15 +28,15 @@ impl FindingType for NeverWakes {
         label: "has no watch and will never wake",
     };
     const MEANING: &str = "\
-        A waiter does not watch its predecessor, according to two reports of its server. It will \
-        not notice its turn, and blocks the lock once it is first.";
-    const FIX: &str = "Restart its client.";
+        Two server reports show that a waiter is not watching its predecessor. It will not notice \
+        when its turn comes, and will block the lock once it is first in line.";
+    const FIX: &str = "Restart that client.";
 
     fn sentence(&self) -> String {
         format!(
-            "{} waits with the znode {} but does not watch its predecessor, according to two \
-             reports of its server. It never wakes up, and blocks the lock once it is first. \
-             Restart its client.",
+            "{} is waiting as {}, but two server reports show that it is not watching its \
+             predecessor. It will never wake up, and will block the lock once it is first in \
+             line. Restart that client.",
             self.waiter.label(),
             self.znode.name()
         )
@@ -44,7 +44,7 @@ impl FindingType for NeverWakes {
 
     fn summary(&self) -> String {
         format!(
-            "{} waits without watching its predecessor.",
+            "{} is waiting without watching its predecessor.",
             self.waiter.label()
         )
     }
@@ -95,14 +95,14 @@ impl FindingType for PredecessorGone {
         label: "its predecessor was deleted",
     };
     const MEANING: &str = "\
-        A waiter watches a znode that no longer exists. It has missed the deletion, so it never \
-        wakes up, and blocks the lock once it is first.";
-    const FIX: &str = "Restart its client.";
+        A waiter is watching a znode that no longer exists. It missed the deletion, so it will \
+        never wake up, and will block the lock once it is first in line.";
+    const FIX: &str = "Restart that client.";
 
     fn sentence(&self) -> String {
         format!(
-            "{} waits with the znode {} and watches {}, which no longer exists, so it never wakes \
-             up. Restart its client.",
+            "{} is waiting as {} and watching {}, which no longer exists. It will never wake up. \
+             Restart that client.",
             self.waiter.label(),
             self.znode.name(),
             self.watched.name()
@@ -111,7 +111,7 @@ impl FindingType for PredecessorGone {
 
     fn summary(&self) -> String {
         format!(
-            "{} watches {}, which no longer exists.",
+            "{} is watching {}, which no longer exists.",
             self.waiter.label(),
             self.watched.name()
         )
@@ -164,26 +164,26 @@ impl FindingType for WatchesSuccessor {
     const NAMES: Names = Names {
         singular: "waiter watching the wrong znode",
         plural: "waiters watching the wrong znode",
-        label: "watches the wrong znode",
+        label: "watching the wrong znode",
     };
     const MEANING: &str = "\
-        A waiter watches a contender behind it, which in turn waits for it, so neither continues. \
-        Readers of kazoo before 2.9 do this with a later writer.";
+        A waiter is watching a client that is behind it in line and waiting for it, so neither \
+        can continue. Before kazoo 2.9, this happens to a reader when a writer queues behind it.";
     const FIX: &str = "\
-        End the session of the watched contender, or use Repair if it is offered, which deletes \
-        that znode. Then update kazoo.";
+        End the session of the watched client, or use Repair (if offered) to delete its znode. \
+        Then upgrade kazoo.";
 
     fn sentence(&self) -> String {
         let watched = self.watched.name();
         let advice = if self.has_fix {
-            format!("Delete {watched}, or end its session")
+            format!("Delete {watched} or end its session")
         } else {
             format!("End the session of {watched}")
         };
 
         format!(
-            "{} waits with the znode {} and watches {watched}, which is behind it and waits for \
-             it, so neither continues (a bug in kazoo before 2.9). {advice}, and update kazoo.",
+            "{} is waiting as {} and watching {watched}, which is behind it in line. Each is \
+             waiting for the other (a bug in kazoo before 2.9). {advice}, then upgrade kazoo.",
             self.waiter.label(),
             self.znode.name()
         )
@@ -191,7 +191,7 @@ impl FindingType for WatchesSuccessor {
 
     fn summary(&self) -> String {
         format!(
-            "{} watches {}, which is behind it.",
+            "{} is watching {}, which is behind it in line.",
             self.waiter.label(),
             self.watched.name()
         )
@@ -199,7 +199,7 @@ impl FindingType for WatchesSuccessor {
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} watched {}, which was behind it.",
+            "{} watched {}, which was behind it in line.",
             self.waiter.label(),
             self.watched.name()
         ))
@@ -243,35 +243,35 @@ impl FindingType for HolderWaits {
     const NAMES: Names = Names {
         singular: "misdetected lock",
         plural: "misdetected locks",
-        label: "waits for another client",
+        label: "waiting for another client",
     };
     const MEANING: &str = "\
-        The client that looks like the holder watches another contender, so it is waiting itself. \
-        The lock follows other rules than the detected recipe. Its real holder is unknown, and \
-        the console refuses to release this client.";
+        The client that appears to hold the lock is watching another contender, so it is actually \
+        waiting. The lock does not follow the detected recipe. Its real holder is unknown, so the \
+        console will not release this client.";
     const FIX: &str = "\
         Find out how the application orders its contenders, and declare that recipe on the \
-        Recipes page or in `[[recipe]]`.";
+        Recipes page or in the configuration file (`[[recipe]]`).";
 
     fn sentence(&self) -> String {
         format!(
-            "{} looks like the holder, but ZooKeeper's watches show that it waits for another \
-             client. So this lock has another recipe, and its holder is unknown. Declare the \
-             recipe.",
+            "{} looks like the holder, but ZooKeeper's watches show that it is waiting for \
+             another client. This lock must follow a different recipe, so its holder is unknown. \
+             Declare the recipe.",
             self.holder.label()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "{} looks like the holder, but waits for another client.",
+            "{} looks like the holder but is waiting for another client.",
             self.holder.label()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "{} looked like the holder, but waited for another client.",
+            "{} looked like the holder but was waiting for another client.",
             self.holder.label()
         ))
     }
@@ -311,19 +311,19 @@ impl FindingType for PhantomWaiter {
         label: "phantom",
     };
     const MEANING: &str = "\
-        A session watches a contender, but has no znode in the lock. Most likely it stopped \
-        waiting after a timeout, or only observes the lock.";
+        A session is watching a contender but has no znode of its own in the lock. Most likely it \
+        gave up after a timeout, or it is only monitoring the lock.";
     const FIX: &str = "\
-        Usually no action is needed. If its znode was deleted while it waited, restart its \
+        Usually no action is needed. If its znode was deleted while it was waiting, restart the \
         client: go-zookeeper would take the lock without a znode.";
 
     fn sentence(&self) -> String {
         let session = self.session;
         format!(
-            "Session {session} watches {} but has no znode here. Most likely it stopped waiting \
-             after a timeout, or it only observes the lock. If its znode was deleted while it \
-             waited, it queues again at the tail when it wakes up, or takes the lock without a \
-             znode (go-zookeeper).",
+            "Session {session} is watching {} but has no znode here. Most likely it gave up after \
+             a timeout, or it is only monitoring the lock. If its znode was deleted while it was \
+             waiting, then on waking up it will either rejoin at the back of the line or take the \
+             lock without a znode (go-zookeeper).",
             self.watched.name()
         )
     }
@@ -331,7 +331,7 @@ impl FindingType for PhantomWaiter {
     fn summary(&self) -> String {
         let session = self.session;
         format!(
-            "Session {session} watches {} without a znode in this lock.",
+            "Session {session} is watching {} but has no znode in this lock.",
             self.watched.name()
         )
     }
@@ -339,7 +339,7 @@ impl FindingType for PhantomWaiter {
     fn past(&self) -> Past {
         let session = self.session;
         Past::brief(format!(
-            "Session {session} watched {} without a znode in this lock.",
+            "Session {session} watched {} but had no znode in this lock.",
             self.watched.name()
         ))
     }
@@ -382,24 +382,28 @@ impl FindingType for Herd {
         label: "thundering herd",
     };
     const MEANING: &str = "\
-        At least 20 sessions watch the same znode of a lock; from 100 on this is a warning. When \
-        the znode changes, all of them wake up and send requests, and most must wait again.";
+        At least 20 sessions are watching the same znode of a lock. At 100 sessions, this becomes \
+        a warning. When the znode changes, they all wake up and send requests, and most have to \
+        go back to waiting.";
     const FIX: &str = "\
-        Nothing is stuck. If the load matters, use a recipe in which each waiter watches only its \
-        predecessor, or let fewer clients contend.";
+        Nothing is stuck. If the load is a concern, use a recipe in which each waiter watches \
+        only its predecessor, or reduce the number of clients competing for the lock.";
 
     fn sentence(&self) -> String {
         let session_count = self.session_count;
         format!(
-            "{session_count} sessions watch {}. When it changes, all of them wake up and send \
-             requests at the same time, and almost all have to wait again.",
+            "{session_count} sessions are watching {}. When it changes, they will all wake up and \
+             send requests at once, and almost all will have to go back to waiting.",
             self.znode.name()
         )
     }
 
     fn summary(&self) -> String {
         let session_count = self.session_count;
-        format!("{session_count} sessions watch {}.", self.znode.name())
+        format!(
+            "{session_count} sessions are watching {}.",
+            self.znode.name()
+        )
     }
 
     fn past(&self) -> Past {

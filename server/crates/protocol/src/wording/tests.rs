@@ -89,12 +89,26 @@ where
     for statement in examples.into_iter().map(Statement::from) {
         assert_survives_encoding(&statement);
         assert_redacted(&statement);
+        assert_numbers_apart(&statement.to_string());
         writeln!(listing, "{}: {statement}", statement.code()).unwrap();
     }
 
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(kind, listing);
     });
+}
+
+/// In "usually 1.0 s. 7 clients wait", the reader cannot see where the first sentence ends.
+fn assert_numbers_apart(text: &str) {
+    for (index, _) in text.match_indices(". ") {
+        let (before, after) = (&text[..index], &text[index + 2..]);
+
+        // The last word may be a unit.
+        let mut last_words = before.rsplit(' ').take(2);
+        let ends_with_number = last_words.any(|word| word.contains(char::is_numeric));
+        let begins_with_number = after.starts_with(char::is_numeric);
+        assert!(!(ends_with_number && begins_with_number), "{text}");
+    }
 }
 
 fn assert_survives_encoding<F: Fact>(statement: &Statement<F>) {

@@ -1,10 +1,10 @@
 use strum::IntoEnumIterator as _;
 
-use super::{CLIENT_NAME, assert_sentences, client, path, znode};
+use super::{CLIENT_NAME, assert_numbers_apart, assert_sentences, client, path, znode};
 use crate::fact::{Client, Fact as _, RecipeText, Verbatim};
-use crate::finding::Names;
 use crate::finding::deadlocks::DeadlockAdvice;
 use crate::finding::examples::{OTHER_SESSION, WAITER, unnamed_client};
+use crate::finding::{Explanation, Names};
 use crate::recipe::DetectionReason;
 use crate::{Finding, FindingCode, FindingFact, FindingScope, Severity};
 
@@ -27,16 +27,17 @@ fn findings_have_sentences() {
 }
 
 #[test]
-fn findings_have_titles_and_past_sentences() {
+fn findings_have_titles_summaries_and_past_sentences() {
     let line = |fact| {
         let finding = finding(fact);
-        format!("{} | {}\n", finding.title(), finding.past_sentence())
+        let texts = [finding.title(), finding.summary(), finding.past_sentence()];
+        texts.join(" | ") + "\n"
     };
     let mut lines: Vec<String> = FindingFact::examples().into_iter().map(line).collect();
     lines.dedup();
 
     insta::with_settings!({ snapshot_path => "../snapshots", prepend_module_to_snapshot => false, omit_expression => true }, {
-        insta::assert_snapshot!("past_findings", lines.concat());
+        insta::assert_snapshot!("finding_summaries", lines.concat());
     });
 }
 
@@ -47,6 +48,52 @@ fn summaries_have_at_most_25_words() {
 
         for summary in [finding.summary(), finding.past_summary()] {
             assert!(summary.split(' ').count() <= 25, "{summary}");
+        }
+    }
+}
+
+#[test]
+fn texts_of_findings_keep_their_numbers_apart() {
+    for finding in FindingFact::examples().into_iter().map(finding) {
+        let Explanation { meaning, fix } = finding.code().explanation();
+        let texts = [
+            finding.summary(),
+            finding.past_sentence(),
+            finding.past_summary(),
+            meaning,
+            fix,
+        ];
+        texts.iter().for_each(|text| assert_numbers_apart(text));
+    }
+}
+
+/// Tooltips and alerts show them as plain text.
+#[test]
+fn sentences_of_findings_have_no_backticks() {
+    for finding in FindingFact::examples().into_iter().map(finding) {
+        let texts = [
+            finding.statement.to_string(),
+            finding.summary(),
+            finding.past_sentence(),
+        ];
+        assert!(!texts.concat().contains('`'), "{texts:?}");
+    }
+}
+
+#[test]
+fn explanations_name_keys_only_to_configure_them() {
+    const VERBS: [&str; 5] = ["set ", "raise ", "configur", " setting", "run "];
+
+    for code in FindingCode::iter() {
+        let Explanation { meaning, fix } = code.explanation();
+        let sentences = meaning.split(". ").chain(fix.split(". "));
+
+        for sentence in sentences.filter(|sentence| sentence.contains('`')) {
+            let sentence = sentence.to_lowercase();
+            assert!(
+                VERBS.iter().any(|verb| sentence.contains(verb)),
+                "{code}: {sentence}"
+            );
         }
     }
 }
