@@ -50,7 +50,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "manager",
         members: &["tservers/*/zlock#*"],
         leader: &["managers/lock/*", "masters/lock/*"],
-        fix: "Tablets are not assigned or recovered. Start a manager, or read its log.",
+        fix: "Tablets are not being assigned or recovered. Start a manager, or check its log.",
         ..Leadership::DEFAULT
     }],
     ..KnownApplication::DEFAULT

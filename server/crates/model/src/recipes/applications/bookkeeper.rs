@@ -76,7 +76,7 @@ fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>)
     /// This runs once a second.
     const MAX_LISTED: usize = 2_000;
 
-    let fix = "These ledgers lack a copy. Start the lost bookie or another one, and see `bookkeeper shell listunderreplicated`.";
+    let fix = "These ledgers are under-replicated. Start the lost bookie or a replacement, and check `bookkeeper shell listunderreplicated`.";
 
     let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
         return;

@@ -132,7 +132,8 @@ fn is_query(_: &str, znode: &Znode) -> bool {
 fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     for (path, replica) in root.find("replicas/*") {
         if replica.child("host").is_some() && replica.child("is_active").is_none() {
-            let fix = "Start its server, or run SYSTEM RESTART REPLICA there. If it is gone for good, run SYSTEM DROP REPLICA on another one.";
+            let fix = "Start its server, or run SYSTEM RESTART REPLICA there. If it is gone for good, run SYSTEM DROP REPLICA on \
+                       another replica.";
             found.push(root.symptom(path.clone(), path, SymptomKind::InactiveMember, fix));
         }
     }
@@ -182,7 +183,7 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         let fix = if backlog.is_running {
             "Find the query in `system.processes` or `system.mutations` on that host, and wait for it or kill it. Do not delete the znode."
         } else {
-            "Start that host, or check that it finds its own name in `remote_servers`. Do not delete the znode."
+            "Start that host, or check that its name is listed in the `remote_servers` setting. Do not delete the znode."
         };
         let kind = SymptomKind::BlockedQueue {
             host: host.to_owned(),

@@ -31,14 +31,14 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             role: "coordinator",
             members: &["announcements/*", "internal-discovery/COORDINATOR/*"],
             leader: &["coordinator/_COORDINATOR/*"],
-            fix: "No segments are loaded or balanced. Start or restart a coordinator.",
+            fix: "Segments are not being loaded or balanced. Start or restart a coordinator.",
             ..Leadership::DEFAULT
         },
         Leadership {
             role: "overlord",
             members: &["internal-discovery/OVERLORD/*", "indexer/announcements/*"],
             leader: &["overlord/_OVERLORD/*"],
-            fix: "No tasks are assigned. Start or restart an overlord.",
+            fix: "Tasks are not being assigned. Start or restart an overlord.",
             ..Leadership::DEFAULT
         },
     ],

@@ -77,7 +77,7 @@ fn missing_provider(service: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
 
     let count = saturating_u32(consumers.len());
     let (first, _) = consumers.swap_remove(0);
-    let fix = "Their calls fail, unless they use another registry, too. Start a provider.";
+    let fix = "Calls to this service will fail unless its consumers also use another registry. Start a provider.";
     let symptom = service.symptom(service.path.clone(), first, SymptomKind::NoProvider, fix);
 
     let mapping = mapping_of(service.path).and_then(|path| service.tree.get(&path));

@@ -34,7 +34,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "leader",
         members: &["instances/*"],
         leader: &["leader/election/instance"],
-        fix: "The job does not run, because its shards are not assigned. Restart one instance, which starts an election.",
+        fix: "The job is not running because its shards are not assigned. Restart one instance to trigger an election.",
         is_suspended: is_disabled,
         ..Leadership::DEFAULT
     }],
@@ -84,10 +84,10 @@ fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
 
         let (kind, fix) = if needs_assignment && shard.child("running").is_some() && is_alive {
             let period_seconds = longest_pause(job.znode.child("config")?)?;
-            let fix = "No instance starts a run until then. Stop that process if it hangs.";
+            let fix = "Until that shard finishes, no instance will start a new run. Stop that process if it is hung.";
             (SymptomKind::JobBlocked { member, period_seconds }, fix)
         } else if !needs_assignment && !is_alive && shard.child("disabled").is_none() {
-            let fix = "The shard does not run. Start or restart an instance, which makes the leader assign the shards again.";
+            let fix = "The shard is not running. Start or restart an instance to make the leader reassign the shards.";
             (SymptomKind::DeadMemberHasWork { member }, fix)
         } else {
             return None;

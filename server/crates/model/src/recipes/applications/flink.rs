@@ -40,7 +40,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "JobManager",
         members: &["leader/latch/*", "leader/*/latch/*"],
         leader: &["leader/*/connection_info"],
-        fix: "The first candidate has not published its address, so TaskManagers cannot find it. Read its log, and restart it.",
+        fix: "The first candidate has not published its address, so TaskManagers cannot find it. Check its log, and restart it.",
         ..Leadership::DEFAULT
     }],
     publications: &[
@@ -60,8 +60,8 @@ const PUBLISHED_ADDRESS: Publication = Publication {
     role: "JobManager",
     election: "leader/latch",
     published: "leader/*/connection_info",
-    fix: "Two JobManagers may lead at the same time. Restart all JobManagers and TaskManagers: a restart of the old leader alone \
-           can leave a job without a leader.",
+    fix: "Two JobManagers may be leading at the same time. Restart all JobManagers and TaskManagers: restarting only the old leader \
+          can leave a job without a leader.",
 };
 
 /// `ZooKeeperLeaderElectionDriver`, 1.5 to 1.17: a Curator `LeaderLatch` at `<root>/<cluster>/…/latch` or, before 1.15, below `leaderlatch`. The

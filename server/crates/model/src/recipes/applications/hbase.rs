@@ -46,7 +46,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "active master",
         members: &["backup-masters/*", "rs/*"],
         leader: &["master"],
-        fix: "Regions of a failed server are not reassigned. Start a master, or read the log of a backup master.",
+        fix: "If a region server fails, its regions will not be reassigned. Start a master, or check a backup master's log.",
         ..Leadership::DEFAULT
     }],
     registries: &["rs"],
@@ -95,8 +95,8 @@ const HBASE_BACKUP_MASTERS: Recipe = Recipe {
 
 /// A region server lists the logs that it has not shipped to a peer. The log that it writes is always among them.
 fn replication_backlogs(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    let fix = "That replication peer has not received these logs. Check with `list_peers` and `status 'replication'` that it is enabled \
-                and reachable.";
+    let fix = "That replication peer has not received these logs. Run `list_peers` and `status 'replication'` to check that it is \
+               enabled and reachable.";
 
     let mut waiting = Vec::new();
     for (path, queue) in root.find("replication/rs/*/*") {

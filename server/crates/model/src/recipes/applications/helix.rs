@@ -36,7 +36,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "controller",
         members: &["LIVEINSTANCES/*"],
         leader: &["CONTROLLER/LEADER"],
-        fix: "Partitions of a failed instance are not moved. Start or restart a controller.",
+        fix: "If an instance fails, its partitions will not be moved. Start or restart a controller.",
         ..Leadership::DEFAULT
     }],
     registries: &["LIVEINSTANCES"],
@@ -75,7 +75,8 @@ const HELIX_LOCK: Recipe = Recipe {
 
 /// A participant deletes a message when it has finished the transition.
 fn pending_messages(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    let fix = "This participant has not finished these messages. Read its log: a state transition may hang, or just take long.";
+    let fix = "This participant has not finished processing these messages. Check its log: a state transition may be hung, or just \
+               slow.";
 
     for (path, directory) in root.find("INSTANCES/*/MESSAGES") {
         let messages = pattern::find(&path, directory, "*");

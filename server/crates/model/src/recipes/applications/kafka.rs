@@ -44,7 +44,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         members: &["brokers/ids/*"],
         leader: &["controller"],
         queues: &["admin/delete_topics"],
-        fix: "Partitions of a failed broker get no new leader. Read `controller.log` of the brokers, and restart one.",
+        fix: "If a broker fails, its partitions will not get a new leader. Check controller.log on the brokers, and restart one of \
+              them.",
         ..Leadership::DEFAULT
     }],
     registries: &["brokers/ids"],
@@ -76,7 +77,7 @@ const KAFKA_BROKERS: Recipe = Recipe {
 
 /// The controller deletes a topic only when all brokers with its replicas are alive (3.9.1).
 fn pending_deletions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    let fix = "These topics wait for their deletion, which needs all brokers with their replicas. Start those brokers.";
+    let fix = "These topics cannot be deleted until every broker that hosts their replicas is up. Start those brokers.";
 
     for (path, directory) in root.find("admin/delete_topics") {
         let topics = pattern::find(&path, directory, "*");
@@ -137,7 +138,8 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         return;
     };
 
-    let fix = "They can be neither read nor written. Start the brokers that `kafka-topics --describe --unavailable-partitions` names.";
+    let fix = "Clients cannot read from or write to them. Start the brokers listed by `kafka-topics --describe \
+               --unavailable-partitions`.";
     let kind = SymptomKind::PartWithoutLeader { unit: "partition" };
     found.push(Symptom {
         count: saturating_u32(offline.count() + 1),

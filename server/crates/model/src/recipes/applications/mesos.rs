@@ -22,7 +22,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "leading master",
         members: &["log_replicas/*"],
         leader: &["json.info_*", "info_*"],
-        fix: "No tasks are started. Read the logs of the masters, and restart them.",
+        fix: "No tasks are being started. Check the masters' logs, and restart them.",
         ..Leadership::DEFAULT
     }],
     ..KnownApplication::DEFAULT

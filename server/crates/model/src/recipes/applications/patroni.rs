@@ -27,7 +27,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "primary",
         members: &["members/*"],
         leader: &["leader"],
-        fix: "No server accepts writes. Replicas do not promote themselves if they lag too much or have `nofailover`: check \
+        fix: "No server is accepting writes. Replicas do not promote themselves if they lag too far behind or have the nofailover tag: check \
            `patronictl list`, then run `patronictl failover`.",
         is_suspended: is_paused,
         ..Leadership::DEFAULT

@@ -36,7 +36,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "leading broker",
         members: &["loadbalance/brokers/*"],
         leader: &["loadbalance/leader", "loadbalance/extension/leader"],
-        fix: "The load is not balanced. Restart a broker, which starts an election.",
+        fix: "The load is not being balanced. Restart a broker to trigger an election.",
         ..Leadership::DEFAULT
     }],
     registries: &["loadbalance/brokers"],

@@ -55,7 +55,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             members: &["*"],
             leader: &["overseer_elect/leader"],
             queues: &["overseer"],
-            fix: "Changes of collections are not processed. Restart the node of the first candidate.",
+            fix: "Collection changes are not being processed. Restart the first candidate's node.",
             groups: "overseer_elect/election",
             ..Leadership::DEFAULT
         },
@@ -63,8 +63,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             role: "shard leader",
             members: &["*"],
             leader: &["collections/$1/leaders/$2/leader"],
-            fix: "The shard accepts no updates. Read the log of the first candidate's node. If no replica can take over, use FORCELEADER \
-           of the Collections API, which may lose updates.",
+            fix: "The shard is not accepting updates. Check the log on the first candidate's node. If no replica can take over, use \
+                  the Collections API's FORCELEADER, which may lose updates.",
             groups: "collections/*/leader_elect/*/election",
             // The default of `leaderVoteWait`.
             grace_seconds: 180,
@@ -77,13 +77,13 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             role: "overseer",
             election: "overseer_elect/election",
             published: "overseer_elect/leader",
-            fix: "The old overseer keeps working, and the first candidate cannot take over. Restart the node of the old overseer.",
+            fix: "The old overseer is still working, and the first candidate cannot take over. Restart the old overseer's node.",
         },
         Publication {
             role: "shard leader",
             election: "collections/*/leader_elect/*/election",
             published: "collections/$1/leaders/$2/leader",
-            fix: "The shard may refuse updates. Restart the node of the old leader; a restart of the first candidate does not help.",
+            fix: "The shard may reject updates. Restart the old leader's node. Restarting the first candidate does not help.",
         },
     ],
     registries: &["live_nodes"],
@@ -183,7 +183,8 @@ fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom
         return;
     };
 
-    let fix = "No node with a replica of them is alive, so they take no updates or queries. Start those nodes; CLUSTERSTATUS names them.";
+    let fix = "All nodes that host their replicas are down, so they cannot serve updates or queries. Start those nodes, which \
+               CLUSTERSTATUS lists.";
     let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
     found.push(Symptom {
         count,

@@ -39,8 +39,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "leading Nimbus",
         members: &["nimbuses/*", "supervisors/*"],
         leader: &["leader-lock/*"],
-        fix: "Failed workers are not reassigned. Start a Nimbus, or read its log: one that lacks the code of a topology refuses to \
-           lead.",
+        fix: "Failed workers are not being reassigned. Start a Nimbus, or check its log: a Nimbus that is missing a topology's code \
+              refuses to lead.",
         ..Leadership::DEFAULT
     }],
     registries: &["supervisors"],
