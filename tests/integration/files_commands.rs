@@ -214,7 +214,7 @@ async fn problems_say_whether_zookeeper_starts() {
     let files = data_directory("settings-3.9");
     let folder = files.path().join("gzip");
     let healthy = run_on(&folder, "problems --fail-on critical", 0).await;
-    assert_has_line(&healthy, &["ZooKeeper 3.9.6", "starts from"]);
+    assert_has_line(&healthy, &["ZooKeeper 3.9.6", "will start from"]);
 
     let listing = zooscope_replay::DirectoryListing::find(std::slice::from_ref(&folder)).unwrap();
     for snapshot in listing.snapshots() {

@@ -39,17 +39,17 @@ impl BlindSpot {
                 "/zookeeper/config has no client address for this server. Add it to the connect string."
             }
             Self::NeverReached => {
-                "This address from /zookeeper/config has never answered. The server is down, or the console cannot reach it."
+                "This address from /zookeeper/config has never responded. Either the server is down or the console cannot reach it."
             }
             Self::NoInterface => {
                 "Four-letter words are turned off, or the port needs TLS. Set `admin` to the address of the AdminServer."
             }
             Self::NoStatistics => {
-                "This address gives no valid answer to `srvr`. A proxy may block four-letter words, or the console's host is at its \
-                 connection limit."
+                "This address does not respond properly to the srvr command. A proxy may be blocking four-letter words, or the \
+                 console's host may be at its connection limit."
             }
             Self::LoadBalanced => {
-                "This address leads to several servers, so their load is unknown. List each server in the connect string."
+                "This address routes to several servers, so their load is unknown. List each server in the connect string."
             }
         }
     }
@@ -61,10 +61,10 @@ impl EnsembleMark {
         match (self.kind, &self.server) {
             (MarkKind::Election, Some(leader)) => format!("Election: {leader} became the leader"),
             (MarkKind::Election, None) => "Election".to_owned(),
-            (MarkKind::ZxidElection, _) => "Election at the end of the zxid counter".to_owned(),
+            (MarkKind::ZxidElection, _) => "Election after zxid rollover".to_owned(),
             (MarkKind::SlowWrites, _) => "Slow writes".to_owned(),
             (MarkKind::ServerOutage, Some(server)) => format!("Outage of {server}"),
-            (MarkKind::Outage | MarkKind::ServerOutage, _) => "Outage of ZooKeeper".to_owned(),
+            (MarkKind::Outage | MarkKind::ServerOutage, _) => "ZooKeeper outage".to_owned(),
         }
     }
 }

@@ -31,7 +31,7 @@ impl Ensemble {
                 check.topic == CheckTopic::OneEnsemble && check.result == CheckResult::Failed
             });
             return match is_split {
-                true => format!("{health}: one address leads to separate servers"),
+                true => format!("{health}: one address routes to separate servers"),
                 false => format!("{health}: 1 standalone server"),
             };
         }
@@ -74,7 +74,7 @@ impl CheckTopic {
             Self::OpenFiles => "Open files",
             Self::SessionExpiry => "Lost sessions",
             Self::ZxidCounter => "Zxid counter",
-            Self::DiskGrowth => "Growth on disk",
+            Self::DiskGrowth => "Disk growth",
             Self::Listings => "Unlisted znodes",
         }
     }
@@ -123,9 +123,9 @@ impl ClientHosts {
         let unlisted = self.unlisted_watches.filter(|count| *count > 0);
         let watches = self.watches_at.map(|_| match unlisted {
             Some(count) => format!(
-                "ZooKeeper does not say who watches children, which leaves out about {count}."
+                "ZooKeeper does not report who is watching children, so about {count} watches are not included."
             ),
-            None => "ZooKeeper does not say who watches children.".to_owned(),
+            None => "ZooKeeper does not report who is watching children.".to_owned(),
         });
         servers.chain(watches).collect()
     }

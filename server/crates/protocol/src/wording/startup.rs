@@ -11,18 +11,22 @@ const KEEP_COPY: &str = "Copy this log to another folder";
 impl Wording for StartHeadline {
     fn sentence(&self) -> String {
         let server = format!("ZooKeeper {CHECKED_VERSION} with default settings");
-        let unknown = format!("Cannot tell whether {server} starts");
+        let unknown = format!("Cannot tell whether {server} will start");
 
         match self {
             Self::Starts { last } => {
-                format!("{server} starts from these files, at zxid {:#x}.", last.0)
+                format!(
+                    "{server} will start from these files at zxid {:#x}.",
+                    last.0
+                )
             }
             Self::StartsWithoutLogs { last } => format!(
-                "{server} starts from the snapshot alone, at zxid {:#x}. If the server has a dataLogDir, open that too.",
+                "{server} will start from the snapshot alone at zxid {:#x}. If the server has a separate log directory (dataLogDir), \
+                 open that too.",
                 last.0
             ),
             Self::StartsWithLoss { last } => format!(
-                "{server} starts from these files, at zxid {:#x}, but may lose changes.",
+                "{server} will start from these files at zxid {:#x}, but may lose changes.",
                 last.0
             ),
             Self::DoesNotStart => format!("{server} cannot start from these files."),
@@ -30,7 +34,7 @@ impl Wording for StartHeadline {
                 format!("{unknown}: open the whole directory instead of single files.")
             }
             Self::MissingAcl => format!(
-                "{unknown}: the logs change a znode whose ACL the snapshot lacks. If it stops with \"Failed to fetch acls\", load \
+                "{unknown}: the logs change a znode whose ACL is missing from the snapshot. If it stops with \"Failed to fetch acls\", load \
                  from the leader or from an older snapshot."
             ),
             Self::Unreadable { file } => {
@@ -53,16 +57,16 @@ impl Wording for StartCause {
     fn sentence(&self) -> String {
         match self {
             Self::LogsInDataDir { log_folder } => format!(
-                "This folder has logs. ZooKeeper refuses them if its dataLogDir leads to {}.",
+                "This folder contains logs. ZooKeeper will refuse to start if its dataLogDir resolves to {}.",
                 log_folder.text()
             ),
             Self::SnapshotsInLogDir { snapshot_folder } => format!(
-                "This folder has snapshots. ZooKeeper refuses them if its dataDir leads to {}.",
+                "This folder contains snapshots. ZooKeeper will refuse to start if its dataDir resolves to {}.",
                 snapshot_folder.text()
             ),
             Self::NoSnapshot => "This folder has no intact snapshot. If it is only the dataLogDir, open the dataDir too.".into(),
             Self::DamagedSnapshot => "This snapshot is incomplete or damaged. ZooKeeper may keep parts of it even if it then loads an older one.".into(),
-            Self::MissingParent { path } => format!("This snapshot has a znode{} without its parent.", at(path.as_ref())),
+            Self::MissingParent { path } => format!("This snapshot contains a znode{} whose parent is missing.", at(path.as_ref())),
             Self::SnapshotWithoutDigest => "This snapshot was written with digests disabled, and ZooKeeper needs the same setting to read it.".into(),
             Self::LargeZnode { path, bytes } => format!(
                 "This snapshot has a znode of {bytes} bytes{}. ZooKeeper loads at most {MAX_LOADED_BYTES} (\"Unreasonable length\").",
@@ -78,7 +82,7 @@ impl Wording for StartCause {
                 "Transaction {:#x} was written with closeSessionTxn disabled, and ZooKeeper needs the same setting to read it.",
                 zxid.0
             ),
-            Self::CutHeader => "This log is empty or ends inside its header, as after a full disk.".into(),
+            Self::CutHeader => "This log is empty or ends inside its header, which can happen when the disk fills up.".into(),
             Self::WrongHeader => "This log has a damaged header (\"invalid magic number\").".into(),
             Self::WrongChecksum { offset } => format!("The record at byte {offset} of this log is damaged (\"CRC check failed\")."),
             Self::WrongLength { offset } => format!(
@@ -93,7 +97,7 @@ impl Wording for StartCause {
                 "The transactions end at {:#x}, but a snapshot shows that the server had reached {:#x}.",
                 last.0, expected.0
             ),
-            Self::MalformedEpoch => "This file does not hold a number, so a member of an ensemble cannot read its epoch.".into(),
+            Self::MalformedEpoch => "This file does not contain a number, so an ensemble member cannot read its epoch.".into(),
             Self::CurrentEpochTooOld { current, last } => format!("The current epoch, {current}, is older than the last zxid, {:#x}.", last.0),
             Self::AcceptedEpochTooOld { accepted: Some(accepted), current } => format!("The accepted epoch, {accepted}, is less than the current epoch, {current}."),
             Self::AcceptedEpochTooOld { accepted: None, current } => format!("This file is missing, and its default is less than the current epoch, {current}."),
@@ -104,7 +108,8 @@ impl Wording for StartCause {
 impl Wording for StartFix {
     fn sentence(&self) -> String {
         match *self {
-            Self::LoadFromLeader => "Move this server's version-2 folders aside, keep myid, and start it. It copies everything from the leader. \
+            Self::LoadFromLeader => "Move this server's version-2 folders aside, keep myid, and start it. It will copy everything from \
+                                     the leader. \
                  No committed transaction is lost.".into(),
             Self::MoveLogs => format!("Move its log.* files to version-2 in the dataLogDir. {NO_LOSS}"),
             Self::MoveSnapshots => format!("Move its snapshot.* files to version-2 in the dataDir. {NO_LOSS}"),
@@ -129,7 +134,7 @@ impl Wording for StartFix {
                 counted(intact, "intact transaction")
             ),
             Self::WriteEpoch { epoch } => format!("Replace the contents of this file with {epoch}. No transaction is lost."),
-            Self::RestoreOrAcceptLoss => "Restore the files from a backup before the start. Otherwise, the skipped or missing transactions are lost.".into(),
+            Self::RestoreOrAcceptLoss => "Restore the files from a backup before starting the server. Otherwise, the skipped or missing transactions are lost.".into(),
             Self::RestoreOrStartEmpty => "Restore a snapshot from a backup. Don't set snapshot.trust.empty, because the first transactions may be \
                  missing. Without a backup, move the version-2 folders aside: all znodes are lost.".into(),
         }
