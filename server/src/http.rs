@@ -230,7 +230,7 @@ fn history_routes() -> Routes {
         .post(
             "/clusters/{cluster}/problems/dismiss",
             problems::dismiss,
-            "Dismiss the note about a released holder",
+            "Dismiss the problem about a previous holder",
         )
         .returns_media(StatusCode::NO_CONTENT, &[])
         .read::<request::IncidentsRequest>("List incidents")

@@ -71,7 +71,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         )
         .await;
     browser.wait_for_texts(BLOCKER, &["ann", "bob"]).await;
-    browser.wait_for_text(PAGE, "Consequences").await;
+    browser.wait_for_text(PAGE, "Symptoms").await;
     browser.wait_for_text(STEPS, "Detected").await;
 
     // Both locks are used for the first time, so they might be elections.

@@ -188,7 +188,7 @@ async fn released_holder_is_named_until_it_ends_or_is_dismissed() {
 
     let audit = console.get("/audit?kind=mute").await.text;
     assert!(
-        audit.contains("dismiss the note about the released holders of /b"),
+        audit.contains("dismiss the problem about the previous holders of /b"),
         "{audit}"
     );
 }

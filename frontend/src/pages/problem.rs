@@ -153,7 +153,7 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
         {timeline::timeline(problem, detail)}
         {figures(problem, detail)}
         <div class="problem-columns">
-            <div class="problem-panels">{steps_panel(problem, detail)} {consequences(problem)} {occurrences(problem, detail)}</div>
+            <div class="problem-panels">{steps_panel(problem, detail)} {symptoms_panel(problem)} {incidents_panel(problem, detail)}</div>
             <div class="problem-panels">{blocker_panel(problem)} {waiters_panel(problem)}</div>
         </div>
         {explanation(problem, detail)}
@@ -262,9 +262,9 @@ fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
         <dl class="figures panel" data-testid="problem-figures">
             {figure("Duration", None, problem_age(problem))}
             {figure("Clients blocked", Some("Now, or at the peak if it has ended"), blocked_count(problem))}
-            {figure("Time to detect", Some("From its start to its detection"), detection)}
-            {figure("Time to act", Some("From its detection to the first action in this console"), dynamic(reaction))}
-            {figure("Occurrences", None, count)}
+            {figure("Time to detect", Some("Time from the start of the problem to its detection"), detection)}
+            {figure("Time to act", Some("Time from detection to the first action in this console"), dynamic(reaction))}
+            {figure("Incidents", None, count)}
         </dl>
     }
     .into_any()
@@ -360,7 +360,7 @@ fn rewind_link(problem: ProblemMemo) -> AnyView {
     })
 }
 
-/// Links to the middle of an occurrence that has ended.
+/// Links to the middle of an incident that has ended.
 fn moment_link(page: Page, period: Option<(Timestamp, Timestamp)>) -> Option<AnyView> {
     let router = expect_context::<Router>();
     let (since, until) = period.filter(|_| page.has_past())?;
@@ -377,7 +377,7 @@ fn moment_link(page: Page, period: Option<(Timestamp, Timestamp)>) -> Option<Any
     )
 }
 
-fn consequences(problem: ProblemMemo) -> AnyView {
+fn symptoms_panel(problem: ProblemMemo) -> AnyView {
     problem_part(
         problem,
         |problem| problem.symptoms.clone(),
@@ -388,7 +388,7 @@ fn consequences(problem: ProblemMemo) -> AnyView {
 
             let list = view! { <div class="panel-body">{finding_list(&symptoms)}</div> };
             panel(
-                "Consequences",
+                "Symptoms",
                 "problem-symptoms",
                 ().into_any(),
                 list.into_any(),
@@ -397,8 +397,8 @@ fn consequences(problem: ProblemMemo) -> AnyView {
     )
 }
 
-/// The occurrences before the one that the page describes.
-fn occurrences(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+/// The incidents before the one that the page describes.
+fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     let is_recorded = Memo::new(move |_| {
         problem
             .read()
@@ -409,7 +409,7 @@ fn occurrences(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     dynamic(move || {
         let lines: Vec<AnyView> = detail.last_value(|detail| {
             let earlier = detail.incidents.iter().skip(usize::from(is_recorded.get()));
-            earlier.map(occurrence).collect()
+            earlier.map(incident_line).collect()
         })?;
 
         (!lines.is_empty()).then(|| {
@@ -420,7 +420,7 @@ fn occurrences(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     .into_any()
 }
 
-fn occurrence(incident: &Incident) -> AnyView {
+fn incident_line(incident: &Incident) -> AnyView {
     let (page, _) = scope_page(&incident.finding.about);
     let link = moment_link(page, Some(incident.since).zip(incident.until));
     let length = time_between(Some(incident.since), incident.until);

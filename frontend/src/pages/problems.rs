@@ -164,7 +164,7 @@ fn list_note(cluster: ClusterState, list: ViewHandle) -> Option<&'static str> {
 
     let has_none = list.read_current(|list: &ProblemList| list.open == 0 && !list.incomplete)?;
     has_none.then_some(if cluster.has_start_problem() {
-        "No open problems of locks or queues."
+        "No open lock or queue problems."
     } else {
         "No open problems."
     })

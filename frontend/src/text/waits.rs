@@ -28,14 +28,14 @@ pub const ROOT_BLOCKER_HINT: &str =
     "Blocks other clients and waits for no lock itself. Start here.";
 
 // Problems.
-pub const NO_SUCH_PROBLEM: &str = "No problem has this key. Very short problems are not recorded, and others are kept for 14 days.";
+pub const NO_SUCH_PROBLEM: &str = "This problem was not found. Very brief problems are not recorded, and all others are kept for 14 \
+                                   days.";
 pub const NO_PROBLEMS_BODY: &str =
     "Problems with locks, queues and the ensemble appear here, and stay after they have ended.";
-pub const PROBLEMS_NOT_LIVE: &str =
-    "No live data. The problems of locks and queues may have changed.";
+pub const PROBLEMS_NOT_LIVE: &str = "No live data. Lock and queue problems may be out of date.";
 pub const PROBLEM_UNCONFIRMED: &str = "Not detected now, but it is too early to call it resolved.";
 pub const PROBLEM_UNWATCHED: &str = "Zooscope can no longer see it, so it may still exist.";
-pub const PROBLEM_TOO_NEW: &str = "This problem is too new to cause alerts.";
+pub const PROBLEM_TOO_NEW: &str = "This problem is too new to trigger alerts.";
 
 // Recipes.
 pub const DECLARE_THIS_HINT: &str = "The recipe is uncertain, so actions are disabled. Check the completed form and save it to enable them.";

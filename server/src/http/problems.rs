@@ -1,4 +1,4 @@
-//! One problem as JSON or as a report, and the dismissal of a note.
+//! One problem as JSON or as a report, and its dismissal.
 
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode};

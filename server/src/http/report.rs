@@ -124,7 +124,7 @@ impl Report {
             section("## Clients", &self.clients()),
             section("## Order of events", &self.events()),
             section("## Actions", &self.actions()),
-            section("## Occurrences", &self.occurrences()),
+            section("## Incidents", &self.incident_lines()),
             Some(self.explanation()),
         ];
 
@@ -155,7 +155,7 @@ impl Report {
         let duration = problem.began.map(duration);
         lines.extend(duration.map(|duration| format!("Duration: {duration}")));
         lines.extend(self.blocked_time());
-        lines.push(format!("Occurrences: {}", problem.count));
+        lines.push(format!("Incidents: {}", problem.count));
 
         if let Some(note) = &problem.finding.note {
             let text = note.text.iter();
@@ -320,7 +320,7 @@ impl Report {
         let lines = events.iter().map(|(at, text)| dated(*at, text));
         let mut lines: Vec<String> = lines.collect();
         if is_cut || !self.is_recorded() {
-            lines.push("This list is incomplete. See the timelines of the locks.".to_owned());
+            lines.push("This list is incomplete. See each lock's timeline.".to_owned());
         }
         lines
     }
@@ -342,7 +342,7 @@ impl Report {
         lines
     }
 
-    fn occurrences(&self) -> Vec<String> {
+    fn incident_lines(&self) -> Vec<String> {
         let describe = |incident: &Incident| {
             let Incident { id, since, .. } = incident;
             let duration = incident.until.map(|until| since.millis_until(until));
@@ -421,7 +421,7 @@ fn contender_steps(lock: &ZnodePath, contender: &RecordedContender) -> Vec<Step>
         (Some(ContenderEnd::Released), Some(_)) => "released",
         (Some(ContenderEnd::Released), None) => "stopped waiting for",
         (Some(ContenderEnd::SessionEnded), _) => "lost its session and left",
-        (Some(ContenderEnd::ConsoleAction), _) => "was removed with Zooscope from",
+        (Some(ContenderEnd::ConsoleAction), _) => "was removed by a Zooscope user from",
         (Some(ContenderEnd::Expired), _) => "let its session expire and left",
         (Some(ContenderEnd::DeletedBy(session)), _) => {
             &format!("was removed by session {session} from")

@@ -92,8 +92,8 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
             api::mute_incident(&cluster, id, minutes).await?;
 
             toasts.show_success(match minutes {
-                0 => "This problem causes alerts again.",
-                _ => "This problem causes no alerts.",
+                0 => "Alerts for this problem are unmuted.",
+                _ => "Alerts for this problem are muted.",
             });
             Ok(())
         });

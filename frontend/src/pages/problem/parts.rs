@@ -234,7 +234,7 @@ fn dismiss_button(lock: ZnodePath) -> AnyView {
 
         toasts.run(async move {
             api::dismiss_problem(&cluster, lock).await?;
-            toasts.show_success("Dismissed the note.");
+            toasts.show_success("Dismissed the problem.");
             Ok(())
         });
     };

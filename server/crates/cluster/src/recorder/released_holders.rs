@@ -1,4 +1,4 @@
-//! Saves the released holders whose sessions may still exist in the summary database, so that a restart dismisses no note.
+//! Saves the released holders whose sessions may still exist in the summary database, so that a restart dismisses no problem.
 
 use rusqlite::{Connection, Transaction};
 use zooscope_model::ReleasedHolder;

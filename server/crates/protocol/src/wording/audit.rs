@@ -99,7 +99,7 @@ impl Wording for AuditDetail {
                 format!("unmute incident {incident} ({})", finding.text())
             }
             Self::Dismissed { lock } => format!(
-                "dismiss the note about the released holders of {}",
+                "dismiss the problem about the previous holders of {}",
                 lock.text()
             ),
             Self::Exported { znodes, with_acls } => export(*znodes, *with_acls),
