@@ -29,8 +29,10 @@ pub(crate) struct Promise {
 
 struct UndoCheck<'a, P> {
     probe: &'a mut P,
-    /// The ACLs of the znodes that the changes create or delete, and the new ACLs of others.
+    /// The ACLs of the znodes that the changes create or delete.
     own_acls: HashMap<ZnodePath, Acl>,
+    /// The new ACLs of other znodes.
+    new_acls: HashMap<ZnodePath, Acl>,
     promise: Promise,
 }
 
@@ -165,6 +167,7 @@ pub(crate) async fn check_undo(
     let mut check = UndoCheck {
         probe,
         own_acls: HashMap::new(),
+        new_acls: HashMap::new(),
         promise: Promise::default(),
     };
     for change in changes.iter_mut() {
@@ -247,7 +250,7 @@ impl<P: Probe> UndoCheck<'_, P> {
                 (expected, Some(acl))
             }
             ChangeKind::SetAcl { expected, acl } => {
-                self.own_acls.insert(path.clone(), acl.clone());
+                self.new_acls.insert(path.clone(), acl.clone());
                 (expected, None)
             }
             _ => return Ok(()),
@@ -284,7 +287,7 @@ impl<P: Probe> UndoCheck<'_, P> {
             }
             ChangeKind::SetData { expected, .. } => {
                 // The undo compares the data while the znode has its new ACL.
-                let is_granted = match self.own_acls.get(path) {
+                let is_granted = match self.new_acls.get(path) {
                     Some(acl) => self.probe.grants(acl, READ).await?,
                     None => Some(true),
                 };
@@ -343,6 +346,13 @@ impl<P: Probe> UndoCheck<'_, P> {
             && let Some(is_granted) = self.probe.grants(acl, permission).await?
         {
             return Ok(Some(is_granted));
+        }
+
+        // The undo is planned while a directory has its new ACL. But it restores the old ACL first, so that must allow the write too.
+        if let Some(acl) = self.new_acls.get(directory)
+            && self.probe.grants(acl, permission).await? == Some(false)
+        {
+            return Ok(Some(false));
         }
 
         let DirectoryRights { create, delete } = self.probe.directory_rights(directory).await?;
