@@ -36,6 +36,11 @@ impl TreeJob {
         self.parts.iter().flat_map(|part| &part.changes)
     }
 
+    pub(crate) fn changes_in(&self, cluster: &str) -> Vec<&Change> {
+        let parts = self.parts.iter().filter(|part| part.cluster == cluster);
+        parts.flat_map(|part| &part.changes).collect()
+    }
+
     /// The znodes that the progress counts.
     pub fn item_paths(&self) -> impl Iterator<Item = &ZnodePath> {
         let items = self.changes().filter(|change| change.is_item());

@@ -124,6 +124,26 @@ impl Promise {
         }
     }
 
+    /// Withdraws the promise if a hard quota could refuse the undo. `changes` are all those of one cluster, in the order of the job.
+    pub(crate) async fn check_quotas<'a>(
+        &mut self,
+        probe: &mut impl Probe,
+        changes: impl DoubleEndedIterator<Item = &'a Change> + Clone,
+    ) -> Result<(), Refusal> {
+        if self.obstacle.is_some() {
+            return Ok(());
+        }
+
+        for (quota, growth) in quota_changes(probe, changes.clone()).await? {
+            if !has_room_for_undo(&quota, growth, changes.clone()) {
+                let path = (&quota.path).into();
+                self.obstacle = Some(IrreversibleChange::AboveHardQuota { path });
+                break;
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn statements(self, saved: SavedContent) -> (Vec<Warning>, Vec<Effect>) {
         if let Some(change) = self.obstacle {
             return (vec![Warning::NoUndo { change }], Vec::new());
@@ -149,8 +169,20 @@ pub(crate) fn is_within_limit<'a>(changes: impl Iterator<Item = &'a Change>) -> 
     znodes <= MAX_SAVED_ZNODES && bytes <= MAX_SAVED_MIB << 20
 }
 
-/// Checks changes of one cluster. Also records in them the ACLs and ACL versions that it reads, which the mirror does not know.
+/// Checks changes of one cluster that run in this order. Also records in them what [`check_znodes`] reads.
 pub(crate) async fn check_undo(
+    probe: &mut impl Probe,
+    state: &ClusterState,
+    changes: &mut [Change],
+) -> Result<Promise, Refusal> {
+    let mut promise = check_znodes(probe, state, changes).await?;
+    promise.check_quotas(probe, changes.iter()).await?;
+    Ok(promise)
+}
+
+/// The checks that do not depend on the order of the changes. Also records in them the ACLs and ACL versions that it reads, which
+/// the mirror does not know.
+pub(crate) async fn check_znodes(
     probe: &mut impl Probe,
     state: &ClusterState,
     changes: &mut [Change],
@@ -190,17 +222,6 @@ pub(crate) async fn check_undo(
     }
 
     if obstacle.is_none() {
-        let quotas = quota_changes(check.probe, changes.iter()).await?;
-        let is_overfull =
-            |(quota, growth): &&(HardQuota, i64)| quota.used > quota.limit && *growth < 0;
-
-        obstacle = quotas.iter().find(is_overfull).map(|(quota, _)| {
-            let path = (&quota.path).into();
-            IrreversibleChange::AboveHardQuota { path }
-        });
-    }
-
-    if obstacle.is_none() {
         check.promise.counters = check.counters(changes).await?.warning(state);
     }
     check.promise.obstacle = obstacle;
@@ -217,25 +238,62 @@ pub(crate) async fn quota_changes<'a>(
         return Ok(Vec::new());
     };
 
-    let growth = |change: &Change, unit| {
-        let [new, old] = [change.new_data().map_or(0, Data::len), change.saved_bytes()];
-        match (unit, &change.kind) {
-            (QuotaUnit::Bytes, _) => new as i64 - old as i64,
-            (QuotaUnit::Znodes, ChangeKind::Create { .. }) => 1,
-            (QuotaUnit::Znodes, ChangeKind::Delete { .. }) => -1,
-            (QuotaUnit::Znodes, _) => 0,
-        }
-    };
     let with_growth = |quota: HardQuota| {
-        let counted = changes
-            .clone()
-            .filter(|change| change.path.is_within(&quota.path));
-        let sum = counted.map(|change| growth(change, quota.unit)).sum();
+        let sum = changes.clone().map(|change| growth(change, &quota)).sum();
         (quota, sum)
     };
 
     let quotas = probe.hard_quotas(&scope).await?;
     Ok(quotas.into_iter().map(with_growth).collect())
+}
+
+/// How much a change adds to the usage of a quota.
+fn growth(change: &Change, quota: &HardQuota) -> i64 {
+    if !change.path.is_within(&quota.path) {
+        return 0;
+    }
+
+    let [new, old] = [change.new_data().map_or(0, Data::len), change.saved_bytes()];
+    match (quota.unit, &change.kind) {
+        (QuotaUnit::Bytes, _) => new as i64 - old as i64,
+        (QuotaUnit::Znodes, ChangeKind::Create { .. }) => 1,
+        (QuotaUnit::Znodes, ChangeKind::Delete { .. }) => -1,
+        (QuotaUnit::Znodes, _) => 0,
+    }
+}
+
+/// Follows the usage of a quota through the undo, which reverts the last change first.
+///
+/// ZooKeeper checks each new znode and all new data against the usage at the start of the transaction, so an earlier deletion in the
+/// same transaction makes no room. The batches of the undo are not known yet, so each write must fit on top of the highest usage
+/// before it.
+fn has_room_for_undo<'a>(
+    quota: &HardQuota,
+    total_growth: i64,
+    changes: impl DoubleEndedIterator<Item = &'a Change>,
+) -> bool {
+    let mut used = quota.used.saturating_add_signed(total_growth);
+    let mut highest = used;
+
+    for change in changes.rev() {
+        let undo_growth = -growth(change, quota);
+        let writes_back = match &change.kind {
+            ChangeKind::Delete { expected, .. } => expected.owner().is_none(),
+            ChangeKind::SetData { .. } => true,
+            _ => false,
+        };
+        if writes_back
+            && undo_growth != 0
+            && highest.saturating_add_signed(undo_growth) > quota.limit
+        {
+            return false;
+        }
+
+        used = used.saturating_add_signed(undo_growth);
+        highest = highest.max(used);
+    }
+
+    true
 }
 
 impl<P: Probe> UndoCheck<'_, P> {

@@ -33,7 +33,7 @@ use crate::draft::{Decision, TreeDraft};
 use crate::job::Part;
 use crate::moves::interleave;
 use crate::probe::{Answer, Probe};
-use crate::promise::{Promise, check_undo, is_within_limit, quota_changes};
+use crate::promise::{Promise, check_znodes, is_within_limit, quota_changes};
 use crate::side::Side;
 use crate::to_u32;
 
@@ -624,15 +624,15 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             return Err(self.nothing_to_do());
         }
 
-        let promise = self.check_undo(&mut changes, &mut moved).await?;
+        let mut promise = self.check_znodes(&mut changes, &mut moved).await?;
+        self.draft.job.parts = self.parts(changes, moved);
+        self.draft.job.parts.retain(|part| !part.changes.is_empty());
+
+        self.check_quotas(&mut promise).await?;
         if !self.draft.rules_out_undo() {
             self.draft
                 .add_promise(promise.statements(SavedContent::Changes));
         }
-        self.warn_about_quotas(&changes, &moved).await?;
-
-        self.draft.job.parts = self.parts(changes, moved);
-        self.draft.job.parts.retain(|part| !part.changes.is_empty());
         self.draft.describe_exceptions();
 
         Ok(TransferDraft {
@@ -678,7 +678,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         directory.protection.clone().or_else(by_name)
     }
 
-    async fn check_undo(
+    /// Whether the znodes on both sides can be written back.
+    async fn check_znodes(
         &mut self,
         changes: &mut [Change],
         moved: &mut [Change],
@@ -690,29 +691,34 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
         self.draft.job.saving = Saving::ChangedAndCreated;
         let target = &mut self.target.side;
-        let promise = check_undo(&mut target.probe, target.revision, changes).await?;
+        let promise = check_znodes(&mut target.probe, target.revision, changes).await?;
 
         Ok(match &mut self.source {
             TransferSource::Cluster(source) => {
-                promise.and(check_undo(&mut source.probe, source.revision, moved).await?)
+                promise.and(check_znodes(&mut source.probe, source.revision, moved).await?)
             }
             TransferSource::File(_) => promise,
         })
     }
 
-    async fn warn_about_quotas(
-        &mut self,
-        changes: &[Change],
-        moved: &[Change],
-    ) -> Result<(), Refusal> {
-        // The deletions of a move make room only in their own cluster.
-        let freeing = match &self.source {
-            TransferSource::Cluster(source) if source.cluster == self.target.side.cluster => moved,
-            _ => &[],
-        };
+    /// Warns if the job exceeds a hard quota, and withdraws the promise if its undo could.
+    async fn check_quotas(&mut self, promise: &mut Promise) -> Result<(), Refusal> {
+        let target = &mut self.target.side;
+        if let TransferSource::Cluster(source) = &mut self.source
+            && source.cluster != target.cluster
+        {
+            let changes = self.draft.job.changes_in(source.cluster);
+            promise
+                .check_quotas(&mut source.probe, changes.iter().copied())
+                .await?;
+        }
 
-        let all = changes.iter().chain(freeing);
-        let quotas = quota_changes(&mut self.target.side.probe, all).await?;
+        let changes = self.draft.job.changes_in(target.cluster);
+        promise
+            .check_quotas(&mut target.probe, changes.iter().copied())
+            .await?;
+
+        let quotas = quota_changes(&mut target.probe, changes.iter().copied()).await?;
         self.draft.warn(quotas.iter().filter_map(quota_warning));
         Ok(())
     }
