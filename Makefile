@@ -100,6 +100,7 @@ SOAK := ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo test --locked
 soak:
 	.ci/install campaigns servers ecosystem
 	PROPTEST_CASES=2000 cargo test --locked --test it
+	PROPTEST_CASES=20000 cargo test --locked --test properties
 	ZOOSCOPE_FUZZ_SECONDS=600 cargo test --locked --test replay
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_RACES=1000 ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 \

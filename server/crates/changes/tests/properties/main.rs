@@ -1,0 +1,8 @@
+//! Plans on random trees, ACLs and hard quotas, executed on a ZooKeeper in memory.
+
+mod ensemble;
+mod execution;
+mod planning;
+mod plans;
+mod probe;
+mod scenario;

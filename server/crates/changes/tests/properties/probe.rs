@@ -1,0 +1,90 @@
+//! Answers the planners from an ensemble in memory.
+
+use std::collections::HashMap;
+
+use zooscope_changes::{
+    AclAnswer, Answer, CREATE, DELETE, DataAnswer, DirectoryRights, Probe, data_hash,
+};
+use zooscope_model::{HardQuota, RequestLimit};
+use zooscope_protocol::{AclEntry, Refusal, Stat, ZnodePath};
+
+use crate::ensemble::{Ensemble, grants};
+
+#[derive(Debug)]
+pub(crate) struct MemoryProbe<'a>(pub(crate) &'a Ensemble);
+
+impl Probe for MemoryProbe<'_> {
+    fn limit(&self) -> RequestLimit {
+        RequestLimit::new(1024 * 1024, &ZnodePath::root())
+    }
+
+    async fn prefetch_acls(&mut self, _: Vec<ZnodePath>) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    async fn acl(&mut self, path: &ZnodePath) -> Result<AclAnswer, Refusal> {
+        Ok(self.0.acl(path))
+    }
+
+    async fn data_hashes(
+        &mut self,
+        znodes: &[(ZnodePath, i32)],
+    ) -> Result<HashMap<ZnodePath, DataAnswer>, Refusal> {
+        let read = |(path, _): &(ZnodePath, i32)| {
+            let answer = match self.0.data(path) {
+                Answer::Found(data, stat) => Answer::Found(data_hash(data.as_deref()), stat),
+                Answer::Missing => Answer::Missing,
+                Answer::Forbidden => Answer::Forbidden,
+            };
+            (path.clone(), answer)
+        };
+        Ok(znodes.iter().map(read).collect())
+    }
+
+    async fn children(&mut self, path: &ZnodePath) -> Result<Vec<(ZnodePath, Stat)>, Refusal> {
+        let below = self.0.subtree(path);
+        let children = below.filter(|(child, _)| child.depth() == path.depth() + 1);
+        Ok(children
+            .map(|(child, znode)| (child.clone(), znode.stat))
+            .collect())
+    }
+
+    async fn directory_rights(&mut self, path: &ZnodePath) -> Result<DirectoryRights, Refusal> {
+        let Some(znode) = self.0.znodes.get(path) else {
+            return Ok(DirectoryRights::default());
+        };
+
+        // The server's probe can only try to delete a child that it has created.
+        let create = grants(&znode.acl, CREATE);
+        let delete = create && grants(&znode.acl, DELETE);
+        Ok(DirectoryRights { create, delete })
+    }
+
+    async fn grants(&mut self, acl: &[AclEntry], permission: u32) -> Result<Option<bool>, Refusal> {
+        Ok(Some(grants(acl, permission)))
+    }
+
+    async fn unknown_scheme(&mut self, acl: &[AclEntry]) -> Result<Option<String>, Refusal> {
+        Ok(self.0.unknown_scheme(acl).map(str::to_owned))
+    }
+
+    async fn hard_quotas(&mut self, scope: &ZnodePath) -> Result<Vec<HardQuota>, Refusal> {
+        let Some(quota) = &self.0.quota else {
+            return Ok(Vec::new());
+        };
+
+        let path = if scope.is_within(&quota.top) {
+            scope
+        } else if quota.top.is_within(scope) {
+            &quota.top
+        } else {
+            return Ok(Vec::new());
+        };
+        Ok(vec![HardQuota {
+            path: path.clone(),
+            unit: quota.unit,
+            limit: quota.limit,
+            used: self.0.quota_usage(),
+        }])
+    }
+}
