@@ -212,7 +212,7 @@ fact!(
         ZnodeTooLarge {
             path: FactPath,
         },
-        /// The subtree uses more than its hard quota allows, so not all of it could be written back.
+        /// The hard quota of the subtree has too little room to write all of it back.
         AboveHardQuota {
             path: FactPath,
         },

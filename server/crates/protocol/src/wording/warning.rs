@@ -239,7 +239,7 @@ fn no_undo(change: &IrreversibleChange) -> String {
             path.text()
         ),
         IrreversibleChange::AboveHardQuota { path } => format!(
-            "`{}` uses more than its hard quota allows, so ZooKeeper may refuse to write it all back.",
+            "The hard quota on `{}` leaves too little room, so ZooKeeper may refuse to write it all back.",
             path.text()
         ),
         IrreversibleChange::PermissionMissing { path, permission } => format!(
