@@ -1,5 +1,5 @@
-//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, within quotas, and in requests that ZooKeeper accepts.
-//! No other code promises an undo.
+//! Checks whether changes can be undone: with the console's permissions, with complete ACLs, within quotas, and in requests that
+//! ZooKeeper accepts. No other code promises an undo.
 
 use std::collections::HashMap;
 
