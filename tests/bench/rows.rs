@@ -17,7 +17,8 @@ use harness::wait;
 use crate::table::Row;
 
 /// In the order in which they are measured.
-pub(crate) const ROWS: [&str; 19] = [
+pub(crate) const ROWS: [&str; 20] = [
+    "first-screen",
     "screens",
     "busy",
     "caches",
@@ -52,6 +53,9 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
         rows.extend(new_rows);
     };
 
+    if is_selected("first-screen") {
+        add(screens::first_screen().await?);
+    }
     if is_selected("screens") {
         add(screens::rows().await?);
     }

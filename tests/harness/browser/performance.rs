@@ -107,6 +107,20 @@ impl Browser {
             .await;
     }
 
+    /// Limits the bandwidth that all requests share, in each direction, and delays each response by `latency`.
+    pub async fn throttle_network(&self, bits_per_second: u64, latency: Duration) {
+        let conditions = json!({
+            "offline": false,
+            "latency": latency.as_secs_f64() * 1_000.0,
+            "downloadThroughput": bits_per_second / 8,
+            "uploadThroughput": bits_per_second / 8,
+        });
+
+        self.devtools("Network.enable", json!({})).await;
+        self.devtools("Network.emulateNetworkConditions", conditions)
+            .await;
+    }
+
     /// JavaScript objects and WebAssembly memory in bytes, after a garbage collection.
     pub async fn heap_bytes(&self) -> u64 {
         self.devtools("HeapProfiler.collectGarbage", json!({}))

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::seeded_zookeeper;
+use crate::Console;
 use crate::browser::{Browser, Frames};
 use crate::console::CLUSTER;
 use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
-use crate::{Console, HTTP};
 
 const LOCKS_ROOT: &str = "/many";
 /// Pixels per frame, which is three rows.
@@ -102,50 +102,4 @@ pub(super) async fn open_screen(browser: &Browser, console: &Console, screen: &s
     browser
         .wait_for_attribute("[data-testid=connection-state]", "data-state", "live")
         .await;
-}
-
-/// Compressed with brotli, without fonts and images.
-pub async fn frontend_size(console: &Console) -> u64 {
-    let compressed_size = async |path: &str| {
-        let reply = HTTP
-            .get(console.url(path))
-            .header("accept-encoding", "br")
-            .send()
-            .await
-            .expect("a response");
-        reply.bytes().await.expect("a body").len() as u64
-    };
-
-    let get_text = async |path: &str| {
-        let reply = HTTP
-            .get(console.url(path))
-            .send()
-            .await
-            .expect("a response");
-        reply.text().await.expect("a body")
-    };
-
-    let mut size = compressed_size("/").await;
-    let mut unparsed = vec![get_text("/").await];
-    let mut counted = std::collections::BTreeSet::new();
-    while let Some(text) = unparsed.pop() {
-        for path in text
-            .split(['"', '\'', '(', ')', '`'])
-            .filter(|part| part.starts_with("/assets/"))
-        {
-            if path.ends_with(".woff2")
-                || path.ends_with(".svg")
-                || !counted.insert(path.to_owned())
-            {
-                continue;
-            }
-
-            size += compressed_size(path).await;
-            if path.ends_with(".js") {
-                unparsed.push(get_text(path).await);
-            }
-        }
-    }
-
-    size
 }
