@@ -37,12 +37,19 @@ pub struct TreeFile {
     pub may_have_ephemerals: bool,
     /// Set if a file of another tool has any. In `tree` they are ephemeral.
     pub lock_members: Option<LockMembers>,
-    /// The data that is too long for the tree. The `czxid` of a znode is its number in the file, starting at 1.
+    /// The data that is too long for the tree, by `czxid`.
     long_data: HashMap<Zxid, Arc<[u8]>>,
-    /// In the order of the file.
-    acls: Vec<Option<Arc<[AclEntry]>>>,
+    /// In the order of the file. A znode of the tree finds its entry by its `czxid`, which counts the znodes from 1.
+    entries: Vec<Entry>,
     /// Its share of the memory for uploads, which stays in use while a plan refers to the file.
     pub(crate) memory: Option<OwnedSemaphorePermit>,
+}
+
+/// What the file says about a znode, and a [`Tree`] has no place for.
+#[derive(Debug)]
+struct Entry {
+    acl: Option<Arc<[AclEntry]>>,
+    is_placeholder: bool,
 }
 
 impl TreeFile {
@@ -56,13 +63,18 @@ impl TreeFile {
 
     /// `None` if the file has no ACL for the znode. Password hashes are redacted unless an administrator made the export.
     pub fn acl(&self, znode: &Znode) -> Option<Arc<[AclEntry]>> {
-        let index = usize::try_from(znode.stat().czxid.0 - 1).ok()?;
-        self.acls.get(index)?.clone()
+        self.entry(znode)?.acl.clone()
     }
 
     /// Whether the file has the znode only as a parent or for its ACL. Its data is empty, and equals any other in a comparison.
     pub fn is_placeholder(&self, znode: &Znode) -> bool {
-        znode.stat().mzxid == Zxid(0)
+        self.entry(znode).is_none_or(|entry| entry.is_placeholder)
+    }
+
+    /// `None` for the ancestors of the top, which are in the tree but not in the file.
+    fn entry(&self, znode: &Znode) -> Option<&Entry> {
+        let index = usize::try_from(znode.stat().czxid.0 - 1).ok()?;
+        self.entries.get(index)
     }
 }
 

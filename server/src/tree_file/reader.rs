@@ -18,8 +18,8 @@ use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
 
-use super::TreeFile;
 use super::format::{FORMAT, Header, Omission, Trailer, ZnodeLine};
+use super::{Entry, TreeFile};
 
 /// The limit before decompression.
 pub const MAX_FILE_BYTES: u64 = 256 * 1024 * 1024;
@@ -43,6 +43,18 @@ const ALL_PERMISSIONS: u32 = 31;
 enum ReadError {
     Defect(FileDefect),
     NoMemory,
+}
+
+/// What a line says about the data of its znode.
+enum Data {
+    Bytes(Vec<u8>),
+    Null,
+    /// The file has the znode only as a parent, or for its ACL.
+    Placeholder,
+    /// The export has left the data out, but has all the children.
+    Masked,
+    /// The export could not read the znode, so its children may be missing too.
+    Unread,
 }
 
 /// Checks znodes and adds them to a file.
@@ -145,7 +157,7 @@ fn read_lines(
         hash.update(line);
     };
 
-    let znodes = builder.file.acls.len() as u64;
+    let znodes = builder.file.entries.len() as u64;
     if trailer.znodes != znodes || trailer.sha256 != hex::encode(hash.finalize()) {
         return Err(FileDefect::WrongChecksum.into());
     }
@@ -241,17 +253,19 @@ impl<R: Read> Read for ZnodeLimit<'_, R> {
 
 impl FileBuilder<'_> {
     fn add(&mut self, mut line: ZnodeLine) -> Result<(), ReadError> {
-        if self.file.acls.len() >= MAX_ZNODES {
+        if self.file.entries.len() >= MAX_ZNODES {
             return Err(FileDefect::TooManyZnodes {
                 max: MAX_ZNODES as u64,
             }
             .into());
         }
 
-        let is_top = self.file.acls.is_empty();
+        let is_top = self.file.entries.is_empty();
         let parent_bytes = self.check_position(&line.path, is_top)?;
-        let number = Zxid(self.file.acls.len() as i64 + 1);
-        let record = take_record(&mut line, number)?;
+        let number = Zxid(self.file.entries.len() as i64 + 1);
+        let data = take_data(&mut line)?;
+        let is_placeholder = matches!(data, Data::Placeholder);
+        let record = record(&line, data, number)?;
 
         let data_bytes = record.data.len();
         let is_long = data_bytes > Tree::DATA_BYTES;
@@ -260,7 +274,10 @@ impl FileBuilder<'_> {
         self.reserve(znode_bytes + copy_bytes + parent_bytes)?;
 
         let acl = line.acl.map(|acl| self.share_acl(acl)).transpose()?;
-        self.file.acls.push(acl);
+        self.file.entries.push(Entry {
+            acl,
+            is_placeholder,
+        });
         if is_long {
             self.file.long_data.insert(number, record.data.clone());
         }
@@ -335,49 +352,70 @@ impl FileBuilder<'_> {
     }
 }
 
-/// Moves the data of a line into a record, without truncating it.
-fn take_record(line: &mut ZnodeLine, number: Zxid) -> Result<Record, FileDefect> {
-    let data = match (
+/// Fails unless exactly one field of the line describes the data.
+fn take_data(line: &mut ZnodeLine) -> Result<Data, FileDefect> {
+    match (
         line.text.take(),
         line.base64.take(),
         line.null,
         line.omitted,
     ) {
-        (Some(text), None, false, None) => Some(text.into_bytes()),
-        (None, Some(bytes), false, None) => Some(bytes.0),
-        (None, None, true, None) | (None, None, false, Some(Omission::NotSaved)) => {
-            Some(Vec::new())
-        }
-        (None, None, false, Some(_)) => None,
-        (None, None, false, None) if line.changed => None,
-        _ => return Err(FileDefect::AmbiguousData),
-    };
+        (Some(text), None, false, None) => Ok(Data::Bytes(text.into_bytes())),
+        (None, Some(bytes), false, None) => Ok(Data::Bytes(bytes.0)),
+        (None, None, true, None) => Ok(Data::Null),
+        (None, None, false, Some(Omission::NotSaved)) => Ok(Data::Placeholder),
+        (None, None, false, Some(Omission::Masked)) => Ok(Data::Masked),
+        (None, None, false, Some(Omission::Unreadable)) => Ok(Data::Unread),
+        (None, None, false, None) if line.changed => Ok(Data::Unread),
+        _ => Err(FileDefect::AmbiguousData),
+    }
+}
 
+/// The record that a mirror would have for the znode, except that its data is not truncated.
+fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefect> {
     let counter = i32::try_from(line.children_created).map_err(|_| FileDefect::InvalidCounter)?;
-    let is_placeholder = line.omitted == Some(Omission::NotSaved);
-    let may_lack_children = data.is_none() && line.omitted != Some(Omission::Masked);
-
     let stat = Stat {
         czxid: number,
-        mzxid: if is_placeholder { Zxid(0) } else { number },
-        version: if may_lack_children {
-            Stat::UNKNOWN_VERSION
-        } else {
-            0
-        },
-        // As if each child had been deleted again.
+        // ZooKeeper counts both creations and deletions here. This value gives the right counter as long as `num_children` is 0.
         cversion: counter.wrapping_mul(2),
         ephemeral_owner: line.session.map_or(0, |session| session.0),
-        // A line is much shorter than 2 GiB.
-        data_length: data.as_ref().map_or(0, |data| data.len() as i32),
         ..Stat::default()
     };
-
-    Ok(Record {
+    let empty = Record {
         stat,
-        readable: data.is_some(),
-        is_null: line.null,
-        data: data.unwrap_or_default().into(),
+        data: Arc::default(),
+        is_null: false,
+        readable: true,
+    };
+
+    Ok(match data {
+        Data::Bytes(bytes) => Record {
+            // A line is much shorter than 2 GiB.
+            stat: Stat {
+                data_length: bytes.len() as i32,
+                ..stat
+            },
+            data: bytes.into(),
+            ..empty
+        },
+        Data::Null => Record {
+            is_null: true,
+            ..empty
+        },
+        Data::Placeholder => empty,
+        Data::Masked => Record {
+            readable: false,
+            ..empty
+        },
+        // Like a private znode in a mirror, it has no stat that would say how many children it has.
+        Data::Unread => Record {
+            stat: Stat {
+                version: Stat::UNKNOWN_VERSION,
+                ..stat
+            },
+            readable: false,
+            ..empty
+        },
     })
 }
 

@@ -236,7 +236,7 @@ impl<'a, 'b> UnsortedZnodes<'a, 'b> {
         for line in lines {
             FileBuilder::check_depth(&line.path)?;
 
-            let is_empty = builder.file.acls.is_empty();
+            let is_empty = builder.file.entries.is_empty();
             let ancestors = std::iter::successors(line.path.parent(), ZnodePath::parent);
             let is_missing = |path: &ZnodePath| is_empty || builder.file.tree.get(path).is_none();
             let missing = ancestors.take_while(|path| path.is_within(&top) && is_missing(path));

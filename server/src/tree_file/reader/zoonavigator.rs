@@ -73,7 +73,7 @@ pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<
     };
 
     match trees.deserialize(&mut json).and_then(|_| json.end()) {
-        Ok(()) if parser.builder.file.acls.is_empty() => {
+        Ok(()) if parser.builder.file.entries.is_empty() => {
             Err(ReadError::from(FileDefect::NoZnodes).at(1))
         }
         Ok(()) => Ok(()),
@@ -96,7 +96,7 @@ impl Parser<'_, '_> {
                 return Err(FileDefect::ParentMissing.into());
             }
             Some(_) => {}
-            None if file.acls.is_empty() => file.top = znode.path.clone(),
+            None if file.entries.is_empty() => file.top = znode.path.clone(),
             // Several znodes were selected for the export. Their parent becomes the top.
             None if znode.path.parent() == file.top.parent() => {
                 file.top = file.top.parent().unwrap_or_default();
