@@ -6,6 +6,8 @@ mod layers;
 mod protobuf;
 mod thrift;
 
+use zooscope_protocol::protobuf::is_message;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -86,7 +88,7 @@ impl ZnodeData {
             self.bytes
                 .starts_with(&java::STREAM)
                 .then_some(DataFormat::Java),
-            protobuf::is_message(&self.bytes).then_some(DataFormat::Protobuf),
+            is_message(&self.bytes).then_some(DataFormat::Protobuf),
             thrift::fields(&self.bytes, 0).map(|_| DataFormat::Thrift),
         ]
     }

@@ -9,9 +9,9 @@ use miniz_oxide::inflate::core::inflate_flags::{
 };
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
 use zooscope_protocol::Item;
-use zooscope_protocol::codec::read_varint;
+use zooscope_protocol::protobuf;
 
-use super::{ZnodeData, java, protobuf};
+use super::{ZnodeData, java};
 
 /// Protects against decompression bombs.
 const MAX_DECOMPRESSED_BYTES: usize = 8 * 1024 * 1024;
@@ -219,17 +219,12 @@ fn java_class(data: &[u8]) -> Option<&str> {
 
 /// HBase puts the id of the writer before the message.
 fn hbase_message(data: &[u8]) -> Option<&[u8]> {
-    let message = match data.strip_prefix(&[0xff]) {
-        Some(rest) => {
-            let (length, rest) = rest.split_first_chunk::<4>()?;
-            rest.get(usize::try_from(u32::from_be_bytes(*length)).ok()?..)?
-        }
-        None => data,
+    let Some(message) = protobuf::strip_hbase_header(data) else {
+        return data.strip_prefix(b"PBUF");
     };
 
     // A namespace lacks the mark (2.6.4).
-    let has_header = message.len() < data.len();
-    let unmarked = (has_header && protobuf::is_message(message)).then_some(message);
+    let unmarked = protobuf::is_message(message).then_some(message);
     message.strip_prefix(b"PBUF").or(unmarked)
 }
 
@@ -247,7 +242,7 @@ fn message_after_line(data: &[u8]) -> Option<&[u8]> {
             .iter()
             .all(|byte| byte.is_ascii_graphic() || b" \t".contains(byte));
 
-    let length = usize::try_from(read_varint(&mut message)?).ok()?;
+    let length = usize::try_from(protobuf::read_varint(&mut message)?).ok()?;
     let is_binary = message
         .iter()
         .any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace());

@@ -1,32 +1,13 @@
-//! Protocol buffers without their schema: fields have numbers instead of names, and their types are guessed.
+//! Prints protocol buffers without their schema: fields have numbers instead of names, and their types are guessed.
 
 use std::fmt::{self, Write as _};
 
-use zooscope_protocol::codec::read_varint;
+use zooscope_protocol::protobuf::{Value, is_message, read_field};
 
 use super::quoted_or_hex;
 
-const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
 /// Deeper messages are shown as bytes.
 const MAX_DEPTH: usize = 16;
-
-enum Value<'a> {
-    Number(u64),
-    /// A `fixed32` or `fixed64`.
-    Bits(&'a [u8]),
-    Bytes(&'a [u8]),
-}
-
-/// Whether the data parses as fields, with no bytes left over.
-pub(super) fn is_message(data: &[u8]) -> bool {
-    let mut rest = data;
-    while !rest.is_empty() {
-        if read_field(&mut rest).is_none() {
-            return false;
-        }
-    }
-    !data.is_empty()
-}
 
 /// One field per line. Stops soon after `max` bytes.
 pub(super) fn fields(data: &[u8], max: usize) -> String {
@@ -66,23 +47,6 @@ fn is_text(bytes: &[u8]) -> bool {
 
 fn hex<'a>(bytes: impl Iterator<Item = &'a u8>) -> String {
     bytes.map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Reads the number and the value of the next field. `None` at the end of the data, or if the field is invalid.
-fn read_field<'a>(data: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
-    let tag = read_varint(data)?;
-    let value = match tag & 7 {
-        0 => Value::Number(read_varint(data)?),
-        1 => Value::Bits(data.split_off(..8)?),
-        2 => {
-            let length = usize::try_from(read_varint(data)?).ok()?;
-            Value::Bytes(data.split_off(..length)?)
-        }
-        5 => Value::Bits(data.split_off(..4)?),
-        _ => return None,
-    };
-
-    Some((tag >> 3, value)).filter(|(number, _)| (1..=MAX_FIELD_NUMBER).contains(number))
 }
 
 #[cfg(test)]

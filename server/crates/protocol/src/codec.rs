@@ -159,17 +159,3 @@ impl Codec {
         }
     }
 }
-
-/// Reads a protobuf varint from the start of `data`.
-pub fn read_varint(data: &mut &[u8]) -> Option<u64> {
-    let mut number = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let byte = *data.split_off_first()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-
-    None
-}

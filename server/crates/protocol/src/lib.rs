@@ -32,6 +32,7 @@ pub mod path;
 pub mod path_pattern;
 pub mod problem;
 pub mod protection;
+pub mod protobuf;
 pub mod queue;
 pub mod recipe;
 pub mod redact;

@@ -1,7 +1,7 @@
 //! Protocol buffers of Hadoop, HBase and Mesos. Without the definition of the message only its texts and small numbers can be
 //! read, which are names, hosts and ports.
 
-use zooscope_protocol::codec::read_varint;
+use zooscope_protocol::protobuf::{Value, read_field, strip_hbase_header};
 
 const MAX_VALUES: usize = 8;
 const MAX_DEPTH: usize = 4;
@@ -25,42 +25,21 @@ pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
     text.then(|| values.join(" "))
 }
 
-/// The message without HBase's header: `ff`, the length of an id, the id, `PBUF`.
-/// Source: HBase 1.x, `RecoverableZooKeeper.removeMetaData` and `ProtobufUtil.PB_MAGIC`.
+/// The message without HBase's header and its mark (`ProtobufUtil.PB_MAGIC`).
 fn message(data: &[u8]) -> &[u8] {
-    let after_id = || {
-        let (length, rest) = data.strip_prefix(&[0xff])?.split_first_chunk::<4>()?;
-        rest.get(usize::try_from(u32::from_be_bytes(*length)).ok()?..)
-    };
-    let data = after_id().unwrap_or(data);
+    let data = strip_hbase_header(data).unwrap_or(data);
     data.strip_prefix(b"PBUF").unwrap_or(data)
 }
 
 /// Reads all fields. `None` if data is not a message.
 fn read(mut data: &[u8], values: &mut Vec<String>, depth: usize) -> Option<()> {
     while !data.is_empty() {
-        let tag = read_varint(&mut data)?;
-        if tag >> 3 == 0 {
-            return None;
-        }
-
-        match tag & 7 {
-            0 => {
-                let number = read_varint(&mut data)?;
-                // A port; a larger number is a time or random.
-                if number < 1 << 20 {
-                    values.push(number.to_string());
-                }
-            }
-            1 => data = data.get(8..)?,
-            2 => {
-                let length = usize::try_from(read_varint(&mut data)?).ok()?;
-                let field;
-                (field, data) = data.split_at_checked(length)?;
-                read_value(field, values, depth);
-            }
-            5 => data = data.get(4..)?,
-            _ => return None,
+        let (_, value) = read_field(&mut data)?;
+        match value {
+            // A small number may be a port. A larger one is a time, or random.
+            Value::Number(number) if number < 1 << 20 => values.push(number.to_string()),
+            Value::Number(_) | Value::Bits(_) => {}
+            Value::Bytes(bytes) => read_value(bytes, values, depth),
         }
     }
 
