@@ -21,7 +21,7 @@ use crate::demand::Demand;
 use crate::mirror;
 use crate::options::Options;
 use crate::zookeeper::{
-    ConnectOptions, ConnectionState, Credentials, Error, Server, SessionHandle,
+    ConnectOptions, ConnectionState, Credentials, Error, Server, SessionHandle, SrvrAnswer,
 };
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -158,7 +158,7 @@ async fn probe(access: &ConnectOptions, server: &Server) -> Result<Probe, Connec
         server: server.clone(),
         session,
         round_trip,
-        is_leader: status.contains("Mode: leader"),
+        is_leader: SrvrAnswer::parse(&status).mode() == Some("leader"),
         root_failure,
     })
 }

@@ -18,4 +18,4 @@ pub use session::{CommitError, SessionHandle};
 pub use write::Write;
 
 pub(crate) use session::{ChildWatch, ConnectionState, Read, ReadResult, Watch, WatchEvent};
-pub(crate) use srvr::{ServerKind, ServerSoftware, short_version};
+pub(crate) use srvr::{ServerKind, ServerSoftware, SrvrAnswer, short_version};

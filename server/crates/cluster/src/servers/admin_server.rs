@@ -94,7 +94,10 @@ impl AdminServer {
                 Value::String(text) => (key, text),
                 other => (key, other.to_string()),
             });
-            Fields(texts.collect())
+            Fields {
+                values: texts.collect(),
+                zxid: None,
+            }
         };
         self.query("monitor", 1, fields).await
     }

@@ -8,7 +8,7 @@ use std::io;
 use chrono::NaiveDateTime;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use zooscope_protocol::session::QueryError;
-use zooscope_protocol::{SessionId, ZnodePath, Zxid};
+use zooscope_protocol::{SessionId, ZnodePath};
 
 use super::responses::{
     ClientConnection, FolderSizes, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB,
@@ -16,7 +16,7 @@ use super::responses::{
     Watchers, normalize_address, printable_word,
 };
 use super::statistics::Fields;
-use crate::zookeeper::Server;
+use crate::zookeeper::{Server, SrvrAnswer};
 
 /// The connections of the server that have a session.
 pub(super) async fn connections(server: &Server) -> Result<Vec<ClientConnection>, QueryError> {
@@ -42,25 +42,22 @@ pub(super) async fn dump(server: &Server, filter: &OwnerFilter) -> Result<Sessio
 }
 
 pub(super) async fn status(server: &Server) -> Result<ServerStatus, QueryError> {
-    let mut zxid = None;
-    let mut is_standalone = false;
-    let on_line = |line: &str| {
-        zxid = zxid.or_else(|| i64::from_str_radix(line.strip_prefix("Zxid: 0x")?, 16).ok());
-        is_standalone |= line == "Mode: standalone";
-    };
-
-    query(server, "srvr", 1, on_line).await?;
+    let answer = srvr(server).await?;
     Ok(ServerStatus {
-        zxid: Zxid(zxid.ok_or(QueryError::InvalidAnswer)?),
-        is_standalone,
+        zxid: answer.zxid().ok_or(QueryError::InvalidAnswer)?,
+        is_standalone: answer.is_standalone(),
     })
 }
 
 /// The statistics that every server allows.
 pub(super) async fn basic_statistics(server: &Server) -> Result<Fields, QueryError> {
-    let mut fields = Fields::default();
-    query(server, "srvr", 1, |line| fields.push_srvr_line(line)).await?;
-    Ok(fields)
+    Ok(Fields::from_srvr(&srvr(server).await?))
+}
+
+async fn srvr(server: &Server) -> Result<SrvrAnswer, QueryError> {
+    let mut answer = SrvrAnswer::default();
+    query(server, "srvr", 1, |line| answer.push_line(line)).await?;
+    Ok(answer)
 }
 
 /// All statistics except the zxid.
@@ -412,6 +409,8 @@ fn total_watches(line: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::Zxid;
+
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;

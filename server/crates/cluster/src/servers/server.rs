@@ -517,7 +517,8 @@ impl PolledServer {
 
         let needs_whitelist = matches!(more, Err(QueryError::NotAllowed));
         let mut fields = more.unwrap_or_default();
-        fields.0.extend(basic.0);
+        fields.values.extend(basic.values);
+        fields.zxid = basic.zxid;
         Ok(Statistics {
             needs_whitelist,
             ..fields.parse(at)?

@@ -8,23 +8,26 @@ use zooscope_protocol::ensemble::ServerRole;
 use zooscope_protocol::session::QueryError;
 
 use super::responses::printable_word;
-use crate::zookeeper::short_version;
+use crate::zookeeper::{SrvrAnswer, short_version};
 
-/// The labels of `srvr`, with the keys of `monitor`. Only `srvr` has the zxid.
-const SRVR_LABELS: [(&str, &str); 8] = [
+/// The labels of `srvr`, with the keys of `monitor`.
+const SRVR_LABELS: [(&str, &str); 7] = [
     ("Zookeeper version", "version"),
     ("ClickHouse Keeper version", "version"),
     ("Received", "packets_received"),
     ("Connections", "num_alive_connections"),
     ("Outstanding", "outstanding_requests"),
-    ("Zxid", "zxid"),
     ("Mode", "server_state"),
     ("Node count", "znode_count"),
 ];
 
 /// Values by the keys of `monitor`, which are those of `mntr` without `zk_`.
 #[derive(Debug, Default)]
-pub(super) struct Fields(pub(super) BTreeMap<String, String>);
+pub(super) struct Fields {
+    pub(super) values: BTreeMap<String, String>,
+    /// Only `srvr` has it.
+    pub(super) zxid: Option<Zxid>,
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Statistics {
@@ -88,17 +91,23 @@ impl Statistics {
 }
 
 impl Fields {
-    pub(super) fn push_srvr_line(&mut self, line: &str) {
-        let Some((label, value)) = line.split_once(": ") else {
-            return;
+    pub(super) fn from_srvr(answer: &SrvrAnswer) -> Self {
+        let mut fields = Self {
+            zxid: answer.zxid(),
+            ..Self::default()
         };
 
-        if label == "Latency min/avg/max" {
-            self.insert("avg_latency", value.split('/').nth(1).unwrap_or_default());
-            self.insert("max_latency", value.split('/').nth(2).unwrap_or_default());
-        } else if let Some((_, key)) = SRVR_LABELS.iter().find(|(known, _)| *known == label) {
-            self.insert(key, value);
+        for (label, key) in SRVR_LABELS {
+            if let Some(value) = answer.value(label) {
+                fields.insert(key, value);
+            }
         }
+        if let Some(value) = answer.value("Latency min/avg/max") {
+            fields.insert("avg_latency", value.split('/').nth(1).unwrap_or_default());
+            fields.insert("max_latency", value.split('/').nth(2).unwrap_or_default());
+        }
+
+        fields
     }
 
     pub(super) fn push_mntr_line(&mut self, line: &str) {
@@ -111,12 +120,12 @@ impl Fields {
     }
 
     fn insert(&mut self, key: &str, value: &str) {
-        self.0.insert(key.to_owned(), value.trim().to_owned());
+        self.values.insert(key.to_owned(), value.trim().to_owned());
     }
 
     /// With the Prometheus provider, counters are floats too.
     fn number(&self, key: &str) -> Option<f64> {
-        let number: f64 = self.0.get(key)?.parse().ok()?;
+        let number: f64 = self.values.get(key)?.parse().ok()?;
         (number.is_finite() && number >= 0.0).then_some(number)
     }
 
@@ -126,18 +135,8 @@ impl Fields {
 
     /// A busy ZooKeeper 3.8.0 reports -1 now and then.
     fn outstanding(&self) -> Option<u64> {
-        let number: f64 = self.0.get("outstanding_requests")?.parse().ok()?;
+        let number: f64 = self.values.get("outstanding_requests")?.parse().ok()?;
         number.is_finite().then_some(number.max(0.0) as u64)
-    }
-
-    /// Older versions of Keeper print it in decimal.
-    fn zxid(&self) -> Option<Zxid> {
-        let text = self.0.get("zxid")?;
-        let zxid = match text.strip_prefix("0x") {
-            Some(hex) => i64::from_str_radix(hex, 16),
-            None => text.parse(),
-        };
-        zxid.ok().map(Zxid)
     }
 
     fn totals(&self, summaries: &[&str]) -> Option<LatencyTotals> {
@@ -155,7 +154,7 @@ impl Fields {
     }
 
     pub(super) fn parse(&self, at: Instant) -> Result<Statistics, QueryError> {
-        let role = match self.0.get("server_state").map(String::as_str) {
+        let role = match self.values.get("server_state").map(String::as_str) {
             Some("leader") => ServerRole::Leader,
             Some("follower") => ServerRole::Follower,
             Some("observer") => ServerRole::Observer,
@@ -167,12 +166,12 @@ impl Fields {
     }
 
     fn with_role(&self, role: ServerRole, at: Instant) -> Statistics {
-        let version = self.0.get("version");
+        let version = self.values.get("version");
 
         Statistics {
             at,
             role,
-            zxid: self.zxid(),
+            zxid: self.zxid,
             version: version.and_then(|text| printable_word(short_version(text))),
             lifetime_latency_us: self.number("avg_latency").map(|ms| (ms * 1_000.0) as u64),
             latencies: self.totals(&["readlatency", "updatelatency"]),
@@ -202,9 +201,8 @@ impl Fields {
 impl Statistics {
     /// From the lines of `srvr` and `mntr`.
     pub(crate) fn from_lines(text: &str, at: Instant) -> Option<Self> {
-        let mut fields = Fields::default();
+        let mut fields = Fields::from_srvr(&SrvrAnswer::parse(text));
         for line in text.lines() {
-            fields.push_srvr_line(line);
             fields.push_mntr_line(line);
         }
         fields.parse(at).ok()

@@ -1,9 +1,11 @@
 //! The four-letter word `srvr`, which every server answers, whatever its whitelist says.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
+use zooscope_protocol::Zxid;
 
 use super::Server;
 
@@ -40,18 +42,94 @@ pub(crate) enum ServerKind {
     Keeper,
 }
 
+/// The lines of an answer to `srvr`, such as `Mode: leader`. It is empty if the server has refused the word.
+#[derive(Debug, Default)]
+pub(crate) struct SrvrAnswer {
+    values_by_label: BTreeMap<String, String>,
+}
+
+impl SrvrAnswer {
+    pub(crate) fn parse(text: &str) -> Self {
+        let mut answer = Self::default();
+        text.lines().for_each(|line| answer.push_line(line));
+        answer
+    }
+
+    pub(crate) fn push_line(&mut self, line: &str) {
+        if let Some((label, value)) = line.split_once(": ") {
+            self.values_by_label
+                .insert(label.to_owned(), value.trim().to_owned());
+        }
+    }
+
+    pub(crate) fn value(&self, label: &str) -> Option<&str> {
+        self.values_by_label.get(label).map(String::as_str)
+    }
+
+    /// Such as `leader`, `standalone` or `read-only`.
+    pub(crate) fn mode(&self) -> Option<&str> {
+        self.value("Mode")
+    }
+
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.mode() == Some("standalone")
+    }
+
+    /// Older versions of Keeper print it in decimal.
+    pub(crate) fn zxid(&self) -> Option<Zxid> {
+        let text = self.value("Zxid")?;
+        let zxid = match text.strip_prefix("0x") {
+            Some(hex) => i64::from_str_radix(hex, 16),
+            None => text.parse(),
+        };
+        zxid.ok().map(Zxid)
+    }
+
+    fn software(&self) -> Option<ServerSoftware> {
+        let (kind, version) = match self.value("ClickHouse Keeper version") {
+            Some(version) => (ServerKind::Keeper, short_version(version)),
+            None => {
+                let version = short_version(self.value("Zookeeper version")?);
+                (zookeeper_kind(version)?, version)
+            }
+        };
+
+        Some(ServerSoftware {
+            kind,
+            version: Some(version.to_owned()),
+            is_standalone: self.is_standalone(),
+        })
+    }
+
+    fn requests(&self) -> Option<i64> {
+        let received: i64 = self.value("Received")?.parse().ok()?;
+        Some(received.wrapping_add(self.zxid()?.0))
+    }
+}
+
+fn zookeeper_kind(version: &str) -> Option<ServerKind> {
+    let mut numbers = version.split('.');
+    let major: u32 = numbers.next()?.parse().ok()?;
+    let minor: u32 = numbers.next()?.parse().ok()?;
+
+    let is_old = (major, minor) < (3, 6);
+    Some(if is_old {
+        ServerKind::Old
+    } else {
+        ServerKind::Current
+    })
+}
+
 pub(super) async fn identify(server: &Server) -> ServerSoftware {
-    ask(server, "srvr")
-        .await
-        .as_deref()
-        .and_then(parse_software)
-        .unwrap_or_default()
+    let text = ask(server, "srvr").await.unwrap_or_default();
+    SrvrAnswer::parse(&text).software().unwrap_or_default()
 }
 
 /// The number of requests that this server has received, plus the number of transactions of the ensemble: `srvr` does not count
 /// the writes that other servers forward.
 pub(super) async fn count_requests(server: &Server) -> Option<i64> {
-    parse_requests(&query(server, "srvr", COUNT_TIMEOUT).await?)
+    let text = query(server, "srvr", COUNT_TIMEOUT).await?;
+    SrvrAnswer::parse(&text).requests()
 }
 
 pub(super) async fn ask(server: &Server, word: &str) -> Option<String> {
@@ -79,34 +157,6 @@ async fn query(server: &Server, word: &str, limit: Duration) -> Option<String> {
 pub(crate) fn short_version(text: &str) -> &str {
     let mut parts = text.trim_start_matches('v').split(['-', ',', ' ']);
     parts.next().unwrap_or_default()
-}
-
-fn parse_software(answer: &str) -> Option<ServerSoftware> {
-    let (program, rest) = answer
-        .lines()
-        .find_map(|line| line.split_once(" version: "))?;
-    let version = short_version(rest);
-    let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
-
-    let kind = match program {
-        "ClickHouse Keeper" => ServerKind::Keeper,
-        "Zookeeper" if (numbers.next()??, numbers.next()??) < (3, 6) => ServerKind::Old,
-        "Zookeeper" => ServerKind::Current,
-        _ => return None,
-    };
-
-    Some(ServerSoftware {
-        kind,
-        version: Some(version.to_owned()),
-        is_standalone: answer.lines().any(|line| line == "Mode: standalone"),
-    })
-}
-
-fn parse_requests(answer: &str) -> Option<i64> {
-    let field = |name| answer.lines().find_map(|line| line.strip_prefix(name));
-    let received: i64 = field("Received: ")?.parse().ok()?;
-    let zxid = i64::from_str_radix(field("Zxid: 0x")?, 16).ok()?;
-    Some(received.wrapping_add(zxid))
 }
 
 #[cfg(test)]
@@ -138,19 +188,26 @@ mod tests {
                 ServerKind::Current
             };
             assert_eq!(
-                parse_software(&answer),
+                SrvrAnswer::parse(&answer).software(),
                 Some(ServerSoftware {
                     kind,
                     version: Some(version.to_owned()),
                     is_standalone: !name.contains("ensemble"),
                 })
             );
-            assert_eq!(parse_requests(&answer), Some(requests), "{name}");
+            assert_eq!(
+                SrvrAnswer::parse(&answer).requests(),
+                Some(requests),
+                "{name}"
+            );
         }
 
         let refusal = "srvr is not executed because it is not in the whitelist.";
         assert_eq!(
-            (parse_software(refusal), parse_requests(refusal)),
+            (
+                SrvrAnswer::parse(refusal).software(),
+                SrvrAnswer::parse(refusal).requests()
+            ),
             (None, None)
         );
     }
@@ -175,7 +232,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                parse_software(line),
+                SrvrAnswer::parse(line).software(),
                 Some(ServerSoftware {
                     kind,
                     version: Some(version.to_owned()),

@@ -16,9 +16,9 @@ use tokio_util::either::Either;
 use zooscope_protocol::connection_test::ConnectCause;
 
 use super::{ServerStream, Upstream, read_frame, sasl, write_frame};
-use crate::zookeeper::Server;
 use crate::zookeeper::kerberos::LoginError;
 use crate::zookeeper::server::is_link_local;
+use crate::zookeeper::{Server, SrvrAnswer};
 
 /// Long enough for one lost packet, and short enough to report a wrong address quickly.
 const TCP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -222,11 +222,12 @@ async fn diagnose(server: &Server) -> Option<ConnectFailure> {
     };
     timeout(PROBE_TIMEOUT, query).await.ok();
 
+    let answer = SrvrAnswer::parse(&status);
     if status.contains("not currently serving requests") {
         Some(ConnectFailure::NotServing)
-    } else if status.contains("Mode: read-only") {
+    } else if answer.mode() == Some("read-only") {
         Some(ConnectFailure::ReadOnly)
-    } else if status.contains("Mode: ") || status.contains("not in the whitelist") {
+    } else if answer.mode().is_some() || status.contains("not in the whitelist") {
         Some(ConnectFailure::SessionRefused)
     } else {
         let speaks_tls = timeout(PROBE_TIMEOUT, speaks_tls(server))
