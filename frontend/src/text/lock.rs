@@ -1,5 +1,6 @@
 //! The sentence at the top of a lock's page.
 
+use zooscope_protocol::address::host_of;
 use zooscope_protocol::duration::format_upper_bound;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Member, Timestamp};
@@ -97,10 +98,7 @@ pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
 }
 
 fn client_and_host(member: &Member) -> String {
-    let host = member
-        .client
-        .as_deref()
-        .map(|address| address.rsplit_once(':').map_or(address, |(host, _)| host));
+    let host = member.client.as_deref().map(host_of);
 
     match (identity_name(member.identity.as_deref()), host) {
         (Some(name), Some(host)) if name != host => format!("{name} on {host}"),

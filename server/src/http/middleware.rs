@@ -9,6 +9,7 @@ use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
+use zooscope_protocol::address::host_of;
 use zooscope_protocol::{AuthMode, Refusal, api};
 
 use super::HttpError;
@@ -177,10 +178,7 @@ fn check_request(
 
 /// Accepts any port, because an SSH tunnel can have another local port.
 fn is_own_host(allowed_hosts: &[String], host: &str) -> bool {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()) => name,
-        _ => host,
-    };
+    let name = host_of(host);
     let mut allowed = LOOPBACK_NAMES
         .into_iter()
         .chain(allowed_hosts.iter().map(String::as_str));

@@ -8,6 +8,7 @@ use std::collections::hash_map::Entry;
 
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use zooscope_model::Revision;
+use zooscope_protocol::address::host_of;
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow, RecordingGap};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
@@ -78,15 +79,10 @@ pub(crate) fn with_clients(sums: WaitSums, revision: &Revision) -> Vec<Wait> {
         let address = revision
             .session_report
             .client_address(SessionId(wait.session));
-        wait.client = address.map(|address| host(address).to_owned());
+        wait.client = address.map(|address| host_of(address).to_owned());
     }
 
     waits
-}
-
-/// An address without its port, which changes with each connection.
-fn host(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 /// The locks with the longest waits, and for each the sessions with the longest waits and the sum of the others.

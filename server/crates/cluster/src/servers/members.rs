@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
+use zooscope_protocol::address::split_port;
 
 use crate::zookeeper::{ConnectString, Server};
 
@@ -84,11 +85,11 @@ fn parse_member(line: &str) -> Option<Member> {
     let (id, addresses) = line.split_once('=')?;
     let mut addresses = addresses.split(';');
     let quorum_address = addresses.next()?;
-    let quorum_host = host_of(quorum_address)?;
+    let quorum_host = leading_host(quorum_address)?;
     let (client_host, client_port) = match addresses.next().filter(|address| !address.is_empty()) {
         Some(address) => (
-            Some(host_of(address)?),
-            Some(address.rsplit_once(':')?.1.parse().ok()?),
+            Some(leading_host(address)?),
+            Some(split_port(address)?.1.parse().ok()?),
         ),
         None => (None, None),
     };
@@ -108,7 +109,7 @@ fn parse_member(line: &str) -> Option<Member> {
 }
 
 /// The host at the start of an address. IP addresses get their short form, because Java writes `[0:0:0:0:0:0:0:1]`.
-fn host_of(address: &str) -> Option<String> {
+fn leading_host(address: &str) -> Option<String> {
     let host = match address.strip_prefix('[') {
         Some(rest) => rest.split_once(']')?.0,
         None => address.split_once(':')?.0,

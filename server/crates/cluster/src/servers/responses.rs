@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddr};
 
 use zooscope_model::Tree;
+use zooscope_protocol::address::{host_of, split_port};
 use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 pub(super) const MAX_ANSWER_MIB: usize = 16;
@@ -50,8 +51,7 @@ pub(super) struct Socket {
 
 impl Socket {
     pub(super) fn host(&self) -> &str {
-        let (host, _) = self.client.rsplit_once(':').unwrap_or_default();
-        host.trim_matches(['[', ']'])
+        host_of(&self.client).trim_matches(['[', ']'])
     }
 
     /// Whether it carries a four-letter word, such as the one that has listed it.
@@ -180,7 +180,7 @@ pub(super) fn normalize_address(text: &str) -> Option<String> {
         return Some(address.to_string());
     }
 
-    let (host, port) = text.rsplit_once(':')?;
+    let (host, port) = split_port(text)?;
     let port: u16 = port.parse().ok()?;
     let bare = host
         .strip_prefix('[')

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use zooscope_protocol::address::host_of;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     Application, ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery, Process,
@@ -225,9 +226,7 @@ fn members(
     });
 
     // Applications without a name write their IP address, so that one may stand for several processes.
-    let hosts = addresses
-        .iter()
-        .filter_map(|address| Some(address.rsplit_once(':')?.0));
+    let hosts = addresses.iter().map(|address| host_of(address));
     let hosts: BTreeSet<&str> = hosts
         .filter(|host| host.parse::<IpAddr>().is_err())
         .collect();

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use zooscope_protocol::address::host_of;
 use zooscope_protocol::{Confidence, LockKind, Member, MemberState, SessionId, ZnodePath};
 
 use crate::holders::HolderRule;
@@ -80,10 +81,6 @@ fn with_address(revision: &Revision, session: SessionId, name: Option<String>) -
         Some(name) => format!("{name} ({address})"),
         None => address,
     })
-}
-
-fn host_of(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 /// The address that a znode publishes for its owner. `hosts` are known to be the owner's.

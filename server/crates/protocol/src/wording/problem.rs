@@ -1,6 +1,7 @@
 //! The titles of problems, and the sentences about their blockers.
 
 use super::counted;
+use crate::address::host_of;
 use crate::duration::format_duration;
 use crate::problem::{Blocker, HoldEnd, HoldStart, ProblemClient};
 use crate::{Finding, FindingScope, ZnodePath};
@@ -74,8 +75,7 @@ fn client_and_host(client: &ProblemClient) -> String {
         (None, Some(session)) => format!("Session {session}"),
         (None, None) => client.znode.name().to_owned(),
     };
-    let address = client.address.as_deref();
-    let host = address.map(|address| address.rsplit_once(':').map_or(address, |(host, _)| host));
+    let host = client.address.as_deref().map(host_of);
 
     match host {
         Some(host) if host != name => format!("{name} on {host}"),
