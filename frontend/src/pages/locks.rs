@@ -145,12 +145,10 @@ pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
 }
 
 pub(crate) fn holder_names(lock: &Lock) -> String {
-    match lock.holders.as_slice() {
-        // A lease that has ended keeps its last holder.
-        _ if lock.held_by == 0 => "free".to_owned(),
-        [] => "free".to_owned(),
-        [one] if lock.held_by <= 1 => member_name(one),
-        [first, ..] => format!(
+    match lock.first_holder() {
+        None => "free".to_owned(),
+        Some(only) if lock.held_by == 1 => member_name(only),
+        Some(first) => format!(
             "{} {}",
             member_name(first),
             text::and_more(lock.held_by.saturating_sub(1))

@@ -10,8 +10,7 @@ use crate::text::{holders, many, waiters};
 
 /// Who holds the lock, where, for how long, and how many clients wait. `holder` is the first holder.
 pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> String {
-    // A lease that has ended keeps its last holder.
-    let holder = holder.filter(|_| lock.kind != LockKind::Lease || lock.held_by > 0);
+    let holder = if lock.is_free() { None } else { holder };
 
     let held = match (lock.kind, holder) {
         (LockKind::Group, _) => return format!("{}.", holders(lock.kind, lock.held_by, None)),

@@ -91,7 +91,7 @@ pub(super) async fn release(
         && let Ok(LockBody { lock, .. }) = read_lock(&lock.path).await
         && client.is_live()
     {
-        print(if lock.held_by == 0 {
+        print(if lock.is_free() {
             "The lock is free.\n".to_owned()
         } else {
             format!("Now held by {}.\n", holder(&lock))

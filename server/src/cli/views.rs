@@ -299,8 +299,7 @@ pub(super) fn holder(lock: &Lock) -> String {
             .unwrap_or_else(unnamed)
     };
 
-    let first = lock.holders.first().filter(|_| lock.held_by > 0);
-    let first = cell(first.map(name));
+    let first = cell(lock.first_holder().map(name));
     if lock.held_by > 1 {
         format!("{first} and {} more", lock.held_by - 1)
     } else {

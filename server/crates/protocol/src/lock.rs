@@ -224,6 +224,20 @@ impl Lock {
         (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
     }
 
+    /// Whether no client holds it. A lease that has ended is free, although [`Self::holders`] still has its last holder.
+    pub fn is_free(&self) -> bool {
+        self.held_by == 0
+    }
+
+    /// `None` if the lock [is free](Self::is_free).
+    pub fn first_holder(&self) -> Option<&Member> {
+        if self.is_free() {
+            return None;
+        }
+
+        self.holders.first()
+    }
+
     pub fn harm(&self) -> Harm {
         Harm {
             level: self.harm_level,
