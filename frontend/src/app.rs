@@ -27,7 +27,7 @@ use crate::app::nearby_changes::nearby_changes;
 use crate::app::outage::{CertaintyBanner, OutageBanner, RollbackBanner};
 use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
-use crate::browser::{find_element, use_effect};
+use crate::browser::find_element;
 use crate::components::{
     Icon, ToastList, dynamic, empty_state, error_state, frame_class, hatch_pattern, review_dialog,
     skeleton, when,
@@ -292,7 +292,7 @@ fn page_view(page: &Page) -> AnyView {
 }
 
 fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<ClusterSummary>>) {
-    use_effect(move || {
+    Effect::new(move || {
         let cluster = router.cluster();
         if !cluster.is_empty() {
             stream.connect(&cluster);
@@ -300,7 +300,7 @@ fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<Clust
     });
 
     let user = expect_context::<CurrentUser>();
-    use_effect(move || {
+    Effect::new(move || {
         let Some(all) = clusters.value(Vec::clone).filter(|_| is_at("/")) else {
             return;
         };
@@ -339,7 +339,7 @@ fn is_on_clusters_page(router: Router) -> bool {
 
 /// Only the page of the clusters is the same in each. Any other must not show another cluster unasked.
 fn leave_removed_cluster(router: Router, stream: Stream) {
-    use_effect(move || {
+    Effect::new(move || {
         let names = stream.cluster_names().unwrap_or_default();
         if is_on_clusters_page(router)
             && !names.contains(&router.cluster())
@@ -366,7 +366,7 @@ fn notify_version_change(stream: Stream) {
     let toasts = expect_context::<Toasts>();
     let known_version = StoredValue::new(None::<String>);
 
-    use_effect(move || {
+    Effect::new(move || {
         let Some(version) = stream.server_version() else {
             return;
         };
@@ -379,7 +379,7 @@ fn notify_version_change(stream: Stream) {
 }
 
 fn update_document_title(router: Router) {
-    use_effect(move || {
+    Effect::new(move || {
         let Some(route) = router.route() else {
             return document().set_title("Zooscope");
         };

@@ -74,7 +74,7 @@ pub(crate) fn focus_clicked_button(event: &Event) {
 
 /// Focuses the element when it is mounted.
 pub(crate) fn focus_without_scrolling<E: ElementType<Output: JsCast + Clone>>(element: NodeRef<E>) {
-    use_effect(move || {
+    Effect::new(move || {
         let Some(element) = element.get() else { return };
         request_animation_frame(move || focus_in_place(element.unchecked_ref()));
     });
@@ -113,11 +113,6 @@ pub(crate) fn scoped_timeout(run: impl FnOnce() + 'static, delay: Duration) {
     if let Ok(timer) = set_timeout_with_handle(run, delay) {
         on_cleanup(move || timer.clear());
     }
-}
-
-/// Like [`Effect::new`], which adds about 2 kB to the program for each type of closure.
-pub(crate) fn use_effect(run: impl FnMut() + 'static) {
-    Effect::new(Box::new(run) as Box<dyn FnMut()>);
 }
 
 /// Ends when the calling component is removed.

@@ -5,7 +5,6 @@ use zooscope_protocol::View;
 use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::view::Overview;
 
-use crate::browser::use_effect;
 use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_icon, when};
 use crate::connection_status::ConnectionStatus;
 use crate::format::{Level, format_number};
@@ -102,7 +101,7 @@ pub(crate) fn Sidebar() -> impl IntoView {
 
     let current = Memo::new(move |_| router.route().map(|route| route.page.list_page()));
     let more_open = RwSignal::new(false);
-    use_effect(move || {
+    Effect::new(move || {
         current.track();
         more_open.set(false);
     });

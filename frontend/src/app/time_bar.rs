@@ -8,7 +8,7 @@ use zooscope_protocol::history::{Direction, Incident};
 use zooscope_protocol::moment::parse_moment;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::browser::{scoped_timeout, use_effect};
+use crate::browser::scoped_timeout;
 use crate::components::{
     Icon, dynamic, icon_button, latest, level_mark, local_and_utc, local_time, problem_level,
     short_time, span_control, time_axis, time_shapes,
@@ -113,7 +113,7 @@ fn time_bar() -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let dragged = RwSignal::new(None::<Timestamp>);
 
-    use_effect(move || {
+    Effect::new(move || {
         let Some(at) = dragged.get() else { return };
         let open = move || {
             rewind.open(at);

@@ -7,7 +7,7 @@ use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::StepUpRequest;
 
 use crate::api::ApiError;
-use crate::browser::{set_focus, use_effect};
+use crate::browser::set_focus;
 use crate::components::{button, dynamic, error_message};
 use crate::router::console_url;
 use crate::state::CurrentUser;
@@ -100,7 +100,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
         });
     };
 
-    use_effect(move || set_focus(field.get()));
+    Effect::new(move || set_focus(field.get()));
     view! {
         <form class="step-up" on:submit=submit data-testid="prove">
             // Tells password managers which account it is.

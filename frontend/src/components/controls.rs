@@ -8,7 +8,7 @@ use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::request::NodeRequest;
 
-use crate::browser::{closest_target, open_dialog, set_focus, use_effect};
+use crate::browser::{closest_target, open_dialog, set_focus};
 use crate::components::path_field::{PathCompletion, PathSyntax};
 use crate::components::{Icon, dynamic, icon};
 use crate::router::{Router, UrlOption};
@@ -33,7 +33,7 @@ pub(crate) fn FilterField(
 ) -> impl IntoView {
     let router = expect_context::<Router>();
     let input = NodeRef::<leptos::html::Input>::new();
-    use_effect(move || set_focus(input.get().filter(|_| focused)));
+    Effect::new(move || set_focus(input.get().filter(|_| focused)));
 
     let value = Memo::new(move |_| router.query(key));
     let completion = path_terms.then(|| {

@@ -4,7 +4,7 @@ use leptos::html::{Dialog as DialogElement, Input};
 use leptos::prelude::*;
 
 use crate::browser::{
-    find_element, focus_without_scrolling, is_touch_screen, open_dialog, set_focus, use_effect,
+    find_element, focus_without_scrolling, is_touch_screen, open_dialog, set_focus,
 };
 use crate::components::{
     EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark,
@@ -151,7 +151,7 @@ fn open_on_mount() -> NodeRef<DialogElement> {
         request_animation_frame(move || restore_focus(before));
     });
 
-    use_effect(move || {
+    Effect::new(move || {
         if let Some(dialog) = dialog.get()
             && !dialog.open()
         {

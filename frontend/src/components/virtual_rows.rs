@@ -10,7 +10,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 
-use crate::browser::{is_inside, scoped_timeout, set_focus, sibling, use_effect};
+use crate::browser::{is_inside, scoped_timeout, set_focus, sibling};
 use crate::components::keyed_rows;
 use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
 use crate::state::{Stream, browser_time_ms};
@@ -79,7 +79,7 @@ impl ListHandle {
             StableOrder::next(before, input)
         });
 
-        use_effect(move || {
+        Effect::new(move || {
             // Run again even if the order did not change.
             ticks.track();
             let tick = move || {
@@ -203,11 +203,11 @@ fn scroll_container(
             ONE_LINE_HEIGHT
         }
     });
-    use_effect(move || handle.row_height.set(row_height.get()));
+    Effect::new(move || handle.row_height.set(row_height.get()));
 
     let range =
         Memo::new(move |_| visible(count.get(), row_height.get(), top.get(), size.get().height));
-    use_effect(move || handle.range.set(range.get()));
+    Effect::new(move || handle.range.set(range.get()));
     observe_size(handle.container, size);
 
     let scrolled = move |_| {
@@ -266,7 +266,7 @@ pub(crate) fn rows_box(
 pub(super) fn observe_size(element: NodeRef<Div>, size: RwSignal<Size>) {
     let observer = StoredValue::new_local(None::<(web_sys::ResizeObserver, Closure<dyn FnMut()>)>);
 
-    use_effect(move || {
+    Effect::new(move || {
         let Some(element) = element.get() else { return };
 
         let measured = element.clone();

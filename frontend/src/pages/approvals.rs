@@ -9,7 +9,6 @@ use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::{Action, ActionKind};
 
 use crate::api::StoredPlan;
-use crate::browser::use_effect;
 use crate::components::{
     Icon, age, button, countdown, dynamic, empty_state, error_message, error_state, job_figures,
     job_plan, keyed_rows, level_class, level_mark, local_and_utc, path_text, plan_details, prose,
@@ -172,7 +171,7 @@ impl Card {
         let id = request.id.clone();
         let is_chosen = Memo::new(move |_| router.query("id") == id);
         let element = NodeRef::<leptos::html::Article>::new();
-        use_effect(move || {
+        Effect::new(move || {
             if let Some(element) = element.get()
                 && is_chosen.get()
             {

@@ -9,7 +9,6 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutcome, AuditPage};
 use zooscope_protocol::request::{AuditFormat, AuditGranularity, AuditRequest};
 
-use crate::browser::use_effect;
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
     local_seconds, path_text, segmented_control, skeleton,
@@ -155,7 +154,7 @@ fn follow_log(
 
     let newest = use_fetch(move || Some((filters.get(), None)), load);
     newest.refresh_every(REFRESH_INTERVAL, || true);
-    use_effect(move || {
+    Effect::new(move || {
         newest.value(|page| log.write().merge_newest(filters.get_untracked(), page));
     });
 
@@ -168,7 +167,7 @@ fn follow_log(
 
     let older = use_fetch(older_page, load);
     older.refresh_every(REFRESH_INTERVAL, move || older.error().is_some());
-    use_effect(move || {
+    Effect::new(move || {
         older.value(|page| log.write().append_older(page));
     });
 

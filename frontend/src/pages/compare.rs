@@ -6,7 +6,6 @@ use zooscope_protocol::request::CompareRequest;
 use zooscope_protocol::{ActionKind, Permission};
 
 use crate::api::ComparedTrees;
-use crate::browser::use_effect;
 use crate::components::{
     Icon, PathField, absence_state, button, comparison_view, dynamic, empty_state, error_state,
     guarded_button, section, skeleton,
@@ -152,7 +151,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
     } = fields;
 
     // Also after the browser's Back button.
-    use_effect(move || fields.fill_from_url(router));
+    Effect::new(move || fields.fill_from_url(router));
 
     let is_file = Memo::new(move |_| *from.read() == FILE);
     let missing = move || match is_file.get() {

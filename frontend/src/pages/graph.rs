@@ -8,7 +8,7 @@ use wasm_bindgen::JsCast;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitGraph, WaitNode};
 
-use crate::browser::{has_modifier, use_effect};
+use crate::browser::has_modifier;
 use crate::components::{
     Icon, dynamic, harm_level, icon_button, keyed_rows, latest, track_drag, when,
 };
@@ -206,13 +206,13 @@ pub(crate) fn wait_graph_view(
     } = graph;
 
     // Fit the width once. Afterwards the user is in control.
-    use_effect(move || {
+    Effect::new(move || {
         if graph.viewport.get().is_some() && !graph.is_outline.get() {
             graph.fit(MIN_INITIAL_SCALE);
         }
     });
 
-    use_effect(move || {
+    Effect::new(move || {
         if let Some(session) = selected.get() {
             // Wait until the panel beside the graph has its width.
             request_animation_frame(move || graph.reveal(&Node::Session(session)));
@@ -394,7 +394,7 @@ fn node_view(graph: GraphView, key: Node) -> AnyView {
 
 /// Gives a node the browser's focus when the keyboard moves to it.
 fn follow_focus(graph: GraphView, key: StoredValue<Node>, element: NodeRef<leptos::svg::G>) {
-    use_effect(move || {
+    Effect::new(move || {
         let is_focused = graph.focused.read().as_ref() == Some(&*key.read_value());
 
         if is_focused

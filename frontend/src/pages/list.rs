@@ -6,7 +6,7 @@ use leptos::attr::Attribute;
 use leptos::prelude::*;
 use zooscope_protocol::View;
 
-use crate::browser::{after_dialog_closes, closest_target, use_effect};
+use crate::browser::{after_dialog_closes, closest_target};
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, ListState, dynamic, focus_selected_row, icon,
     latest, loading_state, no_matches, option_control, slice_rows, virtual_rows,
@@ -271,7 +271,7 @@ pub(crate) fn split_page(
     detail: fn(String) -> AnyView,
 ) -> AnyView {
     // The search dialog returns the focus to the row that had it before.
-    use_effect(move || {
+    Effect::new(move || {
         selected.track();
         after_dialog_closes(focus_selected_row);
     });
@@ -431,7 +431,7 @@ pub(crate) fn load_more_rows(
     handle: ListHandle,
     count: impl Fn() -> RowCount + 'static,
 ) {
-    use_effect(move || {
+    Effect::new(move || {
         let RowCount { loaded, total } = count();
         let current = limit.get_untracked();
         let has_more = loaded as u32 == current && total > current && current < MAX_ROWS;

@@ -14,7 +14,7 @@ use zooscope_protocol::{
     Action, DeadLetterOrigin, Finding, Item, Node, Queue, Target, Timestamp, View, ZnodePath,
 };
 
-use crate::browser::{has_modifier, is_narrow, use_effect};
+use crate::browser::{has_modifier, is_narrow};
 use crate::components::{
     ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, Lines, ListHandle, ListState, REPLAY,
     REQUEUE, absence_state, age, application_chip, countdown, date_and_time, detection_note,
@@ -177,7 +177,7 @@ fn item_list(
     });
 
     // With a filter, load as many items as possible.
-    use_effect(move || {
+    Effect::new(move || {
         if !filter.read().is_empty() && limit.get_untracked() < MAX_ROWS {
             limit.set(MAX_ROWS);
         }

@@ -7,7 +7,7 @@ use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
 use zooscope_protocol::{Declaration, Permission};
 
-use crate::browser::{set_focus, sleep, use_effect};
+use crate::browser::{set_focus, sleep};
 use crate::components::{
     CopyButton, PathField, dynamic, footnote, level_mark, path_text, protection_note,
 };
@@ -194,7 +194,7 @@ pub(crate) fn recipe_form(form: RecipeForm, recipes: Fetch<RecipesBody>) -> impl
     let is_complete = Memo::new(move |_| declaration.with(Option::is_some));
 
     // Members need a kind.
-    use_effect(move || {
+    Effect::new(move || {
         if !form.members.read().is_empty() && form.kind.get_untracked().is_none() {
             form.kind.set(Some(DeclaredKind::Mutex));
         }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 
-use crate::browser::use_effect;
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, absence_note, absence_state, age, button,
     dynamic, focus_next_row, path_text, skeleton, slice_rows, virtual_rows, when,
@@ -93,7 +92,7 @@ pub(crate) fn Search() -> impl IntoView {
     // Another query would hide selected rows.
     let selection = ZnodeSelection::new();
     let query = Memo::new(move |_| router.query("q"));
-    use_effect(move || {
+    Effect::new(move || {
         query.track();
         selection.clear();
     });

@@ -10,7 +10,7 @@ use zooscope_protocol::request::SelectionExport;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::api::{self, DownloadedFile};
-use crate::browser::{closest_target, has_modifier, set_focus, use_effect};
+use crate::browser::{closest_target, has_modifier, set_focus};
 use crate::components::{dynamic, guarded_button, menu_choice, when};
 use crate::format::{Level, format_number, visible_name};
 use crate::router::Router;
@@ -55,7 +55,7 @@ impl ZnodeSelection {
 
         // The selection ends when its deletion has started.
         let reviews = selection.reviews;
-        use_effect(move || {
+        Effect::new(move || {
             let is_deletion = |review: &Option<Review>| match review {
                 Some(Review::Job(job)) => matches!(
                     &job.source,

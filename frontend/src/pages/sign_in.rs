@@ -9,7 +9,7 @@ use zooscope_protocol::invitation::{InvitationKey, KEY_FRAGMENT};
 use zooscope_protocol::request::{CurrentUserRequest, LoginMethodRequest};
 
 use crate::api::ApiError;
-use crate::browser::{set_focus, use_effect};
+use crate::browser::set_focus;
 use crate::components::{
     Icon, Submission, dynamic, error_message, prose, reset_password_field, sized_icon, skeleton,
 };
@@ -179,7 +179,7 @@ fn password_form() -> impl IntoView {
     };
 
     // Browsers ignore `autofocus` after the page has loaded.
-    use_effect(move || set_focus(user.get()));
+    Effect::new(move || set_focus(user.get()));
 
     view! {
         <form class="sheet-form sign-in-form" method="post" on:submit=submit aria-label="Sign in">

@@ -17,7 +17,6 @@ use self::directories::{Listing, OpenDirectories};
 use self::menu::{menu_button, menu_dialog};
 use self::row::{focus_row, tree_row};
 use self::table::children_table;
-use crate::browser::use_effect;
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, Point, dynamic, empty_state, icon,
     loading_state_of, popup_menu_at, virtual_rows,
@@ -149,7 +148,7 @@ pub(crate) fn Tree() -> impl IntoView {
     provide_context(tree.selection);
 
     directories.open("/");
-    use_effect(move || {
+    Effect::new(move || {
         let listing = listing.get();
         untrack(|| directories.set_listing(listing));
     });
@@ -353,7 +352,7 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
         ..
     } = tree;
 
-    use_effect(move || {
+    Effect::new(move || {
         let path = selected.get();
         if let Some(path) = &path {
             untrack(|| directories.reveal(path));
@@ -361,7 +360,7 @@ fn reveal_selected(tree: TreeState, handle: ListHandle) {
         focus.set(path);
     });
 
-    use_effect(move || {
+    Effect::new(move || {
         let Some(path) = focus.get() else { return };
         let Some(index) = rows.read().position(&path) else {
             return;
@@ -384,7 +383,7 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
         directories, rows, ..
     } = tree;
 
-    use_effect(move || {
+    Effect::new(move || {
         // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
         let is_expected = |path: &String| directories.expects(path);
         if tree.focus.read().as_ref().is_some_and(is_expected) {

@@ -4,7 +4,6 @@ use leptos::prelude::*;
 use zooscope_protocol::files::{Certainty, OpeningStage};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
 
-use crate::browser::use_effect;
 use crate::connection_status::ConnectionStatus;
 use crate::state::stream::ClusterUnavailable;
 use crate::state::{ConnectionState, CurrentUser, Permissions, Rewind, Stream, use_view};
@@ -122,7 +121,7 @@ fn disabled_reason(stream: Stream, user: CurrentUser, status: ConnectionStatus) 
 
 /// The capabilities and the period of the files stay while there is no status, as for a moment before the files.
 fn follow_source(stream: Stream, info: Memo<Option<ClusterInfo>>) {
-    use_effect(move || {
+    Effect::new(move || {
         if let Some(info) = &*info.read() {
             let period = info.files.map(|files| TimeRange {
                 from: files.from,

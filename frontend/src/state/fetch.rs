@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use zooscope_protocol::request::Request;
 
 use crate::api::{self, ApiError};
-use crate::browser::{scoped_interval, use_effect};
+use crate::browser::scoped_interval;
 use crate::router::Router;
 use crate::state::Stream;
 
@@ -197,7 +197,7 @@ impl Requests {
         // A resource finishes its running future before it starts the next one (`spawn_derived` in reactive_graph 0.2).
         // Wake that future when the key changes, so that it gives up and a slow request does not delay the new key.
         let waker = StoredValue::new(None::<Waker>);
-        use_effect(move || {
+        Effect::new(move || {
             key_number.get();
             if let Some(waker) = waker.get_value() {
                 waker.wake();

@@ -8,7 +8,6 @@ use zooscope_protocol::request::PermissionsRequest;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::api;
-use crate::browser::use_effect;
 use crate::router::Router;
 use crate::state::{CurrentUser, Load, use_fetch};
 
@@ -145,7 +144,7 @@ impl Permissions {
         };
         let response = use_fetch(move || slot.get(), load);
 
-        use_effect(move || {
+        Effect::new(move || {
             response.with(|load| match load {
                 Load::Pending => {}
                 Load::Failed(_) => self.finish(slot, None),

@@ -17,7 +17,7 @@ use zooscope_protocol::{
 };
 
 use crate::api::{ApiError, Execution, StoredPlan};
-use crate::browser::{after_dialog_closes, use_effect};
+use crate::browser::after_dialog_closes;
 use crate::format::Level;
 use crate::router::Router;
 use crate::state::{Stream, ToastAction, Toasts};
@@ -360,7 +360,7 @@ impl Reviews {
             Progress::Sent => false,
         };
 
-        use_effect(move || {
+        Effect::new(move || {
             if progress.with(|all| all.iter().any(|(key, state)| is_mirrored(key, state))) {
                 progress
                     .write()

@@ -9,7 +9,7 @@ use zooscope_protocol::search::SearchPage;
 use zooscope_protocol::{RefusalCode, Timestamp, ZnodePath};
 
 use crate::api::{self, ApiError};
-use crate::browser::{sleep, use_effect};
+use crate::browser::sleep;
 use crate::router::Router;
 use crate::state::{Fetch, Load, Stream, capabilities, use_fetch};
 
@@ -125,7 +125,7 @@ impl ZnodeSearch {
             request: RwSignal::new(None),
         };
 
-        use_effect(move || {
+        Effect::new(move || {
             let is_empty = search.query.read().text.trim().is_empty();
             search.at.track();
             search.all_data.set(false);
@@ -138,7 +138,7 @@ impl ZnodeSearch {
 
         let page = use_fetch(move || search.request.get(), PageRequest::load);
 
-        use_effect(move || {
+        Effect::new(move || {
             page.with(|load| match load {
                 Load::Pending => {}
                 Load::Failed(error) => {

@@ -28,7 +28,6 @@ use zooscope_protocol::{
 };
 
 use crate::api;
-use crate::browser::use_effect;
 use crate::connection_status::reconnect_delay_ms;
 use crate::router::{Router, console_url};
 use crate::state::{Clock, browser_time_ms};
@@ -665,7 +664,7 @@ pub(crate) fn use_cluster_view(
         Some((cluster, view, at))
     });
 
-    use_effect(move || {
+    Effect::new(move || {
         let next = wanted
             .get()
             .map(|(cluster, view, at)| stream.subscribe(&cluster, view, at));
@@ -679,7 +678,7 @@ pub(crate) fn use_cluster_view(
         }
     });
 
-    use_effect(move || {
+    Effect::new(move || {
         let requested = handle.requested_id.get();
         let shown = handle.shown_id.get_untracked();
 
@@ -718,7 +717,7 @@ fn report_outdated_moment(
     let shown_moment = StoredValue::new(None);
     let outdated_views = handle.stream.outdated_views;
 
-    use_effect(move || {
+    Effect::new(move || {
         // A new moment changes the requested subscription, too.
         let moment = untrack(&moment);
         if handle.shown_id.get() == handle.requested_id.get() {

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 
-use crate::browser::{storage, use_effect};
+use crate::browser::storage;
 
 const STORAGE_KEY: &str = "zooscope.theme";
 
@@ -57,6 +57,6 @@ impl Theme {
 
 pub(crate) fn theme() -> RwSignal<Theme> {
     let theme = RwSignal::new(Theme::load());
-    use_effect(move || theme.get().apply());
+    Effect::new(move || theme.get().apply());
     theme
 }

@@ -7,7 +7,6 @@ use zooscope_protocol::api::UserBody;
 use zooscope_protocol::request::CurrentUserRequest;
 
 use crate::api;
-use crate::browser::use_effect;
 use crate::state::{Clock, ConnectionState, Stream, browser_time_ms, use_fetch};
 
 #[derive(Clone, Copy)]
@@ -39,7 +38,7 @@ impl CurrentUser {
             |_| api::read_console(&CurrentUserRequest {}),
         );
 
-        use_effect(move || {
+        Effect::new(move || {
             if let Some(session) = session.value(UserBody::clone) {
                 user.set_session(session);
             }

@@ -9,7 +9,7 @@ use super::options::release_options;
 use super::plan_view::{details, holds_now, summary};
 use super::target::{replan_on_change, successor};
 use super::{Content, Dialog};
-use crate::browser::{focus_without_scrolling, use_effect};
+use crate::browser::focus_without_scrolling;
 use crate::components::{button, dynamic, result_panel, when};
 use crate::state::{ActionReview, Review, Stage, ViewHandle};
 use crate::text;
@@ -21,7 +21,7 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
 
     // The last stage has no plan.
     let last_plan = StoredValue::new(None);
-    use_effect(move || {
+    Effect::new(move || {
         if let Some(body) = dialog.stage.read().plan() {
             last_plan.set_value(Some(body.clone()));
         }

@@ -4,7 +4,6 @@ use leptos::prelude::*;
 use zooscope_protocol::operation::{Operation, OperationState};
 
 use super::form::ConfirmFields;
-use crate::browser::use_effect;
 use crate::components::{CopyButton, countdown, level_class, level_mark, prose};
 use crate::format::Level;
 use crate::router::{Page, Route};
@@ -32,7 +31,7 @@ pub(super) fn matching_approval(
         })
     });
 
-    use_effect(move || {
+    Effect::new(move || {
         let requests = own_requests.read();
         let is_usable = |request: &&Operation| request.state != OperationState::Rejected;
 

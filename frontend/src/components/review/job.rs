@@ -12,7 +12,7 @@ use zooscope_protocol::{AclEntry, View};
 use super::changes::change_list;
 use super::plan_view::is_folded;
 use super::{Content, Dialog};
-use crate::browser::{find_element, set_focus, use_effect};
+use crate::browser::{find_element, set_focus};
 use crate::components::{
     Icon, button, dialog_section, dynamic, icon, level_mark, path_list, prose, sentences, skeleton,
     warning_list, when,
@@ -40,7 +40,7 @@ pub(super) fn content(dialog: Dialog) -> Content {
     });
 
     let shown_job = dialog.reviews.shown_job;
-    use_effect(move || shown_job.set(started.get()));
+    Effect::new(move || shown_job.set(started.get()));
     on_cleanup(move || shown_job.set(None));
 
     let progress = move || {

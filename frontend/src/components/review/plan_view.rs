@@ -7,7 +7,6 @@ use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Lock, Member, Plan, Timestamp, Zxid};
 
-use crate::browser::use_effect;
 use crate::components::{
     CopyButton, Dynamic, Icon, age, dialog_section, dynamic, elapsed, excluded_znodes, icon,
     identity_table, latest, level_mark, plan_changes, prose, sentences, steps_and_checks,
@@ -211,7 +210,7 @@ pub(super) fn details(
     changed: Memo<bool>,
 ) -> impl IntoView {
     let open = RwSignal::new(false);
-    use_effect(move || {
+    Effect::new(move || {
         if changed.get() {
             open.set(true);
         }

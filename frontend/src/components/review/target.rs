@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::{LockDetail, QueueDetail};
 use zooscope_protocol::{Action, Content, View};
 
-use crate::browser::{scoped_interval, throttled, use_effect};
+use crate::browser::{scoped_interval, throttled};
 use crate::components::change_count;
 use crate::state::{
     ActionReview, ClusterState, Stage, ViewHandle, expected_member, use_cluster_view,
@@ -89,7 +89,7 @@ pub(super) fn replan_on_change(
 
     // Don't wait for a busy lock to become quiet.
     let replan_soon = throttled(replan);
-    use_effect(move || {
+    Effect::new(move || {
         if changes.get() == 0 || !is_plan_shown() || !is_connected.get_untracked() {
             return;
         }

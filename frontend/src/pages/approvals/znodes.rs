@@ -5,7 +5,7 @@ use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::{Node, View};
 
 use super::Card;
-use crate::browser::{throttled, use_effect};
+use crate::browser::throttled;
 use crate::components::{Dynamic, change_count, dynamic, identity_table, level_class, level_mark};
 use crate::format::Level;
 use crate::state::{expected_node, use_cluster_view};
@@ -63,7 +63,7 @@ fn comparison(
 
     // The first content counts too, because the znode may have changed since the plan was loaded.
     let changes = change_count(move || stat.with(|_| ()));
-    use_effect(move || {
+    Effect::new(move || {
         if changes.get() > 0 {
             on_change();
         }

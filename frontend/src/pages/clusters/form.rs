@@ -7,7 +7,7 @@ use super::Clusters;
 use super::draft::{Authentication, Draft, ENVIRONMENTS};
 use super::test_result::test_result;
 use crate::api;
-use crate::browser::{find_element, set_focus, use_effect};
+use crate::browser::{find_element, set_focus};
 use crate::components::{Submission, button, segmented_control, when};
 use crate::pages::recipe_form::{checkbox, select_field};
 use crate::router::{Page, Route, Router};
@@ -61,7 +61,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
     };
 
     let cancel = (!draft.is_new()).then(|| {
-        use_effect(|| set_focus(find_element(".cluster-form input")));
+        Effect::new(|| set_focus(find_element(".cluster-form input")));
         button("cluster-cancel", "Cancel", move || {
             clusters.edited.set(None);
         })

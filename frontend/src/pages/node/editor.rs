@@ -12,7 +12,7 @@ use zooscope_protocol::{Action, Bytes, Node, Permission, ZnodePath, Zxid};
 
 use self::conflict::{Choice, conflict_banner, merge_view};
 use crate::api::ApiError;
-use crate::browser::{find_element, set_focus, use_effect};
+use crate::browser::{find_element, set_focus};
 use crate::components::{
     EDIT, action_button, button, data_diff_in, dynamic, footnote, guarded_button, latest,
     level_mark, prose, when,
@@ -144,7 +144,7 @@ impl Editor {
             reviewed,
         };
 
-        use_effect(move || editor.follow());
+        Effect::new(move || editor.follow());
         editor
     }
 
@@ -288,7 +288,7 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
 /// Must not be rendered again while the znode changes, because the user may be typing.
 pub(super) fn editor_section(editor: Editor, is_deleted: Signal<bool>) -> impl IntoView {
     let unsaved = editor.router.unsaved;
-    use_effect(move || unsaved.set(editor.is_edited.get()));
+    Effect::new(move || unsaved.set(editor.is_edited.get()));
     on_cleanup(move || unsaved.set(false));
     when(
         move || editor.is_shown(),
@@ -300,7 +300,7 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let reviews = expect_context::<Reviews>();
     let field = NodeRef::<Textarea>::new();
-    use_effect(move || set_focus(field.get()));
+    Effect::new(move || set_focus(field.get()));
 
     let disabled_reason = Memo::new(move |_| {
         if is_deleted.get() {

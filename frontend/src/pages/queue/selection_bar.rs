@@ -5,7 +5,6 @@ use zooscope_protocol::action::{Due, ReturnPosition};
 use zooscope_protocol::job::{JobAction, JobRequest, QueueFilter, SelectedItems, Selection};
 use zooscope_protocol::{DeadLetterOrigin, Item, Permission};
 
-use crate::browser::use_effect;
 use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
 use crate::pages::queue::context::{ItemControl, QueueContext};
@@ -93,7 +92,7 @@ pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
 
     // Clear the selection when a job that was planned here has started.
     let reviews = expect_context::<Reviews>();
-    use_effect(move || {
+    Effect::new(move || {
         let is_new_job = |review: &Option<Review>| match review {
             Some(Review::Job(job)) => matches!(job.source, JobSource::New(_)),
             _ => false,

@@ -8,7 +8,6 @@ use zooscope_protocol::view::ChildList;
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{Child, ChildRange, SubscriptionId, Timestamp, View, ZnodePath};
 
-use crate::browser::use_effect;
 use crate::components::is_too_long;
 use crate::lists::{Directory, TreeRows, ancestors, next_window_start, parent_path};
 use crate::state::{Stream, ViewContent};
@@ -57,7 +56,7 @@ impl OpenDirectories {
             windows: RwSignal::default(),
         };
 
-        use_effect(move || directories.swap_loaded_windows());
+        Effect::new(move || directories.swap_loaded_windows());
 
         Effect::new(move |before: Option<Option<Timestamp>>| {
             let at = directories.stream.clock.tree_moment.get();
