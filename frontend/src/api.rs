@@ -8,11 +8,11 @@ use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
     CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, StepUpRequest, UserBody,
 };
-use zooscope_protocol::cluster::MirrorError;
+
 use zooscope_protocol::cluster_settings::ClusterForm;
 use zooscope_protocol::compare::{TreeSource, Upload};
 use zooscope_protocol::connection_test::ConnectionTest;
-use zooscope_protocol::fact::Statement;
+
 use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::invitation::{InvitationKey, InvitationLink, NewInvitation};
 use zooscope_protocol::operation::{
@@ -24,7 +24,7 @@ use zooscope_protocol::request::SelectionExport;
 use zooscope_protocol::request::{
     AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
 };
-use zooscope_protocol::{ClusterStatus, Declaration, RefusalCode, ZnodePath};
+use zooscope_protocol::{ClusterInfo, Declaration, RefusalCode, ZnodePath};
 
 use crate::router::{console_url, encode_segment, redirect_to_sign_in};
 
@@ -84,29 +84,11 @@ struct ErrorBody {
     detail: String,
 }
 
-#[derive(Clone, PartialEq, serde::Deserialize)]
-pub(crate) struct ClusterSummary {
-    pub(crate) name: String,
-    pub(crate) status: ClusterStatus,
-    pub(crate) error: Option<Statement<MirrorError>>,
-}
-
-impl ClusterSummary {
-    /// Whether the console has tried to connect, and has no tree to show.
-    pub(crate) fn is_unreachable(&self) -> bool {
-        self.error.is_some()
-            && matches!(
-                self.status,
-                ClusterStatus::Connecting | ClusterStatus::Failed
-            )
-    }
-}
-
 pub(crate) async fn read<R>(cluster: &str, request: &R) -> Result<R::Answer>
 where
     R: Request<Answer: DeserializeOwned>,
 {
-    read_part(cluster, request).await
+    get(&format!("{API}{}", request.url(cluster))).await
 }
 
 /// For a request that is not about one cluster.
@@ -115,14 +97,6 @@ where
     R: Request<Answer: DeserializeOwned>,
 {
     read("", request).await
-}
-
-/// Decodes only the fields that `T` has. A whole answer with flattened fields needs a large decoder.
-pub(crate) async fn read_part<T: DeserializeOwned>(
-    cluster: &str,
-    request: &impl Request,
-) -> Result<T> {
-    get(&format!("{API}{}", request.url(cluster))).await
 }
 
 /// The whole URL of a request, for other programs.
@@ -170,8 +144,9 @@ pub(crate) async fn export_selection(
     })
 }
 
-pub(crate) async fn clusters() -> Result<Vec<ClusterSummary>> {
-    read_part("", &ClustersRequest {}).await
+pub(crate) async fn clusters() -> Result<Vec<ClusterInfo>> {
+    let clusters = read_console(&ClustersRequest {}).await?;
+    Ok(clusters.into_iter().map(|cluster| cluster.info).collect())
 }
 
 pub(crate) async fn test_connection(form: &ClusterForm) -> Result<ConnectionTest> {
@@ -248,12 +223,6 @@ pub(crate) enum Execution {
     AwaitsApproval,
 }
 
-/// The stream has the rest of a job.
-#[derive(serde::Deserialize)]
-struct StartedJob {
-    id: String,
-}
-
 pub(crate) async fn execute(
     cluster: &str,
     plan: &OperationPlan,
@@ -266,12 +235,11 @@ pub(crate) async fn execute(
     match plan.work {
         _ if status == 202 => Ok(Execution::AwaitsApproval),
         Work::Transaction(_) => from_json(&text).map(Execution::Finished),
-        Work::Job(_) => from_json(&text).map(|StartedJob { id }| Execution::Started(id)),
+        Work::Job(_) => from_json(&text).map(|job: Operation| Execution::Started(job.id)),
     }
 }
 
 /// The parts of an operation that the stream does not have.
-#[derive(serde::Deserialize)]
 pub(crate) struct StoredPlan {
     pub(crate) plan: OperationPlan,
     pub(crate) requirements: Requirements,
@@ -285,7 +253,16 @@ pub(crate) async fn stored_plan(cluster: &str, id: &str) -> Result<StoredPlan> {
         id: id.to_owned(),
         ..OperationRequest::default()
     };
-    read_part(cluster, &request).await
+    let body = read(cluster, &request).await?;
+
+    let Some(plan) = body.plan else {
+        return Err(ApiError::Unreachable("its answer has no plan".to_owned()));
+    };
+    Ok(StoredPlan {
+        plan,
+        requirements: body.requirements,
+        changed: body.changed,
+    })
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

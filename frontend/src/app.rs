@@ -15,11 +15,10 @@ mod top_bar;
 mod user_menu;
 
 use leptos::prelude::*;
-use zooscope_protocol::Capabilities;
 use zooscope_protocol::files::OpeningStage;
 use zooscope_protocol::request::ClusterSettingsRequest;
+use zooscope_protocol::{Capabilities, ClusterInfo};
 
-use crate::api::ClusterSummary;
 use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, audit_damage_banner, freeze_dialog};
 use crate::app::navigation::Sidebar;
@@ -196,7 +195,7 @@ fn open_review() -> impl IntoView {
 fn unknown_cluster_message(
     router: Router,
     stream: Stream,
-    known_clusters: Fetch<Vec<ClusterSummary>>,
+    known_clusters: Fetch<Vec<ClusterInfo>>,
 ) -> Memo<Option<String>> {
     Memo::new(move |_| {
         let cluster_name = router.cluster();
@@ -219,7 +218,7 @@ fn unknown_cluster_message(
 
 fn main_content(
     unknown_cluster: Memo<Option<String>>,
-    known_clusters: Fetch<Vec<ClusterSummary>>,
+    known_clusters: Fetch<Vec<ClusterInfo>>,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
 
@@ -291,7 +290,7 @@ fn page_view(page: &Page) -> AnyView {
     }
 }
 
-fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<ClusterSummary>>) {
+fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<ClusterInfo>>) {
     Effect::new(move || {
         let cluster = router.cluster();
         if !cluster.is_empty() {
@@ -351,7 +350,7 @@ fn leave_removed_cluster(router: Router, stream: Stream) {
 }
 
 /// The stream names the clusters, but it cannot be opened without a cluster in the URL, or for an unknown one.
-fn fetch_clusters(router: Router, stream: Stream) -> Fetch<Vec<ClusterSummary>> {
+fn fetch_clusters(router: Router, stream: Stream) -> Fetch<Vec<ClusterInfo>> {
     let is_needed = move || {
         let has_never_opened =
             stream.connection.get() == ConnectionState::Lost && stream.server.with(Option::is_none);

@@ -12,7 +12,7 @@ use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
-    Action, Confidence, Item, Lock, Member, MemberState, Node, Permission, SessionId, Target, View,
+    Action, Confidence, Item, Lock, Member, MemberState, Permission, SessionId, Target, View,
     ZnodePath,
 };
 
@@ -449,7 +449,7 @@ async fn load_target(cluster: &str, target: &Target) -> Option<ExpectedZnode> {
         bytes: Some(1),
         at: None,
     };
-    let node: Node = api::read_part(cluster, &request).await.ok()?;
+    let node = api::read(cluster, &request).await.ok()?.node;
 
     (node.stat.czxid == target.czxid).then(|| expected_node(&node))
 }

@@ -64,15 +64,12 @@ fn has_outcome(action: &AuditAction) -> bool {
 }
 
 fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
-    // Decoding from a `Value` would add a second decoder of plans to the program.
     let stored_plan = action.lines.iter().find_map(|line| line.plan.as_ref());
-    let stored_plan = stored_plan.and_then(|plan| serde_json::to_string_pretty(plan).ok());
-    let parsed_plan = stored_plan
-        .as_deref()
-        .and_then(|json| serde_json::from_str::<Plan>(json).ok());
+    let parsed_plan =
+        stored_plan.and_then(|json| serde_json::from_value::<Plan>(json.clone()).ok());
     let is_final = parsed_plan.as_ref().is_some_and(Plan::rules_out_undo);
 
-    let plan = stored_plan.map(|json| plan_section(&json, parsed_plan.as_ref()));
+    let plan = stored_plan.map(|json| plan_section(json, parsed_plan.as_ref()));
     let snapshots = (!action.snapshots.is_empty()).then(|| snapshot_section(action, is_final));
 
     let hint =
@@ -90,10 +87,11 @@ fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
 }
 
 /// Shows the JSON of a plan that another version has written.
-fn plan_section(json: &str, parsed: Option<&Plan>) -> AnyView {
+fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
     let content = match parsed {
         Some(plan) => plan_details(plan).into_any(),
-        None => view! { <pre class="data" tabindex="0">{data_text(json)}</pre> }.into_any(),
+        None => view! { <pre class="data" tabindex="0">{data_text(&format!("{json:#}"))}</pre> }
+            .into_any(),
     };
 
     section("Plan", (), content)

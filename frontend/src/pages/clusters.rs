@@ -7,14 +7,14 @@ mod test_result;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::cluster_settings::{
     ClusterList, ClusterOrigin, ClusterSettings, ListedCluster,
 };
 use zooscope_protocol::request::ClusterSettingsRequest;
+use zooscope_protocol::{ClusterInfo, ClusterStatus};
 
 use self::form::cluster_form;
-use crate::api::{self, ClusterSummary};
+use crate::api;
 use crate::components::{
     CopyButton, Icon, Submission, button, card_dialog, dynamic, empty_state, environment_label,
     error_message, icon, level_mark, prose, skeleton, when,
@@ -30,7 +30,7 @@ const HIDES_SAVED: &str = "This console was started with `--zookeeper`. A cluste
 #[derive(Clone, Copy)]
 struct Clusters {
     list: Fetch<ClusterList>,
-    summaries: Fetch<Vec<ClusterSummary>>,
+    summaries: Fetch<Vec<ClusterInfo>>,
     /// `None` while the form adds a cluster.
     edited: RwSignal<Option<ClusterSettings>>,
     /// The cluster whose removal is to be confirmed.
@@ -38,7 +38,7 @@ struct Clusters {
 }
 
 impl Clusters {
-    fn summary(self, name: &str) -> Option<ClusterSummary> {
+    fn summary(self, name: &str) -> Option<ClusterInfo> {
         self.summaries
             .last_value(|all| all.iter().find(|cluster| cluster.name == name).cloned())?
     }

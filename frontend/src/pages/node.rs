@@ -148,7 +148,7 @@ fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNo
             bytes: Some(max_bytes.get()),
             at,
         };
-        async move { api::read_part::<Node>(&cluster, &request).await }
+        async move { api::read(&cluster, &request).await.map(|body| body.node) }
     })
 }
 

@@ -11,7 +11,7 @@ use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{
-    Action, DeadLetterOrigin, Finding, Item, Node, Queue, Target, Timestamp, View, ZnodePath,
+    Action, DeadLetterOrigin, Finding, Item, Queue, Target, Timestamp, View, ZnodePath,
 };
 
 use crate::browser::{has_modifier, is_narrow};
@@ -571,7 +571,8 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
         move || Some((router.cluster(), requested_path.get()?, at.get())),
         |(cluster, path, at)| async move {
             let bytes = Some(NodeRequest::MAX_BYTES);
-            api::read_part::<Node>(&cluster, &NodeRequest { path, bytes, at }).await
+            let body = api::read(&cluster, &NodeRequest { path, bytes, at }).await?;
+            Ok(body.node)
         },
     );
 

@@ -421,7 +421,7 @@ impl Reviews {
                 bytes: Some(1),
                 at: None,
             };
-            let letter: Node = api::read_part(&done.cluster, &request).await?;
+            let letter = api::read(&done.cluster, &request).await?.node;
 
             let seen = expected_node(&letter);
             self.undo(Review::Action(ActionReview {

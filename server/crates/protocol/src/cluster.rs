@@ -170,6 +170,15 @@ pub struct Rollback {
 }
 
 impl ClusterInfo {
+    /// Whether the console has tried to connect, and has no tree to show.
+    pub fn is_unreachable(&self) -> bool {
+        self.error.is_some()
+            && matches!(
+                self.status,
+                ClusterStatus::Connecting | ClusterStatus::Failed
+            )
+    }
+
     pub fn is_keeper(&self) -> bool {
         self.fallback
             .is_some_and(|fallback| fallback.cause == FallbackCause::Keeper)
