@@ -12,7 +12,6 @@ mod statement;
 mod values;
 
 pub use statement::Statement;
-pub(crate) use statement::deserialize_code;
 pub use values::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 
 /// One kind of fact, such as the warnings of plans.

@@ -194,7 +194,6 @@ impl std::error::Error for Refusal {}
 )]
 struct RefusalBody {
     /// The reason, for programs.
-    #[serde(deserialize_with = "crate::fact::deserialize_code")]
     code: RefusalCode,
     /// The reason and what to do, for people.
     detail: String,

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-use serde::de::value::StrDeserializer;
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -138,9 +137,7 @@ impl<F: Fact> Serialize for Statement<F> {
 impl<'de, F: Fact> Deserialize<'de> for Statement<F> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
-        #[serde(bound = "C: Deserialize<'de>")]
         struct Short<C> {
-            #[serde(deserialize_with = "deserialize_code")]
             code: C,
             sentence: String,
         }
@@ -157,17 +154,6 @@ impl<'de, F: Fact> Deserialize<'de> for Statement<F> {
 
         let Short { code, sentence } = Short::deserialize(deserializer)?;
         Ok(Self::without_fact(code, sentence))
-    }
-}
-
-/// Inside a flattened or untagged type, serde would also match each code as bytes. That adds 40 kB to the frontend's program.
-pub(crate) fn deserialize_code<'de, C: Deserialize<'de>, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<C, D::Error> {
-    if deserializer.is_human_readable() {
-        C::deserialize(StrDeserializer::new(&String::deserialize(deserializer)?))
-    } else {
-        C::deserialize(deserializer)
     }
 }
 
