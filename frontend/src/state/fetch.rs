@@ -1,10 +1,7 @@
 //! Loads data over HTTP. Each response is kept with the key that it was requested for.
 
-use std::any::Any;
 use std::future::poll_fn;
-use std::marker::PhantomData;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -28,7 +25,8 @@ pub(crate) enum Load<'a, T> {
 /// Data from the HTTP API. All methods that read it are reactive.
 pub(crate) struct Fetch<T: 'static> {
     requests: Requests,
-    value: PhantomData<fn() -> T>,
+    /// The last successful response, of any key.
+    last_value: RwSignal<Option<T>>,
 }
 
 impl<T> Clone for Fetch<T> {
@@ -67,32 +65,29 @@ where
     T: Send + Sync + 'static,
     F: Future<Output = Result<T, ApiError>> + 'static,
 {
-    let current_key = Arc::new(Mutex::new(None));
-    let requested_key = Arc::clone(&current_key);
-
-    let update_key = move || {
-        let next = key();
-        current_key
-            .lock()
-            .is_ok_and(|mut current| std::mem::replace(&mut *current, next) != *current)
-    };
+    let key = Memo::new(move |_| key());
+    let key_number = Memo::new(move |before: Option<&u32>| {
+        key.with(|_| ());
+        before.map_or(0, |number| number.wrapping_add(1))
+    });
 
     let stream = use_context::<Stream>();
+    let last_value = RwSignal::new(None);
     let start = move || -> Option<Loading> {
         if let Some(stream) = stream {
             stream.files_replaced.track();
         }
 
-        let key = requested_key.lock().ok()?.clone()?;
-        let response = fetch(key);
-        Some(Box::pin(
-            async move { Ok(Box::new(response.await?) as Value) },
-        ))
+        let response = fetch(key.get_untracked()?);
+        Some(Box::pin(async move {
+            last_value.try_set(Some(response.await?));
+            Ok(())
+        }))
     };
 
     Fetch {
-        requests: Requests::new(Box::new(update_key), Box::new(start)),
-        value: PhantomData,
+        requests: Requests::new(key_number, Box::new(start)),
+        last_value,
     }
 }
 
@@ -100,10 +95,9 @@ impl<T: Send + Sync + 'static> Fetch<T> {
     /// Reads the last response for the current key.
     pub(crate) fn with<U>(self, read: impl FnOnce(Load<'_, T>) -> U) -> U {
         let outcome = self.requests.outcome();
-        let value = self.requests.last_value.read();
-        let value = value.as_deref().and_then(|value| value.downcast_ref());
+        let value = self.last_value.read();
 
-        read(match (&outcome, value) {
+        read(match (&outcome, value.as_ref()) {
             (Some(Err(error)), _) => Load::Failed(error),
             (Some(Ok(())), Some(value)) => Load::Ready(value),
             _ => Load::Pending,
@@ -120,8 +114,7 @@ impl<T: Send + Sync + 'static> Fetch<T> {
 
     /// Like [`Self::value`], but keeps what was shown last while a new key is loading, and after a failure.
     pub(crate) fn last_value<U>(self, read: impl FnOnce(&T) -> U) -> Option<U> {
-        let value = self.requests.last_value.read();
-        value.as_deref()?.downcast_ref().map(read)
+        self.last_value.read().as_ref().map(read)
     }
 
     /// Why the last request for the current key failed.
@@ -157,8 +150,8 @@ impl<T: Send + Sync + 'static> Fetch<T> {
     }
 }
 
-type Value = Box<dyn Any + Send + Sync>;
-type Loading = Pin<Box<dyn Future<Output = Result<Value, ApiError>>>>;
+/// Sends a request, and stores its response. If it is dropped, it stores nothing.
+type Loading = Pin<Box<dyn Future<Output = Outcome>>>;
 type Outcome = Result<(), ApiError>;
 
 #[derive(Clone)]
@@ -167,32 +160,21 @@ struct FinishedRequest {
     outcome: Outcome,
 }
 
-/// A [`Fetch`] without the types of its key and value. Signals of each such type would make the program larger.
+/// Runs the requests of a [`Fetch`], one at a time, and knows how the last one ended.
 #[derive(Clone, Copy)]
 struct Requests {
     resource: LocalResource<()>,
     /// Stands for the key: it increases whenever the key changes.
     key_number: Memo<u32>,
     last_finished: RwSignal<Option<FinishedRequest>>,
-    /// The last successful response, of any key.
-    last_value: RwSignal<Option<Value>>,
     is_running: RwSignal<bool>,
 }
 
 impl Requests {
-    /// `update_key` returns whether the key has changed. `start` returns `None` without a key.
-    fn new(
-        update_key: Box<dyn Fn() -> bool + Send + Sync>,
-        start: Box<dyn Fn() -> Option<Loading>>,
-    ) -> Self {
+    /// `start` returns `None` without a key.
+    fn new(key_number: Memo<u32>, start: Box<dyn Fn() -> Option<Loading>>) -> Self {
         let last_finished = RwSignal::new(None);
-        let last_value = RwSignal::new(None);
         let is_running = RwSignal::new(false);
-
-        let key_number = Memo::new(move |before: Option<&u32>| {
-            let has_changed = update_key();
-            before.map_or(0, |number| number.wrapping_add(u32::from(has_changed)))
-        });
 
         // A resource finishes its running future before it starts the next one (`spawn_derived` in reactive_graph 0.2).
         // Wake that future when the key changes, so that it gives up and a slow request does not delay the new key.
@@ -213,8 +195,7 @@ impl Requests {
 
                 is_running.try_set(true);
                 let is_wanted = move || key_number.try_get() == Some(number);
-                if let Some(response) = run_while(request, is_wanted, waker).await {
-                    let outcome = response.map(|value| drop(last_value.try_set(Some(value))));
+                if let Some(outcome) = run_while(request, is_wanted, waker).await {
                     last_finished.try_set(Some(FinishedRequest {
                         key_number: number,
                         outcome,
@@ -228,7 +209,6 @@ impl Requests {
             resource,
             key_number,
             last_finished,
-            last_value,
             is_running,
         }
     }
@@ -246,7 +226,7 @@ async fn run_while(
     mut request: Loading,
     is_wanted: impl Fn() -> bool,
     waker: StoredValue<Option<Waker>>,
-) -> Option<Result<Value, ApiError>> {
+) -> Option<Outcome> {
     // Without `untrack`, the resource would count as having seen the new key, and would not load it.
     poll_fn(|context| {
         untrack(|| {
