@@ -6,6 +6,7 @@ mod connection;
 mod flow_control;
 mod subscriptions;
 mod update_interval;
+mod views;
 
 use std::sync::Arc;
 

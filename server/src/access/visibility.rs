@@ -259,6 +259,7 @@ mod sentence_tests;
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use zooscope_model::views::ContentSource;
     use zooscope_model::{Record, Tree};
     use zooscope_protocol::lock::LockSort;
     use zooscope_protocol::queue::QueueSort;
@@ -423,9 +424,10 @@ mod tests {
                 let visible = revisions.get(revision.clone(), &viewer);
                 let scratch = VisibleRevisions::default().get(revision.clone(), &viewer);
                 for view in views(&tree) {
-                    let content = visible.get(&view);
+                    let query = ContentSource::of(&view).into_query().unwrap();
+                    let content = visible.get(&query);
                     prop_assert_eq!(leak(&content), None, "{:?}: {:?}", view, content);
-                    prop_assert_eq!(content, scratch.get(&view));
+                    prop_assert_eq!(content, scratch.get(&query));
                 }
 
                 let findings = visible.get(&FindingsQuery { code: None, limit: usize::MAX });
@@ -460,7 +462,8 @@ mod tests {
             sort: LockSort::Path,
             limit: 1,
         };
-        let Content::Locks(locks) = visible.get(&locks) else {
+        let query = ContentSource::of(&locks).into_query().unwrap();
+        let Content::Locks(locks) = visible.get(&query) else {
             panic!("{locks:?}")
         };
 

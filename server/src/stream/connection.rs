@@ -22,24 +22,19 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::{WebSocketStream, tungstenite};
-use zooscope_cluster::{ChangeReceiver, MirrorStats, Problems};
+use zooscope_cluster::{ChangeReceiver, MirrorStats};
 use zooscope_host::error_chain;
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::frame::{CloseReason, ClusterHeartbeat};
-use zooscope_protocol::problem::ProblemKey;
-use zooscope_protocol::{
-    Capabilities, Content, Refusal, RevisionId, ServerFrame, SubscriptionId, Timestamp, View,
-};
+use zooscope_protocol::{Refusal, ServerFrame, SubscriptionId, View};
 
 use super::flow_control::FlowControl;
-use super::subscriptions::{
-    ClientMessage, PastView, SharedView, Subscriptions, Update, ViewCache, ViewSource,
-};
+use super::subscriptions::{ClientMessage, PastView, SharedView, Subscriptions, Update};
 use super::update_interval::UpdateInterval;
+use super::views::{UserViews, past_content};
 use super::{Streams, acquire_stream};
 use crate::access::Principal;
-use crate::actions::Actions;
-use crate::app::{App, MirroredCluster, VisibleCluster};
+use crate::app::{App, MirroredCluster};
 use crate::{VERSION, clock};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,107 +46,6 @@ const READ_BUFFER_BYTES: usize = 4 * 1024;
 const MAX_FRAME_BYTES: usize = 8 * 1024;
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
-
-/// The views as one user may see them.
-struct UserViews<'a> {
-    app: &'a App,
-    actions: &'a Actions,
-    cache: &'a ViewCache,
-    principal: &'a Principal,
-    /// How old a cached view may be.
-    max_age: Duration,
-    /// Whether a returned view was not the newest one.
-    stale: Cell<bool>,
-}
-
-impl ViewSource for UserViews<'_> {
-    fn capabilities(&self, cluster: &str) -> Capabilities {
-        let cluster = self.app.cluster(cluster);
-        cluster
-            .map(|cluster| cluster.capabilities())
-            .unwrap_or_default()
-    }
-
-    fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)> {
-        if let View::Operations { id } = view {
-            let revision = RevisionId(self.actions.change_count());
-            let operations = self
-                .actions
-                .visible_operations(self.principal, id.as_deref());
-            return Some((
-                revision,
-                SharedView::new(Content::Operations(operations), None),
-            ));
-        }
-
-        let mirrored = self.app.cluster(cluster)?;
-        let visible = self.app.visible(&mirrored, self.principal);
-        if let View::Journal { path, limit } = view {
-            let journal = visible.latest_events(path.as_ref(), *limit);
-            return Some((
-                RevisionId(journal.newest),
-                SharedView::new(Content::Journal(journal), None),
-            ));
-        }
-
-        let revision = visible.revision();
-        let newest = match view {
-            // Both numbers only grow, so the sum changes whenever one of them does.
-            View::Problems(_) | View::Problem { .. } => {
-                RevisionId(revision.id().0 + mirrored.problems_version())
-            }
-            View::Ensemble => RevisionId(mirrored.ensemble_version()),
-            _ => revision.id(),
-        };
-        let content = || match view {
-            View::Problems(filter) => Content::Problems(visible.problems().list(filter)),
-            View::Problem { key } => problem_content(visible.problems(), key),
-            View::Ensemble => Content::Ensemble(Box::new(visible.ensemble())),
-            _ => revision.get(view),
-        };
-
-        let key = (
-            mirrored.instance,
-            revision.visibility().clone(),
-            view.clone(),
-        );
-        let (id, shared) = self.cache.get(key, newest, self.max_age, content);
-        if id < newest {
-            self.stale.set(true);
-        }
-        Some((id, shared))
-    }
-
-    fn version(&self, view: &View) -> Option<u64> {
-        let policy_version = self.app.authorizer.change_count();
-        matches!(view, View::Operations { .. })
-            .then(|| self.actions.change_count().wrapping_add(policy_version))
-    }
-}
-
-fn problem_content(problems: Problems, key: &ProblemKey) -> Content {
-    Content::Problem(problems.find(key).map(|history| Box::new(history.row)))
-}
-
-/// Problems are not refused for a moment without a recording, because their incidents are still known.
-async fn past_content(
-    cluster: VisibleCluster,
-    view: &View,
-    at: Timestamp,
-) -> Result<(RevisionId, Content), Refusal> {
-    let at = Some(at);
-    let content = match view {
-        View::Problems(filter) => Content::Problems(cluster.problems_at(at).await.list(filter)),
-        View::Problem { key } => problem_content(cluster.problems_at(at).await, key),
-        View::Ensemble => Content::Ensemble(Box::new(cluster.ensemble_at(at).await?)),
-        _ => {
-            let revision = cluster.revision_at(at).await?;
-            return Ok((revision.id(), revision.get(view)));
-        }
-    };
-
-    Ok((RevisionId::default(), content))
-}
 
 /// Why a connection ends.
 enum Disconnect {

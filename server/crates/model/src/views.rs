@@ -30,6 +30,7 @@ mod walk;
 mod znodes;
 
 pub use causes::causes;
+pub use frames::{ContentQuery, ContentSource};
 pub use locks::{lock, lock_around, lock_detection_reason, lock_member, lock_paths};
 pub use queues::{items, items_after, queue, queue_detection_reason, queue_paths};
 pub use recipe_trial::{TrialQuery, trial};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use serde_json::{Value, json};
+use zooscope_model::views::ContentSource;
 use zooscope_model::{Record, Revision, Tree, plan};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::redact::Redact as _;
@@ -206,7 +207,10 @@ fn answers(revision: &Arc<Revision>, reader: &Visibility) -> Value {
         limit: usize::MAX,
     };
     let locks = LOCKS.map(|lock| View::Lock { path: at(lock) });
-    answers.extend(locks.iter().map(|view| json!(visible.get(view))));
+    for view in &locks {
+        let query = ContentSource::of(view).into_query().unwrap();
+        answers.push(json!(visible.get(&query)));
+    }
     answers.push(json!(visible.get(&findings)));
 
     Value::Array(answers)

@@ -115,9 +115,12 @@ fn file_describes_each_recorded_moment() {
                 limit: 10,
             },
         ] {
+            let query = zooscope_model::views::ContentSource::of(view)
+                .into_query()
+                .unwrap();
             assert_eq!(
-                view.answer(&rebuilt, &Unrestricted),
-                view.answer(live, &Unrestricted),
+                query.answer(&rebuilt, &Unrestricted),
+                query.answer(live, &Unrestricted),
                 "{view:?} at {}",
                 live.at
             );

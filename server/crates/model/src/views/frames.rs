@@ -1,13 +1,15 @@
-//! Turns the view in a frame of the stream into a query, and its answer into the content of a frame.
+//! Says for each view of the stream where its content comes from, and makes the content of those that are part of a revision.
 
-use zooscope_protocol::problem::ProblemList;
+use std::fmt;
+
+use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
-    ApplicationQuery, ApplicationsQuery, ItemStart, Journal, ListQuery, LockQuery, LocksQuery,
-    NodeQuery, OverviewQuery, QueueQuery, SessionQuery, SessionsQuery, SortedList, StatusQuery,
+    ApplicationQuery, ApplicationsQuery, ItemStart, ListQuery, LockQuery, LocksQuery, NodeQuery,
+    OverviewQuery, ProblemFilter, QueueQuery, SessionQuery, SessionsQuery, SortedList, StatusQuery,
     WaitsQuery, WatchersQuery,
 };
-use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
+use zooscope_protocol::{ClusterInfo, Content, RevisionId, View, ZnodePath};
 
 use super::Query;
 use crate::revision::Revision;
@@ -17,85 +19,131 @@ const MAX_MEMBERS: usize = 1_000;
 const MAX_LISTED_HOLDERS: usize = 4;
 const MAX_LISTED_WAITERS: usize = 1;
 
-/// A view that is not part of a revision, such as the journal, is empty here.
-impl Query for View {
-    type Answer = Content;
+/// Where the content of a view comes from. All but the first outlive revisions, so the server has to read them.
+#[derive(Debug)]
+pub enum ContentSource<'a> {
+    Revision(ContentQuery<'a>),
+    Problems(&'a ProblemFilter),
+    Problem(&'a ProblemKey),
+    Ensemble,
+    Journal {
+        path: Option<&'a ZnodePath>,
+        limit: u32,
+    },
+    Operations {
+        id: Option<&'a str>,
+    },
+}
 
-    fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Content {
-        match self {
+/// A query whose answer is wrapped as the content of a frame.
+pub struct ContentQuery<'a>(Box<MakeContent<'a>>);
+
+type MakeContent<'a> = dyn Fn(&Revision, &dyn Reader) -> Content + Send + Sync + 'a;
+
+impl<'a> ContentSource<'a> {
+    pub fn of(view: &'a View) -> Self {
+        match view {
             // Omit the revision number, or every revision would cause a delta.
-            Self::Status => Content::Status(Box::new(ClusterInfo {
-                revision: RevisionId::default(),
-                ..StatusQuery.answer(revision, reader)
-            })),
-            Self::Overview => Content::Overview(Box::new(OverviewQuery.answer(revision, reader))),
-            Self::Locks { query, sort, limit } => {
+            View::Status => Self::query(StatusQuery, |info| {
+                Content::Status(Box::new(ClusterInfo {
+                    revision: RevisionId::default(),
+                    ..info
+                }))
+            }),
+            View::Overview => Self::query(OverviewQuery, |overview| {
+                Content::Overview(Box::new(overview))
+            }),
+            View::Locks { query, sort, limit } => {
                 let query = LocksQuery {
                     list: ListQuery::first(query, *sort, *limit as usize),
                     without_groups: true,
                     max_holders: MAX_LISTED_HOLDERS,
                     max_waiters: MAX_LISTED_WAITERS,
                 };
-                Content::Locks(SortedList::new(query.answer(revision, reader), *sort))
+                Self::query(query, |page| Content::Locks(SortedList::new(page, *sort)))
             }
-            Self::Lock { path } => {
+            View::Lock { path } => {
                 let query = LockQuery {
                     path,
                     max_members: MAX_MEMBERS,
                 };
-                Content::Lock(query.answer(revision, reader))
+                Self::query(query, Content::Lock)
             }
-            Self::Queues { query, sort, limit } => {
+            View::Queues { query, sort, limit } => {
                 let query = ListQuery::first(query, *sort, *limit as usize);
-                Content::Queues(SortedList::new(query.answer(revision, reader), *sort))
+                Self::query(query, |page| Content::Queues(SortedList::new(page, *sort)))
             }
-            Self::Queue { path, start, limit } => {
+            View::Queue { path, start, limit } => {
                 let query = QueueQuery {
                     path,
                     start: ItemStart::Index(*start),
                     limit: *limit as usize,
                 };
-                Content::Queue(query.answer(revision, reader))
+                Self::query(query, Content::Queue)
             }
-            Self::Sessions { query, limit } => {
+            View::Sessions { query, limit } => {
                 let query = SessionsQuery {
                     text: query,
                     limit: *limit as usize,
                 };
-                Content::Sessions(query.answer(revision, reader))
+                Self::query(query, Content::Sessions)
             }
-            Self::Session { session } => {
-                Content::Session(SessionQuery(*session).answer(revision, reader))
-            }
-            Self::Waits => Content::Waits(WaitsQuery.answer(revision, reader)),
-            Self::Applications { query, limit } => {
+            View::Session { session } => Self::query(SessionQuery(*session), Content::Session),
+            View::Waits => Self::query(WaitsQuery, Content::Waits),
+            View::Applications { query, limit } => {
                 let query = ApplicationsQuery {
                     text: query,
                     limit: *limit as usize,
                 };
-                Content::Applications(query.answer(revision, reader))
+                Self::query(query, Content::Applications)
             }
-            Self::Application { key } => {
-                Content::Application(ApplicationQuery(key).answer(revision, reader).map(Box::new))
-            }
-            Self::Problems(_) => Content::Problems(ProblemList {
-                incomplete: true,
-                ..ProblemList::default()
+            View::Application { key } => Self::query(ApplicationQuery(key), |detail| {
+                Content::Application(detail.map(Box::new))
             }),
-            Self::Problem { .. } => Content::Problem(None),
-            Self::Ensemble => Content::Ensemble(Box::default()),
-            Self::Children(range) => Content::Children(range.answer(revision, reader)),
-            Self::Node { path } => {
-                Content::Node(NodeQuery(path).answer(revision, reader).map(Box::new))
+            View::Children(range) => Self::query(range.clone(), Content::Children),
+            View::Node { path } => {
+                Self::query(NodeQuery(path), |node| Content::Node(node.map(Box::new)))
             }
-            Self::Watchers { path } => {
-                Content::Watchers(WatchersQuery(path).answer(revision, reader))
-            }
-            Self::Operations { .. } => Content::Operations(Vec::new()),
-            Self::Journal { limit, .. } => Content::Journal(Journal {
+            View::Watchers { path } => Self::query(WatchersQuery(path), Content::Watchers),
+            View::Problems(filter) => Self::Problems(filter),
+            View::Problem { key } => Self::Problem(key),
+            View::Ensemble => Self::Ensemble,
+            View::Journal { path, limit } => Self::Journal {
+                path: path.as_ref(),
                 limit: *limit,
-                ..Journal::default()
-            }),
+            },
+            View::Operations { id } => Self::Operations { id: id.as_deref() },
         }
+    }
+
+    /// `None` unless the content is part of a revision.
+    pub fn into_query(self) -> Option<ContentQuery<'a>> {
+        match self {
+            Self::Revision(query) => Some(query),
+            _ => None,
+        }
+    }
+
+    fn query<Q: Query + Send + Sync + 'a>(
+        query: Q,
+        wrap: impl Fn(Q::Answer) -> Content + Send + Sync + 'a,
+    ) -> Self {
+        Self::Revision(ContentQuery(Box::new(move |revision, reader| {
+            wrap(query.answer(revision, reader))
+        })))
+    }
+}
+
+impl Query for ContentQuery<'_> {
+    type Answer = Content;
+
+    fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Content {
+        (self.0)(revision, reader)
+    }
+}
+
+impl fmt::Debug for ContentQuery<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ContentQuery").finish_non_exhaustive()
     }
 }

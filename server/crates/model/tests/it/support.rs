@@ -249,7 +249,8 @@ pub(crate) fn assert_contains(text: &str, part: &str) {
 
 /// The content of a view for a reader who may see everything.
 pub(crate) fn view_content(revision: &Revision, view: &View) -> Content {
-    view.answer(revision, &Unrestricted)
+    let query = zooscope_model::views::ContentSource::of(view).into_query();
+    query.unwrap().answer(revision, &Unrestricted)
 }
 
 pub(crate) fn overview(revision: &Revision) -> Overview {

@@ -1,0 +1,120 @@
+//! Reads the content of a view from its source, as one user may see it, now or in the past.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use zooscope_cluster::Problems;
+use zooscope_model::views::ContentSource;
+use zooscope_protocol::action::refusal::StreamRefusal;
+use zooscope_protocol::problem::ProblemKey;
+use zooscope_protocol::{Capabilities, Content, Refusal, RevisionId, Timestamp, View};
+
+use super::subscriptions::{SharedView, ViewCache, ViewSource};
+use crate::access::Principal;
+use crate::actions::Actions;
+use crate::app::{App, VisibleCluster};
+
+/// The views as one user may see them.
+pub(super) struct UserViews<'a> {
+    pub(super) app: &'a App,
+    pub(super) actions: &'a Actions,
+    pub(super) cache: &'a ViewCache,
+    pub(super) principal: &'a Principal,
+    /// How old a cached view may be.
+    pub(super) max_age: Duration,
+    /// Whether a returned view was not the newest one.
+    pub(super) stale: Cell<bool>,
+}
+
+impl ViewSource for UserViews<'_> {
+    fn capabilities(&self, cluster: &str) -> Capabilities {
+        let cluster = self.app.cluster(cluster);
+        cluster
+            .map(|cluster| cluster.capabilities())
+            .unwrap_or_default()
+    }
+
+    fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)> {
+        let mirrored = self.app.cluster(cluster)?;
+        let visible = self.app.visible(&mirrored, self.principal);
+        let revision = visible.revision();
+
+        let cached = |newest: RevisionId, content: &dyn Fn() -> Content| {
+            let key = (
+                mirrored.instance,
+                revision.visibility().clone(),
+                view.clone(),
+            );
+            let (id, shared) = self.cache.get(key, newest, self.max_age, content);
+            if id < newest {
+                self.stale.set(true);
+            }
+            (id, shared)
+        };
+        // Both numbers only grow, so the sum changes whenever one of them does.
+        let problems_id = || RevisionId(revision.id().0 + mirrored.problems_version());
+
+        Some(match ContentSource::of(view) {
+            ContentSource::Revision(query) => cached(revision.id(), &|| revision.get(&query)),
+            ContentSource::Problems(filter) => cached(problems_id(), &|| {
+                Content::Problems(visible.problems().list(filter))
+            }),
+            ContentSource::Problem(key) => {
+                cached(problems_id(), &|| problem_content(visible.problems(), key))
+            }
+            ContentSource::Ensemble => {
+                let newest = RevisionId(mirrored.ensemble_version());
+                cached(newest, &|| Content::Ensemble(Box::new(visible.ensemble())))
+            }
+            ContentSource::Journal { path, limit } => {
+                let journal = visible.latest_events(path, limit);
+                let newest = RevisionId(journal.newest);
+                (newest, SharedView::new(Content::Journal(journal), None))
+            }
+            ContentSource::Operations { id } => {
+                let newest = RevisionId(self.actions.change_count());
+                let operations = self.actions.visible_operations(self.principal, id);
+                (
+                    newest,
+                    SharedView::new(Content::Operations(operations), None),
+                )
+            }
+        })
+    }
+
+    fn version(&self, view: &View) -> Option<u64> {
+        let policy_version = self.app.authorizer.change_count();
+        matches!(view, View::Operations { .. })
+            .then(|| self.actions.change_count().wrapping_add(policy_version))
+    }
+}
+
+/// Problems are not refused for a moment without a recording, because their incidents are still known.
+pub(super) async fn past_content(
+    cluster: VisibleCluster,
+    view: &View,
+    at: Timestamp,
+) -> Result<(RevisionId, Content), Refusal> {
+    let at = Some(at);
+    let content = match ContentSource::of(view) {
+        ContentSource::Revision(query) => {
+            let revision = cluster.revision_at(at).await?;
+            return Ok((revision.id(), revision.get(&query)));
+        }
+        ContentSource::Problems(filter) => {
+            Content::Problems(cluster.problems_at(at).await.list(filter))
+        }
+        ContentSource::Problem(key) => problem_content(cluster.problems_at(at).await, key),
+        ContentSource::Ensemble => Content::Ensemble(Box::new(cluster.ensemble_at(at).await?)),
+        ContentSource::Journal { .. } | ContentSource::Operations { .. } => {
+            return Err(StreamRefusal::ViewNotRecorded.into());
+        }
+    };
+
+    Ok((RevisionId::default(), content))
+}
+
+fn problem_content(problems: Problems, key: &ProblemKey) -> Content {
+    Content::Problem(problems.find(key).map(|history| Box::new(history.row)))
+}
