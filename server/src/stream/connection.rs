@@ -16,7 +16,8 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use hyper::body::Buf;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, Interval, sleep_until, timeout};
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
@@ -57,14 +58,49 @@ enum Disconnect {
     Bye(CloseReason),
 }
 
+/// What a connection waits for.
+enum Event {
+    ConsoleStopping,
+    /// `None` if the browser has closed the socket.
+    Received(Option<Result<tungstenite::Message, tungstenite::Error>>),
+    /// A cluster was added, edited or removed.
+    ClustersReplaced,
+    /// A subscribed view may have new content.
+    ViewsChanged,
+    UpdateDue,
+    HeartbeatDue,
+}
+
+/// The socket of one browser, with the encoding that it has chosen.
+struct Browser<'a> {
+    app: &'a App,
+    socket: Socket,
+    codec: Codec,
+}
+
 struct Connection<'a> {
     app: &'a App,
     principal: &'a Principal,
-    socket: Socket,
-    codec: Codec,
-    flow: FlowControl,
+    browser: Browser<'a>,
+    subscriptions: Subscriptions,
+    views: UserViews<'a>,
     /// Those of the last greeting, to whose order heartbeats refer.
     clusters: Arc<[MirroredCluster]>,
+
+    cluster_list: watch::Receiver<Arc<[MirroredCluster]>>,
+    mirror_changes: Vec<ChangeReceiver>,
+    operation_changes: watch::Receiver<u64>,
+    heartbeats: Interval,
+
+    flow: FlowControl,
+    update_interval: UpdateInterval,
+    last_received: Instant,
+    /// The time of the oldest change that was not sent yet.
+    changed_at: Option<Instant>,
+    /// The [`revision_sum`] at the last update.
+    sent_revisions: u64,
+    /// The version of the policy at the last heartbeat.
+    policy_version: u64,
 }
 
 /// Serves one browser until it disconnects.
@@ -79,38 +115,38 @@ pub(super) async fn serve(
         return tracing::debug!("a browser left before its stream was open");
     };
 
-    let mut connection = Connection {
+    let mut browser = Browser {
         app: &app,
-        principal: &principal,
         socket,
         codec,
-        flow: FlowControl::new(streams.epoch),
-        clusters: Arc::default(),
     };
     let Some(_permit) = acquire_stream(
         &streams.open,
         &principal,
         app.config.limits.streams_per_person,
     ) else {
-        return connection.say_bye(CloseReason::TooManyPages).await;
+        return browser.say_bye(CloseReason::TooManyPages).await;
     };
 
     if app.metrics.stream_clients.inc()
         >= i64::try_from(app.config.limits.connections).unwrap_or(i64::MAX)
     {
         app.metrics.stream_clients.dec();
-        return connection.say_bye(CloseReason::TooManyBrowsers).await;
+        return browser.say_bye(CloseReason::TooManyBrowsers).await;
     }
 
-    let Err(disconnect) = connection.run(&streams).await;
+    let mut connection = Connection::new(browser, &streams, &principal);
+    let Err(disconnect) = connection.run().await;
+    let mut browser = connection.into_browser();
+
     match disconnect {
         Disconnect::Gone => {}
         Disconnect::Stalled => {
             app.metrics.stream_stalled.inc();
         }
         Disconnect::Bye(reason) => {
-            connection.say_bye(reason).await;
-            timeout(HEARTBEAT_INTERVAL, connection.socket.close(None))
+            browser.say_bye(reason).await;
+            timeout(HEARTBEAT_INTERVAL, browser.socket.close(None))
                 .await
                 .ok();
         }
@@ -119,154 +155,234 @@ pub(super) async fn serve(
     app.metrics.stream_clients.dec();
 }
 
-impl Connection<'_> {
-    async fn run(&mut self, streams: &Streams) -> Result<Infallible, Disconnect> {
-        let app = self.app;
-        let principal = self.principal;
-        let cache = &streams.views;
-        let mut cluster_changes = app.clusters.subscribe();
-        let mut changes = self.greet().await?;
-
-        let mut views = UserViews {
+impl<'a> Connection<'a> {
+    fn new(browser: Browser<'a>, streams: &'a Streams, principal: &'a Principal) -> Self {
+        let app = browser.app;
+        let views = UserViews {
             app,
             actions: &streams.actions,
-            cache,
+            cache: &streams.views,
             principal,
             max_age: Duration::ZERO,
             stale: Cell::new(false),
         };
 
-        let mut subscriptions = Subscriptions::new(app.config.limits.subscriptions);
-        let mut operation_changes = streams.actions.changes();
-        let mut heartbeats = clock::ticks(HEARTBEAT_INTERVAL);
-        let mut last_received = Instant::now();
-        let mut update_interval = UpdateInterval::new(streams.epoch);
-        // The time of the oldest change that was not sent yet.
-        let mut changed_at: Option<Instant> = None;
-        let mut sent_revisions = revision_sum(app);
-        let mut policy_version = app.authorizer.change_count();
+        Self {
+            app,
+            principal,
+            browser,
+            subscriptions: Subscriptions::new(app.config.limits.subscriptions),
+            views,
+            clusters: Arc::default(),
+            cluster_list: app.clusters.subscribe(),
+            mirror_changes: Vec::new(),
+            operation_changes: streams.actions.changes(),
+            heartbeats: clock::ticks(HEARTBEAT_INTERVAL),
+            flow: FlowControl::new(streams.epoch),
+            update_interval: UpdateInterval::new(streams.epoch),
+            last_received: Instant::now(),
+            changed_at: None,
+            sent_revisions: revision_sum(app),
+            policy_version: app.authorizer.change_count(),
+        }
+    }
+
+    /// Frees the subscriptions, because saying goodbye to a slow browser can take long.
+    fn into_browser(self) -> Browser<'a> {
+        self.browser
+    }
+
+    async fn run(&mut self) -> Result<Infallible, Disconnect> {
+        self.greet().await?;
 
         loop {
-            let update_due = self.flow.delay(update_interval.due());
-            tokio::select! {
-                () = app.stop.cancelled() => return Err(Disconnect::Bye(CloseReason::ConsoleStopping)),
-                message = self.socket.next() => {
-                    last_received = Instant::now();
-                    let message = match message {
-                        Some(Ok(tungstenite::Message::Text(text))) => Message::Text(text.as_str().to_owned()),
-                        Some(Ok(tungstenite::Message::Binary(bytes))) => Message::Binary(bytes.into()),
-                        None | Some(Err(_) | Ok(tungstenite::Message::Close(_))) => return Err(Disconnect::Gone),
-                        // The library answers pings.
-                        Some(Ok(_)) => continue,
-                    };
-                    if self.receive(&message, &mut subscriptions, &mut views).await? == Some(ClientMessage::Pong) {
-                        // Some views also change without a notification.
-                        changed_at.get_or_insert(last_received);
-                    }
+            match self.next_event().await {
+                Event::ConsoleStopping => {
+                    return Err(Disconnect::Bye(CloseReason::ConsoleStopping));
                 }
-                _ = cluster_changes.changed() => {
-                    changes = self.greet().await?;
-                    self.restart(&mut subscriptions, &mut views).await?;
-                    heartbeats.reset_immediately();
-                }
-                () = changed(&mut changes, subscriptions.shows_journal()), if changed_at.is_none() => {
-                    changed_at = Some(Instant::now());
-                }
-                _ = operation_changes.changed(), if changed_at.is_none() && subscriptions.shows_operations() => {
-                    changed_at = Some(Instant::now());
-                }
-                () = sleep_until(update_due), if changed_at.is_some() && self.flow.is_drawn() => {
-                    let (started, newest) = (Instant::now(), revision_sum(app));
-                    views.max_age = update_interval.max_view_age();
-                    views.stale.set(false);
-                    let updates = subscriptions.updates(&views);
-                    if updates.is_empty() {
-                        update_interval.record_empty_update(Instant::now(), started.elapsed());
-                    } else {
-                        let revisions = newest.wrapping_sub(sent_revisions);
-                        let browsers = u32::try_from(app.metrics.stream_clients.get()).unwrap_or(u32::MAX);
-                        update_interval.record_update(Instant::now(), revisions, started.elapsed(), browsers);
-                        sent_revisions = newest;
-                    }
-                    if time_since(changed_at) > HEARTBEAT_INTERVAL {
-                        // The last heartbeat has reported an age that this update ends.
-                        heartbeats.reset_immediately();
-                    }
-                    changed_at = views.stale.get().then_some(started);
-                    self.send_updates(&updates).await?;
-                }
-                _ = heartbeats.tick() => {
-                    if !app.authenticator.is_valid(principal) {
-                        return Err(Disconnect::Bye(CloseReason::SignedOut));
-                    }
-                    if last_received.elapsed() > IDLE_TIMEOUT {
-                        return Err(Disconnect::Stalled);
-                    }
-                    request_session_details(app, &subscriptions);
-                    self.send(&heartbeat(app, &self.clusters, time_since(changed_at))).await?;
-                    let newest_policy = app.authorizer.change_count();
-                    if std::mem::replace(&mut policy_version, newest_policy) != newest_policy {
-                        views.max_age = Duration::ZERO;
-                        let updates = subscriptions.updates(&views);
-                        self.send_updates(&updates).await?;
-                        subscriptions.repeat_past_views();
-                        self.send_past_views(&mut subscriptions).await?;
-                    }
-                }
+                Event::Received(Some(Ok(message))) => self.on_message(message).await?,
+                Event::Received(None | Some(Err(_))) => return Err(Disconnect::Gone),
+                Event::ClustersReplaced => self.on_clusters_replaced().await?,
+                Event::ViewsChanged => self.changed_at = Some(Instant::now()),
+                Event::UpdateDue => self.on_update_due().await?,
+                Event::HeartbeatDue => self.on_heartbeat_due().await?,
             }
         }
     }
 
-    /// Names the present clusters, and returns the receivers of their changes.
-    async fn greet(&mut self) -> Result<Vec<ChangeReceiver>, Disconnect> {
-        self.clusters = self.app.clusters();
-        self.send(&hello(self.app, &self.clusters)).await?;
-        Ok(self.clusters.iter().map(MirroredCluster::changes).collect())
-    }
+    /// After the first change, further ones are ignored until the update is sent, because that update includes them.
+    async fn next_event(&mut self) -> Event {
+        let has_unsent_change = self.changed_at.is_some();
+        let update_due = self.flow.delay(self.update_interval.due());
+        let shows_journal = self.subscriptions.shows_journal();
+        let shows_operations = self.subscriptions.shows_operations();
 
-    async fn restart(
-        &mut self,
-        subscriptions: &mut Subscriptions,
-        views: &mut UserViews<'_>,
-    ) -> Result<(), Disconnect> {
-        views.max_age = Duration::ZERO;
-        for (id, refusal) in subscriptions.restart(views) {
-            self.refuse(Some(id), refusal).await?;
+        tokio::select! {
+            () = self.app.stop.cancelled() => Event::ConsoleStopping,
+            message = self.browser.socket.next() => Event::Received(message),
+            _ = self.cluster_list.changed() => Event::ClustersReplaced,
+            () = changed(&mut self.mirror_changes, shows_journal), if !has_unsent_change => Event::ViewsChanged,
+            _ = self.operation_changes.changed(), if !has_unsent_change && shows_operations => Event::ViewsChanged,
+            () = sleep_until(update_due), if has_unsent_change && self.flow.is_drawn() => Event::UpdateDue,
+            _ = self.heartbeats.tick() => Event::HeartbeatDue,
         }
-
-        let updates = subscriptions.updates(views);
-        self.send_updates(&updates).await?;
-        self.send_past_views(subscriptions).await
     }
 
-    /// Returns `None` if the message was refused.
-    async fn receive(
-        &mut self,
-        message: &Message,
-        subscriptions: &mut Subscriptions,
-        views: &mut UserViews<'_>,
-    ) -> Result<Option<ClientMessage>, Disconnect> {
-        // A new subscription gets the newest content immediately.
-        views.max_age = Duration::ZERO;
-        let received = match subscriptions.receive(message, self.codec, views) {
-            Ok(received) => received,
-            Err((id, refusal)) => return self.refuse(id, refusal).await.map(|()| None),
+    async fn on_message(&mut self, message: tungstenite::Message) -> Result<(), Disconnect> {
+        self.last_received = Instant::now();
+        let message = match message {
+            tungstenite::Message::Text(text) => Message::Text(text.as_str().to_owned()),
+            tungstenite::Message::Binary(bytes) => Message::Binary(bytes.into()),
+            tungstenite::Message::Close(_) => return Err(Disconnect::Gone),
+            // The library answers pings.
+            _ => return Ok(()),
         };
 
-        match received {
-            ClientMessage::SubscriptionChange => {
-                let updates = subscriptions.updates(views);
-                request_session_details(self.app, subscriptions);
-                self.send_updates(&updates).await?;
-                self.send_past_views(subscriptions).await?;
-            }
-            ClientMessage::Drawn { frames } => self.flow.acknowledge(frames),
-            ClientMessage::Pong => {}
-        }
+        // A new subscription gets the newest content immediately.
+        self.views.max_age = Duration::ZERO;
+        let received = self
+            .subscriptions
+            .receive(&message, self.browser.codec, &self.views);
 
-        Ok(Some(received))
+        match received {
+            Ok(ClientMessage::SubscriptionChange) => {
+                request_session_details(self.app, &self.subscriptions);
+                self.send_newest_views().await?;
+                self.send_past_views().await?;
+            }
+            Ok(ClientMessage::Drawn { frames }) => self.flow.acknowledge(frames),
+            // Some views change without a notification, so each pong leads to an update.
+            Ok(ClientMessage::Pong) => {
+                self.changed_at.get_or_insert(self.last_received);
+            }
+            Err((id, refusal)) => self.browser.refuse(id, refusal).await?,
+        }
+        Ok(())
     }
 
+    async fn on_clusters_replaced(&mut self) -> Result<(), Disconnect> {
+        self.greet().await?;
+
+        self.views.max_age = Duration::ZERO;
+        let refusals = self.subscriptions.restart(&self.views);
+        for (id, refusal) in refusals {
+            self.browser.refuse(Some(id), refusal).await?;
+        }
+
+        self.send_newest_views().await?;
+        self.send_past_views().await?;
+        self.heartbeats.reset_immediately();
+        Ok(())
+    }
+
+    async fn on_update_due(&mut self) -> Result<(), Disconnect> {
+        let started = Instant::now();
+        let newest = revision_sum(self.app);
+        self.views.max_age = self.update_interval.max_view_age();
+        self.views.stale.set(false);
+        let updates = self.subscriptions.updates(&self.views);
+
+        if updates.is_empty() {
+            self.update_interval
+                .record_empty_update(Instant::now(), started.elapsed());
+        } else {
+            let revisions = newest.wrapping_sub(self.sent_revisions);
+            let browsers = u32::try_from(self.app.metrics.stream_clients.get()).unwrap_or(u32::MAX);
+            self.update_interval.record_update(
+                Instant::now(),
+                revisions,
+                started.elapsed(),
+                browsers,
+            );
+            self.sent_revisions = newest;
+        }
+
+        if time_since(self.changed_at) > HEARTBEAT_INTERVAL {
+            // The last heartbeat has told the browser that it is behind. Correct that right after this update.
+            self.heartbeats.reset_immediately();
+        }
+
+        // If the cache had only an older version of a view, another update has to follow.
+        self.changed_at = self.views.stale.get().then_some(started);
+        self.send_updates(&updates).await
+    }
+
+    async fn on_heartbeat_due(&mut self) -> Result<(), Disconnect> {
+        if !self.app.authenticator.is_valid(self.principal) {
+            return Err(Disconnect::Bye(CloseReason::SignedOut));
+        }
+        if self.last_received.elapsed() > IDLE_TIMEOUT {
+            return Err(Disconnect::Stalled);
+        }
+
+        request_session_details(self.app, &self.subscriptions);
+        let heartbeat = heartbeat(self.app, &self.clusters, time_since(self.changed_at));
+        self.browser.send(&heartbeat).await?;
+
+        // A new policy may hide what the browser shows, so this update does not wait for its turn.
+        let policy_version = self.app.authorizer.change_count();
+        if policy_version != self.policy_version {
+            self.policy_version = policy_version;
+            self.send_newest_views().await?;
+            self.subscriptions.repeat_past_views();
+            self.send_past_views().await?;
+        }
+        Ok(())
+    }
+
+    /// Names the present clusters, and subscribes to their changes.
+    async fn greet(&mut self) -> Result<(), Disconnect> {
+        self.clusters = self.app.clusters();
+        self.browser.send(&hello(self.app, &self.clusters)).await?;
+        self.mirror_changes = self.clusters.iter().map(MirroredCluster::changes).collect();
+        Ok(())
+    }
+
+    async fn send_newest_views(&mut self) -> Result<(), Disconnect> {
+        self.views.max_age = Duration::ZERO;
+        let updates = self.subscriptions.updates(&self.views);
+        self.send_updates(&updates).await
+    }
+
+    async fn send_updates(&mut self, updates: &[Update]) -> Result<(), Disconnect> {
+        self.flow.record_update(Instant::now(), updates.len());
+        for update in updates {
+            let message = update.encode(self.browser.codec);
+            self.browser.send_encoded(message).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_past_views(&mut self) -> Result<(), Disconnect> {
+        for PastView {
+            id,
+            cluster,
+            view,
+            at,
+        } in self.subscriptions.take_past_views()
+        {
+            let Some(cluster) = self.app.cluster(&cluster) else {
+                continue;
+            };
+
+            let visible = self.app.visible(&cluster, self.principal);
+
+            // Boxed, because this large future would otherwise take memory in every connection.
+            match Box::pin(past_content(visible, &view, at)).await {
+                Ok((revision, content)) => {
+                    let view = SharedView::new(content, None);
+                    self.send_updates(&[Update::Snapshot { id, revision, view }])
+                        .await?;
+                }
+                Err(refusal) => self.browser.refuse(Some(id), refusal).await?,
+            }
+        }
+
+        Ok(())
+    }
+}
+
+impl Browser<'_> {
     async fn say_bye(&mut self, reason: CloseReason) {
         self.send(&ServerFrame::Bye {
             reason: reason.into(),
@@ -287,45 +403,6 @@ impl Connection<'_> {
             fact: refusal.reason().cloned().map(Box::new),
         })
         .await
-    }
-
-    async fn send_updates(&mut self, updates: &[Update]) -> Result<(), Disconnect> {
-        self.flow.record_update(Instant::now(), updates.len());
-        for update in updates {
-            self.send_encoded(update.encode(self.codec)).await?;
-        }
-        Ok(())
-    }
-
-    async fn send_past_views(
-        &mut self,
-        subscriptions: &mut Subscriptions,
-    ) -> Result<(), Disconnect> {
-        for PastView {
-            id,
-            cluster,
-            view,
-            at,
-        } in subscriptions.take_past_views()
-        {
-            let Some(cluster) = self.app.cluster(&cluster) else {
-                continue;
-            };
-
-            let visible = self.app.visible(&cluster, self.principal);
-
-            // Boxed, because this large future would otherwise take memory in every connection.
-            match Box::pin(past_content(visible, &view, at)).await {
-                Ok((revision, content)) => {
-                    let view = SharedView::new(content, None);
-                    self.send_updates(&[Update::Snapshot { id, revision, view }])
-                        .await?;
-                }
-                Err(refusal) => self.refuse(Some(id), refusal).await?,
-            }
-        }
-
-        Ok(())
     }
 
     async fn send(&mut self, frame: &ServerFrame) -> Result<(), Disconnect> {
