@@ -300,13 +300,18 @@ fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<Clust
 
     let user = expect_context::<CurrentUser>();
     Effect::new(move || {
-        let Some(all) = clusters.value(Vec::clone).filter(|_| is_at("/")) else {
+        let Some(all) = clusters.value(Vec::clone) else {
             return;
         };
+        if !is_at("/") {
+            return;
+        }
 
         if let Some(reachable) = all.iter().find(|cluster| !cluster.is_unreachable()) {
             router.replace(Route::new(&reachable.name, Page::Overview));
-        } else if let Some(first) = all.first().filter(|_| user.session().is_some()) {
+        } else if let Some(first) = all.first()
+            && user.session().is_some()
+        {
             let name = first.name.clone();
             let is_administrator = user.is_administrator();
 

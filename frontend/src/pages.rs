@@ -49,8 +49,8 @@ use crate::pages::list::Row;
 
 fn time_held(lock: Row<Lock>) -> AnyView {
     let since = |lock: &Lock| {
-        lock.held_since
-            .filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat))
+        let is_known = lock.held_seen || lock.holders.iter().all(Member::has_stat);
+        if is_known { lock.held_since } else { None }
     };
     lock_duration(lock, since, Figure::TimeHeld)
 }

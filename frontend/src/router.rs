@@ -283,7 +283,11 @@ impl Route {
 
     /// The moment that the page shows. `None` for the present.
     pub fn moment(&self) -> Option<Timestamp> {
-        self.rewound_to().filter(|_| self.page.has_past())
+        if !self.page.has_past() {
+            return None;
+        }
+
+        self.rewound_to()
     }
 
     /// Like [`Self::moment`], for a source that also knows the tree of the past.

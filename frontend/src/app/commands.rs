@@ -207,7 +207,11 @@ impl Commands {
         }
 
         let offer = |lock: &Lock| {
-            let holder = lock.holders.first().filter(|_| lock.held_by == 1)?;
+            if lock.held_by != 1 {
+                return None;
+            }
+
+            let holder = lock.holders.first()?;
             let is_refused =
                 recipe_disabled_reason(lock.protection.as_deref(), lock.confidence).is_some();
             if is_refused || !self.is_allowed(&lock.path, Permission::Release) {

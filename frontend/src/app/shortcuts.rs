@@ -109,8 +109,11 @@ fn main_action() -> Option<Element> {
     let buttons = pane
         .query_selector_all("[data-key='.']:not([data-row] *)")
         .ok()?;
-    let button = buttons.item(0).filter(|_| buttons.length() == 1)?;
-    button.dyn_into().ok()
+    if buttons.length() != 1 {
+        return None;
+    }
+
+    buttons.item(0)?.dyn_into().ok()
 }
 
 /// The keys and their effect. The shortcuts that open a page are in `PAGES`.

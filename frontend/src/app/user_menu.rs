@@ -82,7 +82,11 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
         freeze: freeze_dialog_state,
     };
     let menu = move || {
-        let session = user.session().filter(|_| open.get())?;
+        let session = user.session()?;
+        if !open.get() {
+            return None;
+        }
+
         Some(menu_panel(&session, open, dialogs))
     };
 

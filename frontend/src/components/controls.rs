@@ -33,7 +33,11 @@ pub(crate) fn FilterField(
 ) -> impl IntoView {
     let router = expect_context::<Router>();
     let input = NodeRef::<leptos::html::Input>::new();
-    Effect::new(move || set_focus(input.get().filter(|_| focused)));
+    Effect::new(move || {
+        if focused {
+            set_focus(input.get());
+        }
+    });
 
     let value = Memo::new(move |_| router.query(key));
     let completion = path_terms.then(|| {
@@ -53,7 +57,7 @@ pub(crate) fn FilterField(
         "Escape" => {
             event.stop_propagation();
             router.set_query(key, "");
-            if let Some(input) = input.get().filter(|_| main) {
+            if main && let Some(input) = input.get() {
                 let _ = input.blur();
             }
         }

@@ -108,9 +108,8 @@ pub(crate) fn follow_suggestions(
         };
 
         let is_same = cluster == typed.cluster && range.path == typed.directory;
-        children
-            .read(|list| typed.suggestions(list))
-            .filter(|_| is_same)
+        let suggestions = children.read(|list| typed.suggestions(list));
+        if is_same { suggestions } else { None }
     };
     Memo::new(move |_| suggestions().unwrap_or_default())
 }
@@ -164,7 +163,11 @@ impl PathCompletion {
 
     /// Reactive.
     pub(super) fn selected_id(self) -> Option<String> {
-        let index = self.selected.get().filter(|_| self.is_open())?;
+        let index = self.selected.get()?;
+        if !self.is_open() {
+            return None;
+        }
+
         Some(self.option_id(index))
     }
 

@@ -232,7 +232,11 @@ pub(crate) fn Audit() -> impl IntoView {
     };
 
     let outdated = move || {
-        let reason = error.get().filter(|_| content.get() == Content::Rows)?;
+        let reason = error.get()?;
+        if content.get() != Content::Rows {
+            return None;
+        }
+
         Some(
             view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
         )

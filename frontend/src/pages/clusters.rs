@@ -92,7 +92,11 @@ fn administration() -> AnyView {
         let summary = clusters.summary(&first.settings.name)?;
         let is_first_start =
             can_edit.get() && first.origin == ClusterOrigin::Default && summary.is_unreachable();
-        Some(summary.error.filter(|_| is_first_start)?.to_string())
+        if !is_first_start {
+            return None;
+        }
+
+        Some(summary.error?.to_string())
     });
     let is_first = move || first_error.read().is_some();
 
@@ -165,9 +169,11 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
     let href = is_used.then(|| Route::new(name, Page::Overview).href());
 
     let summary = Memo::new(move |_| {
-        clusters
-            .summary(&settings.read_value().name)
-            .filter(|_| is_used)
+        if !is_used {
+            return None;
+        }
+
+        clusters.summary(&settings.read_value().name)
     });
     let state = move || {
         let (class, label) = match summary.get() {

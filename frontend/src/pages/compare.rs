@@ -181,7 +181,9 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
     };
 
     let use_file = Callback::new(move |file: Option<Upload>| {
-        if let Some(file) = file.as_ref().filter(|_| target.read_untracked().is_empty()) {
+        if let Some(file) = &file
+            && target.with_untracked(String::is_empty)
+        {
             target.set(file.path.to_string());
         }
         upload.set(file.map(|file| file.id).unwrap_or_default());

@@ -52,7 +52,11 @@ impl MapState {
         };
 
         let is_lock = self.rewind.by.get_untracked() == ContentionBy::Lock;
-        let lock = ZnodePath::parse(name).ok().filter(|_| is_lock);
+        let lock = if is_lock {
+            ZnodePath::parse(name).ok()
+        } else {
+            None
+        };
         let cluster = untrack(|| self.router.cluster());
 
         self.toasts.run(async move {
@@ -331,8 +335,12 @@ fn row_chart(
     // The recording is some seconds behind, so the running column has the waiters of now.
     let current = Memo::new(move |_| {
         let is_present = rewind.moment().is_none() && rewind.zoom.read().is_none();
-        let lock = lock.filter(|_| is_present)?;
-        lock.read()
+        if !is_present {
+            return None;
+        }
+
+        lock?
+            .read()
             .as_ref()
             .map(blocked_waiters)
             .filter(|waiters| *waiters > 0)

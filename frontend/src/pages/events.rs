@@ -360,9 +360,11 @@ fn is_covered_by_lock_event(event: &Event, events: &[Event]) -> bool {
 pub(crate) fn event_line(event: Event) -> impl IntoView {
     let path = event.path.as_ref().map(|path| path_text(path.as_str()));
     let note = note_text(&event);
-    let change = event_route(&event)
-        .filter(|_| event.kind == EventKind::DataChanged)
-        .map(|route| view! { <a class="link" href=route.href()>{SHOW_CHANGE}</a> });
+    let route = match event.kind {
+        EventKind::DataChanged => event_route(&event),
+        _ => None,
+    };
+    let change = route.map(|route| view! { <a class="link" href=route.href()>{SHOW_CHANGE}</a> });
 
     view! {
         <li class="line" data-kind=event_kind_name(event.kind)>

@@ -129,7 +129,9 @@ impl GraphView {
 
         let (width, height) = self.size();
         let size = (width, height);
-        if let Some(cell) = cell.filter(|_| width > 0.0) {
+        if let Some(cell) = cell
+            && width > 0.0
+        {
             self.pan_zoom.maybe_update(|pan_zoom| {
                 let before = *pan_zoom;
                 // Also show the first waiter, if there is room.

@@ -192,10 +192,12 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
 
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let number = move || {
-        total
-            .get()
-            .filter(|_| state.get() != ListState::Loading && has_evidence.get())
-            .map(|total| format_number(u64::from(total)))
+        let total = total.get()?;
+        if state.get() == ListState::Loading || !has_evidence.get() {
+            return None;
+        }
+
+        Some(format_number(u64::from(total)))
     };
 
     let truncated = move || truncated_note(count());

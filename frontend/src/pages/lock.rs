@@ -482,8 +482,11 @@ fn member_row(
 
     let client = move || Some(format!("@ {}", member.read().as_ref()?.client.as_ref()?));
     let mode = move || {
-        let mode = text::mode(member.read().as_ref()?.mode);
-        let mode = mode.filter(|_| row.lock_kind() != Some(LockKind::Group))?;
+        let mode = text::mode(member.read().as_ref()?.mode)?;
+        if row.lock_kind() == Some(LockKind::Group) {
+            return None;
+        }
+
         Some(view! { <span class="chip">{mode}</span> })
     };
 
@@ -542,10 +545,11 @@ fn member_session(member: &Member) -> Option<impl IntoView + use<>> {
 fn watched_znode(member: &Member) -> Option<impl IntoView + use<>> {
     const SHOWN_CHARS: usize = 10;
 
-    let path = member
-        .waits_for
-        .as_ref()
-        .filter(|_| member.is_watch_reported)?;
+    if !member.is_watch_reported {
+        return None;
+    }
+
+    let path = member.waits_for.as_ref()?;
     let name = path.name();
     let name = match name.char_indices().rev().nth(SHOWN_CHARS - 1) {
         Some((start, _)) if start > 0 => format!("…{}", &name[start..]),

@@ -363,7 +363,10 @@ fn rewind_link(problem: ProblemMemo) -> AnyView {
 /// Links to the middle of an incident that has ended.
 fn moment_link(page: Page, period: Option<(Timestamp, Timestamp)>) -> Option<AnyView> {
     let router = expect_context::<Router>();
-    let (since, until) = period.filter(|_| page.has_past())?;
+    let (since, until) = period?;
+    if !page.has_past() {
+        return None;
+    }
 
     let middle = Timestamp(since.0.midpoint(until.0));
     let href = untrack(|| router.link(page))
@@ -473,10 +476,11 @@ impl Suspects {
         let is_deadlock = problem.finding.code() == FindingCode::Deadlock;
 
         Self {
-            name: problem
-                .blocker
-                .clone()
-                .filter(|_| named.is_none() && !is_deadlock),
+            name: if named.is_none() && !is_deadlock {
+                problem.blocker.clone()
+            } else {
+                None
+            },
             are_blockers: problem.blocker.is_some(),
             clients,
             item: problem.item.clone(),

@@ -59,9 +59,11 @@ fn list_page() -> AnyView {
     let list = use_view(move || View::Problems(filter.get()));
 
     let open_count = move || {
-        let count = list
-            .read_current(|list: &ProblemList| list.open)
-            .filter(|_| has_evidence.get())?;
+        let count = list.read_current(|list: &ProblemList| list.open)?;
+        if !has_evidence.get() {
+            return None;
+        }
+
         Some(format!("{count} open"))
     };
 

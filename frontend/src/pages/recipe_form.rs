@@ -156,12 +156,18 @@ impl RecipeForm {
             path: typed(self.path)?,
             kind,
             members: typed(self.members),
-            readers: typed(self.readers).filter(|_| kind == Some(DeclaredKind::ReadWrite)),
+            readers: match kind {
+                Some(DeclaredKind::ReadWrite) => typed(self.readers),
+                _ => None,
+            },
             persistent: self.persistent.get() && !is_queue(kind),
             // The server reports invalid numbers.
-            capacity: typed(self.capacity)
-                .filter(|_| kind == Some(DeclaredKind::Semaphore))
-                .map(|digits| digits.parse().unwrap_or(0)),
+            capacity: match kind {
+                Some(DeclaredKind::Semaphore) => {
+                    typed(self.capacity).map(|digits| digits.parse().unwrap_or(0))
+                }
+                _ => None,
+            },
             identity: match self.identity.get() {
                 IdentityDecoder::Json(_) => {
                     IdentityDecoder::Json(self.pointer.get().trim().to_owned())

@@ -94,18 +94,18 @@ impl ZnodeSelection {
             return;
         };
 
-        let anchor = self.anchor.get_value().filter(|_| is_range);
+        let anchor = self.anchor.get_value();
         self.anchor.set_value(Some(path.clone()));
         let mut paths = self.paths.get_untracked();
 
         match anchor {
-            Some(anchor) => {
+            Some(anchor) if is_range => {
                 let mut range = self.range(&anchor, &path, rows);
                 range.retain(|path| !paths.contains(path));
                 paths.extend(range);
             }
-            None if paths.contains(&path) => paths.retain(|known| *known != path),
-            None => paths.push(path),
+            _ if paths.contains(&path) => paths.retain(|known| *known != path),
+            _ => paths.push(path),
         }
 
         if paths.len() > SelectedTrees::MAX_PATHS {

@@ -121,9 +121,12 @@ const COLUMNS: &[Column<Row<Session>>] = &[
 pub(crate) fn Sessions() -> impl IntoView {
     let data = use_list(|query, limit| View::Sessions { query, limit });
     let sources = Memo::new(move |_| {
-        data.view
-            .read(|list: &SessionList| list.sources.clone())
-            .filter(|_| data.view.is_ready())
+        let sources = data.view.read(|list: &SessionList| list.sources.clone())?;
+        if !data.view.is_ready() {
+            return None;
+        }
+
+        Some(sources)
     });
 
     let list = List {

@@ -138,7 +138,14 @@ pub(crate) fn Tree() -> impl IntoView {
         directories,
         rows,
         selected,
-        filtered: Memo::new(move |_| filtered.get().filter(|_| !listing.read().query.is_empty())),
+        filtered: Memo::new(move |_| {
+            let filtered = filtered.get()?;
+            if listing.read().query.is_empty() {
+                return None;
+            }
+
+            Some(filtered)
+        }),
         tab_stop,
         focus: RwSignal::new(None),
         dialogs,

@@ -28,8 +28,12 @@ impl Clock {
     pub(crate) fn start(router: Router, capabilities: RwSignal<Capabilities>) -> Self {
         let files = RwSignal::new(None::<TimeRange>);
         let tree_moment = Memo::new(move |_| {
-            let moment = router.route()?.moment_with_past_tree();
-            moment.filter(|_| capabilities.get().past_tree)
+            let moment = router.route()?.moment_with_past_tree()?;
+            if !capabilities.get().past_tree {
+                return None;
+            }
+
+            Some(moment)
         });
         let moment = Memo::new(move |_| tree_moment.get().or(router.route()?.moment()));
 

@@ -75,11 +75,11 @@ impl Permissions {
             .permissions
             .iter()
             .find(|known| known.permission == permission)?;
-        found
-            .denial_reason
-            .as_ref()
-            .map(ToString::to_string)
-            .filter(|_| !found.allowed)
+        if found.allowed {
+            return None;
+        }
+
+        found.denial_reason.as_ref().map(ToString::to_string)
     }
 
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {

@@ -186,7 +186,11 @@ impl ActionReview {
             .identities
             .iter()
             .find(|identity| identity.path == seen.path);
-        same.or_else(|| plan.identities.first().filter(|_| plan.follows_item_data()))
+        if same.is_none() && plan.follows_item_data() {
+            return plan.identities.first();
+        }
+
+        same
     }
 
     pub(crate) fn target_path(&self) -> &ZnodePath {

@@ -115,7 +115,7 @@ impl Chart {
             map,
             recording_gaps,
             incidents: incidents.map(|page| page.items).unwrap_or_default(),
-            start: start.filter(|_| is_fitted),
+            start: if is_fitted { start } else { None },
             loaded_at,
         })
     }

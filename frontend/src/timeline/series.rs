@@ -55,9 +55,12 @@ impl Steps {
             for ((since, value), (until, _)) in run.iter().zip(run.iter().skip(1)) {
                 let left = range.position(*since);
                 let right = range.position(*until);
-                let Some(value) = value.filter(|_| left < right) else {
+                let Some(value) = *value else {
                     continue;
                 };
+                if left >= right {
+                    continue;
+                }
 
                 let y = HEIGHT * (1.0 - (value / top).min(1.0));
                 // Writing to a string never fails.

@@ -132,7 +132,9 @@ impl<'a> Grouping<'a> {
             let mut session = head.waiter;
             let mut seen = BTreeSet::new();
 
-            while let Some((_, after)) = self.chain_link(session).filter(|_| seen.insert(session)) {
+            while let Some((_, after)) = self.chain_link(session)
+                && seen.insert(session)
+            {
                 members.push(session);
                 let Some(after) = after else { break };
                 session = after.waiter;

@@ -30,7 +30,11 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
     let result = move || match &*dialog.stage.read() {
         Stage::Finished(result) => {
             let plan = last_plan.read_value();
-            let done = plan.as_ref().filter(|_| result.outcome == Outcome::Done);
+            let done = if result.outcome == Outcome::Done {
+                plan.as_ref()
+            } else {
+                None
+            };
             Some(result_view(dialog, review, target, result, done))
         }
         _ => None,

@@ -41,8 +41,11 @@ impl Members {
 
     /// The lock knows only when its first holder acquired it.
     fn held_since(&self, czxid: Zxid) -> Option<Timestamp> {
-        let is_first = self.holders.first()?.czxid == czxid;
-        self.lock.as_ref()?.held_since.filter(|_| is_first)
+        if self.holders.first()?.czxid != czxid {
+            return None;
+        }
+
+        self.lock.as_ref()?.held_since
     }
 }
 

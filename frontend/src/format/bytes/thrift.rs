@@ -38,14 +38,16 @@ pub(super) fn fields(data: &[u8], max: usize) -> Option<String> {
         &mut TBinaryInputProtocol::with_config(&mut rest, true, limits.clone()),
         max,
     );
-    binary.filter(|_| rest.is_empty()).or_else(|| {
-        let mut rest = data;
-        let compact = print(
-            &mut TCompactInputProtocol::with_config(&mut rest, limits),
-            max,
-        );
-        compact.filter(|_| rest.is_empty())
-    })
+    if binary.is_some() && rest.is_empty() {
+        return binary;
+    }
+
+    let mut rest = data;
+    let compact = print(
+        &mut TCompactInputProtocol::with_config(&mut rest, limits),
+        max,
+    );
+    if rest.is_empty() { compact } else { None }
 }
 
 fn print(input: &mut dyn TInputProtocol, max: usize) -> Option<String> {

@@ -149,8 +149,16 @@ impl Draft {
 
         ClusterForm {
             settings,
-            password: filled(self.password.get()).filter(|_| self.has_password()),
-            key: filled(self.key.get()).filter(|_| self.offers_certificate()),
+            password: if self.has_password() {
+                filled(self.password.get())
+            } else {
+                None
+            },
+            key: if self.offers_certificate() {
+                filled(self.key.get())
+            } else {
+                None
+            },
         }
     }
 

@@ -240,7 +240,8 @@ fn layers_note(state: ViewState) -> Option<impl IntoView> {
 fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl IntoView> {
     let is_truncated = state.stored.read().truncated;
     let length = state.stored.read().bytes.len();
-    let load_rest = load_rest.filter(|_| is_truncated && length < NodeRequest::MAX_BYTES);
+    let can_load_more = is_truncated && length < NodeRequest::MAX_BYTES;
+    let load_rest = if can_load_more { load_rest } else { None };
 
     let text_continues = state.rendered.read().is_truncated;
     let is_partly_decompressed = !is_truncated && state.data.with(|data| data.truncated);

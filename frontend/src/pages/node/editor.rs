@@ -113,9 +113,10 @@ impl Editor {
 
         let replaced_version = move || {
             let current = current.read();
-            let node = current
-                .as_ref()
-                .filter(|_| is_edited.get() && merge.with(Option::is_some))?;
+            let node = current.as_ref()?;
+            if !is_edited.get() || merge.with(Option::is_none) {
+                return None;
+            }
 
             Some(Version {
                 cluster: router.cluster(),
@@ -155,9 +156,12 @@ impl Editor {
 
     /// Starts with the newest version, and closes when the reviewed data was saved.
     fn follow(self) {
-        let Some(node) = self.current.get().filter(|_| self.is_open.get()) else {
+        let Some(node) = self.current.get() else {
             return;
         };
+        if !self.is_open.get() {
+            return;
+        }
 
         let original_zxid = self
             .original

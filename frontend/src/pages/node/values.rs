@@ -43,8 +43,12 @@ pub(super) fn values_section(
 
     // Scroll only once, because the changes are rendered again when the znode changes.
     Effect::new(move |shown: Option<Option<Zxid>>| {
-        let selected = selected.get().filter(|_| !is_pending());
-        if selected.is_some() && selected != shown.flatten() {
+        let selected = selected.get();
+        if selected.is_none() || is_pending() {
+            return None;
+        }
+
+        if selected != shown.flatten() {
             request_animation_frame(|| {
                 if let Some(change) = document().get_element_by_id(SELECTED_ID) {
                     change.scroll_into_view();
@@ -56,7 +60,10 @@ pub(super) fn values_section(
     });
 
     let content = move || {
-        let node = fetched.value(Node::clone).filter(|_| !is_deleted.get());
+        let node = match fetched.value(Node::clone) {
+            Some(node) if !is_deleted.get() => Some(node),
+            _ => None,
+        };
         let selected = selected.get();
         if node.is_none() && selected.is_none() {
             return None;

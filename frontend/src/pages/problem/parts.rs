@@ -195,13 +195,11 @@ pub(crate) fn fix(problem: ProblemMemo) -> AnyView {
 
 fn left_over_action(problem: ProblemMemo) -> AnyView {
     let parent = |problem: &ProblemRow| {
-        let is_left_over = problem.finding.code() == FindingCode::LeftOverDirectories;
-        problem
-            .finding
-            .about
-            .path()
-            .filter(|_| is_left_over)
-            .cloned()
+        if problem.finding.code() != FindingCode::LeftOverDirectories {
+            return None;
+        }
+
+        problem.finding.about.path().cloned()
     };
 
     problem_part(problem, parent, |parent| {

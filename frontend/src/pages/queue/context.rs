@@ -64,10 +64,10 @@ impl QueueContext {
                 ..item
             }),
             Some(item) => Some(item),
-            None => before
-                .cloned()
-                .flatten()
-                .filter(|_| self.is_returning(None)),
+            None => match before {
+                Some(Some(item)) if self.is_returning(None) => Some(item.clone()),
+                _ => None,
+            },
         })
     }
 
@@ -185,8 +185,7 @@ impl ItemSelection {
         let position = |wanted: &str| order.iter().position(|item| item.name == wanted);
         let from = self
             .anchor
-            .with_value(|anchor| anchor.as_deref().and_then(position))
-            .filter(|_| mode == SelectionMode::Range);
+            .with_value(|anchor| anchor.as_deref().and_then(position));
         let Some(to) = position(name) else {
             self.selected.update(|selected| drop(selected.remove(name)));
             return;
@@ -194,12 +193,12 @@ impl ItemSelection {
 
         self.anchor.set_value(Some(name.to_owned()));
         self.selected.update(|selected| match from {
-            Some(from) => {
+            Some(from) if mode == SelectionMode::Range => {
                 for item in &order[from.min(to)..=from.max(to)] {
                     selected.insert(item.name.clone(), expected_item(item).target());
                 }
             }
-            None => {
+            _ => {
                 if selected.remove(name).is_none() {
                     selected.insert(name.to_owned(), expected_item(&order[to]).target());
                 }

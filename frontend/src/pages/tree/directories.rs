@@ -83,7 +83,10 @@ impl OpenDirectories {
 
     /// Loads the window of a directory that begins at the position `start`, or that contains the child `around`.
     fn load(self, path: &str, start: usize, around: Option<&str>) {
-        let Some(parent) = ZnodePath::parse(path).ok().filter(|_| !is_too_long(path)) else {
+        if is_too_long(path) {
+            return;
+        }
+        let Ok(parent) = ZnodePath::parse(path) else {
             return;
         };
         let around = around.filter(|name| !is_too_long(name));
