@@ -162,7 +162,7 @@ fn as_seen_by<'a>(change: &IncidentChange<'a>, reader: &dyn Reader) -> IncidentC
     let is_new = was_hidden && change.incident.until.is_none();
 
     IncidentChange {
-        announced: change.announced.filter(|_| !is_new),
+        announced: if is_new { None } else { change.announced },
         ..*change
     }
 }

@@ -100,7 +100,10 @@ pub fn event_note(entry: &AuditEntry, outcome: Option<AuditOutcome>) -> EventNot
         user: user_name(entry).map(Verbatim::new),
         outcome,
         reason: entry.reason.as_ref().map(Verbatim::new),
-        detail: entry.detail.clone().filter(|_| entry.reason.is_none()),
+        detail: match entry.reason {
+            Some(_) => None,
+            None => entry.detail.clone(),
+        },
     }
 }
 
@@ -473,7 +476,8 @@ impl AuditLog {
         let mut items = self.query(&sql, rusqlite::params_from_iter(values)).await?;
         let has_more = items.len() > limit;
         items.truncate(limit);
-        let next = items.last().filter(|_| has_more).map(|entry| entry.seq);
+        let last = if has_more { items.last() } else { None };
+        let next = last.map(|entry| entry.seq);
         Ok(AuditPage { items, next })
     }
 

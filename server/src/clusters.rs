@@ -328,10 +328,10 @@ impl ClusterManager {
         let replaced = self.check_servers(state, principal, &added).await?;
 
         // The first saved cluster ends the default one, which may be in use.
-        let default = state
-            .running
-            .working_default()
-            .filter(|_| replaced.is_none());
+        let default = match replaced {
+            Some(_) => None,
+            None => state.running.working_default(),
+        };
         let kept = default.map(|default| ClusterForm {
             settings: public_settings(default),
             ..ClusterForm::default()

@@ -181,7 +181,11 @@ impl Compared {
             counts: self.counts,
             acls_compared: self.acls_compared,
             items: self.differences.iter().take(limit).cloned().collect(),
-            next: u32::try_from(end).ok().filter(|_| end < self.total),
+            next: if end < self.total {
+                u32::try_from(end).ok()
+            } else {
+                None
+            },
         }
     }
 }

@@ -191,7 +191,9 @@ impl Config {
     ) -> Result<Self, Error> {
         let sources = Sources::read(flags)?;
         let file: File = sources.parse()?;
-        if let Some(path) = sources.file.as_ref().filter(|_| sources.file_has_passwords) {
+        if sources.file_has_passwords
+            && let Some(path) = &sources.file
+        {
             read_private_file(path).map_err(|why| Error::value("auth.user", why))?;
         }
 

@@ -247,9 +247,9 @@ async fn stop_on_signal(app: App) {
 async fn terminal_closed() {
     let has_terminal = || std::io::stdout().is_terminal() || std::io::stderr().is_terminal();
 
-    let hangups = signal(SignalKind::hangup()).ok();
-    let Some(mut hangups) = hangups.filter(|_| has_terminal()) else {
-        return std::future::pending().await;
+    let mut hangups = match signal(SignalKind::hangup()) {
+        Ok(hangups) if has_terminal() => hangups,
+        _ => return std::future::pending().await,
     };
     while hangups.recv().await.is_some() && has_terminal() {}
 }

@@ -66,9 +66,13 @@ pub(crate) fn read_files(
         shown: Mutex::new(shown),
     };
 
-    let Some(error) = stages.run().err().filter(|_| !app.stop.is_cancelled()) else {
+    let Err(error) = stages.run() else {
         return Ok(());
     };
+    if app.stop.is_cancelled() {
+        return Ok(());
+    }
+
     let shown = stages.shown.into_inner();
     let mirror = shown.mirror();
     let Some(opening) = shown.files().and(mirror.current().info.opening.clone()) else {

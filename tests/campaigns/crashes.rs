@@ -214,7 +214,9 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     kill_and_restart(fixture, victim, &what).await;
 
     fixture.console.wait_until_live(RECOVERY_TIMEOUT).await;
-    if let Some(digest) = job.filter(|_| victim == Victim::ZooKeeper) {
+    if let Some(digest) = job
+        && victim == Victim::ZooKeeper
+    {
         fixture
             .console
             .wait_for_job_end(&digest, RECOVERY_TIMEOUT)

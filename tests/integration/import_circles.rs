@@ -221,7 +221,9 @@ impl Crate {
                 _ if !user.starts_with(&module) => break,
                 _ => {
                     let Module { imports, globs, .. } = &self.0[&module];
-                    if let Some(import) = imports.get(segment).filter(|_| depth < MAX_DEPTH) {
+                    if let Some(import) = imports.get(segment)
+                        && depth < MAX_DEPTH
+                    {
                         let path = [import, &path[index + 1..]].concat();
                         return self.resolve(user, module, &path, depth + 1);
                     }

@@ -131,7 +131,11 @@ fn assert_refused(reply: &Reply, what: &str) -> SignInError {
 fn sign_in_error(reply: &Reply) -> Option<SignInError> {
     let location = reply.headers.get("location")?.to_str().ok()?;
     let error = location.strip_prefix("/login?why=")?;
-    error.parse().ok().filter(|_| reply.status == 303)
+    if reply.status != 303 {
+        return None;
+    }
+
+    error.parse().ok()
 }
 
 #[tokio::test]

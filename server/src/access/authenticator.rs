@@ -270,10 +270,10 @@ impl Authenticator {
     pub fn start_session(&self, principal: Principal, agent: &str) -> Option<String> {
         let role_checked_at = principal.role_checked_at;
         let auth = self.auth();
-        let user = auth
-            .users
-            .get(&principal.name)
-            .filter(|_| principal.mode == AuthMode::Static);
+        let user = match principal.mode {
+            AuthMode::Static => auth.users.get(&principal.name),
+            _ => None,
+        };
         let idle = match principal.mode {
             // A guest cannot sign in again.
             AuthMode::Invitation => Some(auth.absolute),
@@ -517,7 +517,10 @@ impl Authenticator {
                 SignInRefusal::TooManySignIns
             })?;
 
-        let user = user.filter(|_| is_correct).ok_or_else(wrong)?;
+        let user = match user {
+            Some(user) if is_correct => user,
+            _ => return Err(wrong()),
+        };
         self.throttle.record_success(name, address);
         Ok(Principal {
             approver: user.approver,

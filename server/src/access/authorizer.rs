@@ -631,9 +631,8 @@ impl RateLimiter {
                 times.pop_front();
             }
 
-            if let Some(first) = times
-                .front()
-                .filter(|_| times.len() >= limit.max_actions as usize)
+            if times.len() >= limit.max_actions as usize
+                && let Some(first) = times.front()
             {
                 let wait = limit.period - now.duration_since(*first);
                 return Err(AccessRefusal::RateExceeded {

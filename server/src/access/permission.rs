@@ -158,8 +158,10 @@ fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<
 fn parents_of<'a>(paths: impl Iterator<Item = &'a ZnodePath>) -> Vec<ZnodePath> {
     let mut last = None;
     let is_new = |path: &&'a ZnodePath| {
-        let directory = path.as_str().rsplit_once('/').filter(|_| !path.is_root());
-        let directory = directory.map(|(directory, _)| directory);
+        let directory = match path.as_str().rsplit_once('/') {
+            Some((directory, _)) if !path.is_root() => Some(directory),
+            _ => None,
+        };
         std::mem::replace(&mut last, directory) != directory
     };
 

@@ -304,8 +304,11 @@ impl Failures {
 
     fn to_saved(self) -> Option<(u32, i64)> {
         let Self { count, last, .. } = self.unless_expired();
-        last.filter(|_| count > 0)
-            .map(|last| (count, clock::ago(last.elapsed()).0))
+        if count == 0 {
+            return None;
+        }
+
+        Some((count, clock::ago(last?.elapsed()).0))
     }
 
     fn unless_expired(self) -> Self {

@@ -61,10 +61,11 @@ pub(super) async fn release(
         let path = path.clone();
         client.read(&LockRequest { path, at: None }).await
     };
-    let parent_lock = node.part_of.as_ref().filter(|_| node.recipe.is_none());
-    let lock = read_lock(parent_lock.map_or(path, |lock| &lock.path))
-        .await?
-        .lock;
+    let lock_path = match &node.part_of {
+        Some(lock) if node.recipe.is_none() => &lock.path,
+        _ => path,
+    };
+    let lock = read_lock(lock_path).await?.lock;
 
     let is_selected = |member: &&Member| {
         (lock.path == *path || member.path == *path)
@@ -205,7 +206,9 @@ pub(super) async fn execute(
 
     let needs_approval = from_json::<ApprovalRequired>(&answer).is_ok();
     let mut job = None;
-    if let Some(interrupt) = interrupt.filter(|_| !needs_approval) {
+    if let Some(interrupt) = interrupt
+        && !needs_approval
+    {
         let operation = job.insert(from_json::<Operation>(&answer)?);
         answer = jobs::follow(client, operation, interrupt).await?;
     }

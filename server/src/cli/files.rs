@@ -183,5 +183,9 @@ fn locate(directory: &DataDirectory, moment: replay::Moment) -> Option<Position>
         replay::Moment::Zxid(zxid) => zxid <= last.zxid,
         replay::Moment::Time(time) => time <= last.time,
     };
-    directory.at(moment).filter(|_| is_covered)
+    if !is_covered {
+        return None;
+    }
+
+    directory.at(moment)
 }

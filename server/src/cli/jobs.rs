@@ -128,7 +128,9 @@ async fn list_failures(client: &Client, id: &str, count: u32) -> Result<(), Fail
     let mut missing = MAX_LISTED_ZNODES.min(count as usize);
     let mut next = Some(0);
 
-    while let Some(after) = next.filter(|_| missing > 0) {
+    while missing > 0
+        && let Some(after) = next
+    {
         let page = progress(&read_operation(client, id, after, RESULTS_PER_PAGE).await?)?;
 
         let results = page.results.into_iter();

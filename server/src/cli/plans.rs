@@ -27,7 +27,7 @@ pub(super) fn describe(plan: &OperationPlan, cluster: &str, is_verbose: bool) ->
     text += &labelled("Effect", &effects);
     text += &labelled("Risk", &plan.warnings);
     text += &notes(&plan.notes);
-    if let Some(work) = plan.transaction().filter(|_| is_verbose) {
+    if is_verbose && let Some(work) = plan.transaction() {
         text += &labelled("Check", &work.guards);
     }
 

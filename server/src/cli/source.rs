@@ -95,11 +95,10 @@ impl Source {
 
     /// The limits of the present mirror.
     fn notices(&self) -> Vec<String> {
-        let Some(info) = self
-            .info
-            .as_ref()
-            .filter(|_| self.freshness.status != DataStatus::Past)
-        else {
+        if self.freshness.status == DataStatus::Past {
+            return Vec::new();
+        }
+        let Some(info) = &self.info else {
             return Vec::new();
         };
 

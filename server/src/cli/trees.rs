@@ -284,7 +284,10 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
 
     let request = CompareRequest {
         path: flags.target.clone(),
-        source: flags.source.clone().filter(|_| upload.is_none()),
+        source: match upload {
+            Some(_) => None,
+            None => flags.source.clone(),
+        },
         source_cluster: flags.source_cluster.clone(),
         upload,
         acl: flags.acl,

@@ -164,7 +164,11 @@ async fn read_children(client: &Client, path: &ZnodePath) -> Result<Json<Childre
 
 /// The time to ask the console for. A console that was started for `--from` already stands at `--at`.
 fn recorded_time(client: &Client, flags: &FilesFlags) -> Result<Option<Timestamp>, Failure> {
-    match flags.at.as_ref().filter(|_| flags.from.is_empty()) {
+    if !flags.from.is_empty() {
+        return Ok(None);
+    }
+
+    match &flags.at {
         None => Ok(None),
         Some(Moment::Time(time)) => time.resolve(client.now()).map(Some),
         Some(Moment::Zxid(_)) => Err(Failure::usage(
@@ -234,8 +238,8 @@ fn locks(mut page: Page<LockBody>) -> String {
         let bound = if lock.held_seen { "" } else { "≤ " };
 
         // Without a stat, the console only knows when it first saw a znode.
-        let held_ms =
-            held_ms.filter(|_| lock.held_seen || lock.holders.iter().all(Member::has_stat));
+        let is_known = lock.held_seen || lock.holders.iter().all(Member::has_stat);
+        let held_ms = if is_known { held_ms } else { None };
         let held = cell(held_ms.map(|ms| format!("{bound}{}", format_duration(ms))));
         let wait_bound = if lock.waiters.iter().all(Member::has_stat) {
             ""
@@ -439,16 +443,18 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
 fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     let since = |start: Timestamp| format_duration(start.millis_until(now));
     let is_first_holder = lock.holders.first() == Some(member);
-    let acquired = lock
-        .held_since
-        .filter(|_| is_first_holder && lock.held_seen);
+    if is_first_holder
+        && lock.held_seen
+        && let Some(acquired) = lock.held_since
+    {
+        return since(acquired);
+    }
 
-    match (acquired, member.state, member.has_stat()) {
-        (Some(acquired), ..) => since(acquired),
-        (None, MemberState::Holding, true) => format!("≤ {}", since(member.created)),
-        (None, MemberState::Holding, false) => "-".to_owned(),
-        (None, _, true) => since(member.created),
-        (None, _, false) => format!("≥ {}", since(member.created)),
+    match (member.state, member.has_stat()) {
+        (MemberState::Holding, true) => format!("≤ {}", since(member.created)),
+        (MemberState::Holding, false) => "-".to_owned(),
+        (_, true) => since(member.created),
+        (_, false) => format!("≥ {}", since(member.created)),
     }
 }
 

@@ -70,15 +70,21 @@ impl SavedCluster {
         let earlier = earlier.filter(|earlier| settings.may_reuse_secrets_of(&earlier.settings));
         let entered = |text: Option<String>| text.filter(|text| !text.is_empty()).map(Secret::new);
 
-        let password = entered(form.password).or_else(|| earlier?.password.clone());
-        let password = password.filter(|_| settings.login.is_some());
+        let password = if settings.login.is_some() {
+            entered(form.password).or_else(|| earlier?.password.clone())
+        } else {
+            None
+        };
 
         let has_certificate = settings
             .tls
             .as_ref()
             .is_some_and(|tls| tls.certificate.is_some());
-        let key = entered(form.key).or_else(|| earlier?.key.clone());
-        let key = key.filter(|_| has_certificate);
+        let key = if has_certificate {
+            entered(form.key).or_else(|| earlier?.key.clone())
+        } else {
+            None
+        };
 
         let config = config::Cluster::from_form(&settings, password.as_ref(), key.as_ref())?;
         Ok(Self {

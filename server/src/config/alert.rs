@@ -41,10 +41,8 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
 
     // The error must not contain the URL, because it may be secret.
     let uri = url.expose().parse::<Uri>().unwrap_or_default();
-    let host = uri
-        .host()
-        .filter(|_| matches!(uri.scheme_str(), Some("http" | "https")));
-    let Some(host) = host.map(str::to_owned) else {
+    let (Some("http" | "https"), Some(host)) = (uri.scheme_str(), uri.host().map(str::to_owned))
+    else {
         return invalid("alert.url", "must be an http:// or https:// address");
     };
 

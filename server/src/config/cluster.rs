@@ -339,7 +339,10 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
     let mut action_access = mirror_access.clone();
 
     // A read-only console doesn't even load these credentials.
-    if let Some(actor) = table.actor.filter(|_| !read_only && !table.read_only) {
+    if !read_only
+        && !table.read_only
+        && let Some(actor) = table.actor
+    {
         apply_actor(key, actor, &mut action_access)?;
     }
 
@@ -458,8 +461,8 @@ fn check_user(key: &str, user: &str) -> Result<(), Error> {
 
 fn parse_kerberos(key: &str, table: IdentityTable) -> Result<KerberosLogin, Error> {
     let has_password = table.user.is_some() || table.password_file.is_some();
-    let login = table.principal.zip(table.keytab);
-    let Some((principal, keytab)) = login.filter(|_| !has_password) else {
+    let (Some(principal), Some(keytab), false) = (table.principal, table.keytab, has_password)
+    else {
         return invalid(
             key,
             "Kerberos needs `principal` and `keytab`, and no `user` or `password_file`",

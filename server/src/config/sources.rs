@@ -52,7 +52,9 @@ impl Sources {
             .variable_keys
             .iter()
             .find(|key| is_within(key, "cluster"));
-        if let Some(key) = cluster_key.filter(|_| !flags.zookeeper.is_empty()) {
+        if let Some(key) = cluster_key
+            && !flags.zookeeper.is_empty()
+        {
             let why = "--zookeeper and ZOOSCOPE_ZOOKEEPER would override this; set ZOOSCOPE__CLUSTER__0__ZOOKEEPER instead";
             return invalid(variable_name(key), why);
         }

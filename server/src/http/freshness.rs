@@ -71,7 +71,9 @@ pub(super) async fn add_headers(
         headers.insert(AGE_HEADER, age_ms.into());
     }
 
-    if let Some(scanned_at) = before.scanned_at.filter(|_| moment.at.is_none()) {
+    if moment.at.is_none()
+        && let Some(scanned_at) = before.scanned_at
+    {
         headers.insert(
             SCAN_AGE_HEADER,
             scanned_at.millis_until(clock::now()).into(),
@@ -120,9 +122,10 @@ fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshn
         }
         (ClusterStatus::Live, other) | (other, _) => other,
     };
-    let stale_ms = before
-        .stale_ms
-        .filter(|_| after.status != ClusterStatus::ReadOnly);
+    let stale_ms = match after.status {
+        ClusterStatus::ReadOnly => None,
+        _ => before.stale_ms,
+    };
     let age_ms = stale_ms.map(|stale_ms| stale_ms + elapsed.as_millis() as u64);
 
     Freshness {

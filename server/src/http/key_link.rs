@@ -29,7 +29,8 @@ pub(super) async fn check_key(
         .uri()
         .query()
         .and_then(|query| query.strip_prefix("key="));
-    let key = key.filter(|_| path == "/" && request.method() == Method::GET);
+    let opens_start_page = path == "/" && request.method() == Method::GET;
+    let key = if opens_start_page { key } else { None };
     let headers = request.headers();
     let to_start = || Redirect::to(&format!("{}/", app.config.listen.base_path)).into_response();
     let response = match (identity.principal, key) {

@@ -83,7 +83,11 @@ pub(super) async fn respond(
     }
 
     // An open problem has only its current clients, and is no incident in its first seconds.
-    let current = records.first().filter(|_| problem.since.is_some());
+    let current = if problem.since.is_some() {
+        records.first()
+    } else {
+        None
+    };
     let blockers = current
         .map(|record| record.blockers.clone())
         .unwrap_or_default();
@@ -309,7 +313,11 @@ impl Report {
         }
 
         let since = self.problem.since;
-        let newest = self.incidents.first().filter(|_| since.is_some());
+        let newest = if since.is_some() {
+            self.incidents.first()
+        } else {
+            None
+        };
         let actions = newest.into_iter().flat_map(|incident| &incident.actions);
         events.extend(actions.map(|action| (action.at, describe_action(action))));
         events.extend(since.map(|at| (at, "Zooscope detected the problem".to_owned())));

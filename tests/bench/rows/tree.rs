@@ -357,9 +357,11 @@ async fn time_search(console: &Console, query: &str) -> (Duration, u64) {
         let url = format!("/clusters/{CLUSTER}/search?q={query}{after}");
         let page: SearchPage = console.get_json(&url).await;
         searched += page.searched;
-        match page.next.filter(|_| page.items.is_empty()) {
-            Some(next) => after = format!("&after={}", encode_query(next.as_str())),
-            None => return (started.elapsed(), searched),
+        match page.next {
+            Some(next) if page.items.is_empty() => {
+                after = format!("&after={}", encode_query(next.as_str()));
+            }
+            _ => return (started.elapsed(), searched),
         }
     }
 }

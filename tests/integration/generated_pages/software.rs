@@ -46,7 +46,8 @@ fn key(name: &str) -> String {
 
 fn row(software: &Software, recorded: Option<&String>) -> String {
     // A library also has the versions of its trees in the model's fixtures.
-    let recorded = recorded.filter(|_| software.is_application || software.version.is_empty());
+    let uses_recording = software.is_application || software.version.is_empty();
+    let recorded = if uses_recording { recorded } else { None };
     let version = recorded.map_or(software.version, String::as_str);
     let was_run = recorded.is_some() || software.was_run;
 

@@ -209,9 +209,7 @@ impl EnsembleWatcher {
             sleep(INTERVAL).await;
 
             let revision = mirror.current();
-            let Some(session) = mirror
-                .session()
-                .filter(|_| revision.info.status == ClusterStatus::Live)
+            let (ClusterStatus::Live, Some(session)) = (revision.info.status, mirror.session())
             else {
                 let known = unlisted
                     .findings()
@@ -259,8 +257,10 @@ impl EnsembleWatcher {
 
 /// Not while the mirror is stale, because waiting for its server would delay the queries that explain why.
 async fn refresh_members(sampler: &mut Sampler, mirror: &Mirror) {
-    let is_stale = mirror.current().info.status == ClusterStatus::Stale;
-    let Some(session) = mirror.session().filter(|_| !is_stale) else {
+    if mirror.current().info.status == ClusterStatus::Stale {
+        return;
+    }
+    let Some(session) = mirror.session() else {
         return;
     };
 
@@ -274,9 +274,10 @@ async fn refresh_members(sampler: &mut Sampler, mirror: &Mirror) {
 
 /// `None` unless the mirror's server answers and has a leader.
 fn working_session(mirror: &Mirror) -> Option<SessionHandle> {
-    let status = mirror.current().info.status;
-    let is_served = matches!(status, ClusterStatus::Live | ClusterStatus::Scanning);
-    mirror.session().filter(|_| is_served)
+    match mirror.current().info.status {
+        ClusterStatus::Live | ClusterStatus::Scanning => mirror.session(),
+        _ => None,
+    }
 }
 
 fn is_disconnected(mirror: &Mirror) -> bool {
@@ -294,10 +295,11 @@ fn is_disconnected(mirror: &Mirror) -> bool {
 
 fn unresponsive_server(mirror: &Mirror) -> Option<String> {
     let error = mirror.current().info.error.as_ref()?.code();
-    let session = mirror
-        .session()
-        .filter(|_| error == MirrorErrorCode::Unresponsive)?;
-    Some(session.server()?.to_string())
+    if error != MirrorErrorCode::Unresponsive {
+        return None;
+    }
+
+    Some(mirror.session()?.server()?.to_string())
 }
 
 fn own_session(mirror: &Mirror) -> Option<OwnSession> {

@@ -175,9 +175,10 @@ impl FilesReader {
             return Err(ReadRefusal::FilesNotReadYet.into());
         }
 
-        let position = self.directory().at_time(at).filter(|_| at >= since);
-        let position = position.ok_or(ReadRefusal::BeforeRecording { since })?;
-        Ok(position.clamp(self.first(), self.until()))
+        match self.directory().at_time(at) {
+            Some(position) if at >= since => Ok(position.clamp(self.first(), self.until())),
+            _ => Err(ReadRefusal::BeforeRecording { since }.into()),
+        }
     }
 
     /// The whole tree after a transaction. Its status is `Stale` in a gap and in a fuzzy part. It replays a few thousand revisions,

@@ -179,7 +179,11 @@ impl Recorder {
         }
 
         // The tree of a time is known before its timelines.
-        let gap = self.gap_at(at).filter(|_| at >= files.recorded_since());
+        let gap = if at >= files.recorded_since() {
+            self.gap_at(at)
+        } else {
+            None
+        };
         let reader = files.clone();
         let revision = self
             .read(move |_| Ok(reader.revision_at(position, at, gap)))
@@ -289,10 +293,10 @@ impl Recorder {
             }
 
             // Otherwise the state before the first change could not be reached.
-            Ok(files
-                .last()
-                .filter(|_| direction == Direction::Previous)
-                .map(|oldest| oldest.since))
+            if direction == Direction::Previous {
+                return Ok(files.last().map(|oldest| oldest.since));
+            }
+            Ok(None)
         })
         .await
     }

@@ -258,22 +258,24 @@ impl SessionPoller {
     /// When to query or to discard next, unless there is a new request before.
     fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
         let sessions_at = self.sessions_at.map(|at| at.instant);
-        let sessions = sessions_at
-            .filter(|_| requested.sessions)
-            .map(|at| at + POLL_INTERVAL);
+        let sessions = match sessions_at {
+            Some(at) if requested.sessions => Some(at + POLL_INTERVAL),
+            _ => None,
+        };
         let intervals = requested
             .locks
             .iter()
             .map(|path| self.watches_interval(requested, path));
         let watches = intervals.filter_map(|interval| Some(self.watches_at? + interval));
 
-        let discard = sessions_at
-            .filter(|_| self.has_report())
-            .map(|at| at + MAX_AGE);
-        let owners = self
-            .owners_at
-            .filter(|_| requested.owners)
-            .map(|at| at.instant + self.owners_interval);
+        let discard = match sessions_at {
+            Some(at) if self.has_report() => Some(at + MAX_AGE),
+            _ => None,
+        };
+        let owners = match self.owners_at {
+            Some(at) if requested.owners => Some(at.instant + self.owners_interval),
+            _ => None,
+        };
         watches.chain(sessions).chain(owners).chain(discard).min()
     }
 
@@ -554,10 +556,11 @@ impl SessionPoller {
     /// The source of an answer, with everything that the console cannot learn from this server.
     fn source(&self, answer: &ServerAnswer) -> SessionSource {
         let mut source = answer.source.clone();
-        let watch_error = self
-            .watch_errors
-            .get(&source.server)
-            .filter(|_| source.problems.is_empty() && !self.watches.is_empty());
+        let watch_error = if source.problems.is_empty() && !self.watches.is_empty() {
+            self.watch_errors.get(&source.server)
+        } else {
+            None
+        };
 
         // A standalone server has no local sessions. If it lacks the console's session, that is on a separate server.
         let is_standalone = *self.ensemble.membership() == Membership::Known(Vec::new());

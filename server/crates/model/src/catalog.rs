@@ -300,7 +300,7 @@ impl Catalog {
         let is_declared = declared.is_some() && after.is_some();
         let evidence = self.evidence_at(path, after).cloned().unwrap_or_default();
         let mut changed = index.declared.is_some() != is_declared || index.evidence != evidence;
-        index.declared = declared.clone().filter(|_| is_declared);
+        index.declared = if is_declared { declared.clone() } else { None };
         index.evidence = evidence;
 
         for name in names {

@@ -174,9 +174,12 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
 
         let mut children = directory.children().take(MAX_SCANNED);
         let old = children.find(|(_, child)| is_old_left_over(state, child));
-        let Some((name, first)) = old.filter(|_| has_lock(state, path)) else {
+        let Some((name, first)) = old else {
             continue;
         };
+        if !has_lock(state, path) {
+            continue;
+        }
 
         let Ok(example) = path.child(name) else {
             continue;
@@ -194,9 +197,12 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// The children of `parent` that are empty directories of unused locks, and old enough to be reported.
 pub fn left_over_locks(state: &ClusterState, parent: &ZnodePath) -> Vec<ZnodePath> {
-    let Some(directory) = state.tree.get(parent).filter(|_| has_lock(state, parent)) else {
+    let Some(directory) = state.tree.get(parent) else {
         return Vec::new();
     };
+    if !has_lock(state, parent) {
+        return Vec::new();
+    }
 
     // ZooKeeper keeps no time for the last change of a directory's children, but a younger sibling dates its zxid.
     let stats = directory.children().map(|(_, child)| child.stat());

@@ -49,7 +49,7 @@ pub(crate) fn new_evidence(
     let mut found = BTreeMap::new();
     for (path, watches) in &report.watches {
         let is_leaf = tree.get(path).is_some_and(|znode| znode.child_count() == 0);
-        let parent = path.parent().filter(|_| is_leaf);
+        let parent = if is_leaf { path.parent() } else { None };
         let directory = catalog.directory(tree, parent.as_ref().unwrap_or(path));
         let Some((directory, index)) = directory.and_then(|at| Some((at, at.member_index?))) else {
             continue;
@@ -136,8 +136,12 @@ fn is_single_candidate(catalog: &Catalog, directory: &Directory<'_>, path: &Znod
         || catalog.queues.contains_key(directory.path)
         || catalog.locks.contains_key(path);
 
+    if is_known {
+        return false;
+    }
+
     let child = directory.znode.child(path.name());
-    let child = child.zip(directory.member_index).filter(|_| !is_known);
+    let child = child.zip(directory.member_index);
     child.is_some_and(|(znode, index)| {
         let member = index.classify(directory.path, &Name::from(path.name()), znode);
         member.is_some_and(|member| SINGLE_KINDS.contains(&member.kind))

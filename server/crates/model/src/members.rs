@@ -262,7 +262,9 @@ impl Members {
             );
         }
 
-        if let Some(session) = session.filter(|_| kind.contends()) {
+        if let Some(session) = session
+            && kind.contends()
+        {
             put(&mut self.by_session, (session, position.clone()), add);
         }
         if position.mode == LockMode::Write {
@@ -566,14 +568,11 @@ impl<'a> MemberDirectory<'a> {
         let znode = self.znode.child(&position.name)?;
 
         // A declaration says how members are numbered and named.
-        let (identity, is_numbered) = match self
-            .member_index
-            .declared
-            .as_deref()
-            .filter(|_| self.kind.is_declared())
-        {
-            Some(declared) => (declared.identity(znode.data()), declared.is_numbered),
-            None => (
+        let (identity, is_numbered) = match self.member_index.declared.as_deref() {
+            Some(declared) if self.kind.is_declared() => {
+                (declared.identity(znode.data()), declared.is_numbered)
+            }
+            _ => (
                 decode_identity(self.kind, path.name(), znode.data()),
                 self.kind.is_numbered(),
             ),

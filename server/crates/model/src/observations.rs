@@ -167,7 +167,9 @@ impl Observations {
         self.observe_items(change);
         self.observe_dead_letters(change);
 
-        if let Some(counts) = self.change_counts.as_mut().filter(|_| change.is_complete) {
+        if change.is_complete
+            && let Some(counts) = &mut self.change_counts
+        {
             counts.add(
                 change.old_tree,
                 change.tree,

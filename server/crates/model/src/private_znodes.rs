@@ -18,7 +18,9 @@ impl Record {
             version: Stat::UNKNOWN_VERSION,
             ..Stat::default()
         };
-        if let Some(earlier) = earlier.filter(|_| has_unique_name(path)) {
+        if let Some(earlier) = earlier
+            && has_unique_name(path)
+        {
             let Stat {
                 czxid,
                 ctime,

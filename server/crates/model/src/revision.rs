@@ -439,10 +439,12 @@ impl Revision {
     fn hidden_standbys(&self, path: &ZnodePath, lock: &DetectedLock) -> u32 {
         const MAX_STANDBYS: usize = 50_000;
 
-        let directory = self.full().directory(path);
-        let Some(directory) = directory.filter(|_| self.hidden_children(path) > 0) else {
+        let Some(directory) = self.full().directory(path) else {
             return 0;
         };
+        if self.hidden_children(path) == 0 {
+            return 0;
+        }
 
         let standbys = lock.rule.waiters(&directory, MAX_STANDBYS).into_iter();
         saturating_u32(

@@ -232,7 +232,7 @@ impl SearchQuery {
             .filter(|(key, _)| KEYS.contains(key))
             .unwrap_or(("", text));
         let is_text = matches!(key, "" | "name" | "data");
-        if let Some((pattern, rest)) = split_regex(value).filter(|_| is_text) {
+        if is_text && let Some((pattern, rest)) = split_regex(value) {
             self.add_text(key, &mut RegexBuilder::new(pattern))?;
             return Ok(rest);
         }
@@ -387,9 +387,9 @@ fn word_pattern(word: &str) -> String {
     const MIN_SESSION_CHARS: usize = 16;
 
     let literal = regex::escape(word);
-    match SessionId::from_any_base(word).filter(|_| word.len() >= MIN_SESSION_CHARS) {
-        Some(SessionId(id)) => format!("{literal}|{id}|{id:x}"),
-        None => literal,
+    match SessionId::from_any_base(word) {
+        Some(SessionId(id)) if word.len() >= MIN_SESSION_CHARS => format!("{literal}|{id}|{id:x}"),
+        _ => literal,
     }
 }
 

@@ -307,7 +307,11 @@ impl ClusterState {
         let report = &self.session_report;
         let is_current =
             report.at >= created && report.at.millis_until(self.at) <= MAX_REPORT_AGE_MS;
-        report.clients.get(&owner?).filter(|_| is_current)
+        if !is_current {
+            return None;
+        }
+
+        report.clients.get(&owner?)
     }
 
     /// The locks whose watches are known.

@@ -441,8 +441,11 @@ impl Tree {
     }
 
     fn create(&mut self, path: &ZnodePath, record: Record) -> PutResult {
+        if path.depth() > Self::MAX_DEPTH {
+            return PutResult::Orphan;
+        }
+
         let parent = path.parent().filter(|parent| self.get(parent).is_some());
-        let parent = parent.filter(|_| path.depth() <= Self::MAX_DEPTH);
         let Some(parent) = parent.and_then(|parent| self.get_mut(&parent, 1, record.bytes()))
         else {
             return PutResult::Orphan;

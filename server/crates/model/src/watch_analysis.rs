@@ -359,9 +359,11 @@ impl<'a> WatchedLock<'a> {
     fn find_silent_waiters(&self) -> BTreeMap<ZnodePath, SilentWaiter> {
         let by_session = self.watches_by_session();
         let silent = |waiter: Member| {
-            let session = waiter
-                .session
-                .filter(|_| waiter.state == MemberState::Waiting)?;
+            if waiter.state != MemberState::Waiting {
+                return None;
+            }
+
+            let session = waiter.session?;
             let is_sibling = |path: &ZnodePath| path.parent() == waiter.path.parent();
             let predecessor = waiter.waits_for.clone().filter(is_sibling)?;
 
@@ -415,7 +417,10 @@ impl<'a> WatchedLock<'a> {
     fn only_member(&self, session: SessionId) -> Option<Member> {
         let own = self.ephemerals.owned_by(session).take(MAX_SCANNED);
         let mut own = own.filter_map(|(_, path)| self.member(path));
-        own.next().filter(|_| own.next().is_none())
+        match (own.next(), own.next()) {
+            (Some(only), None) => Some(only),
+            _ => None,
+        }
     }
 
     fn check_holders(&self) -> BTreeMap<(ZnodePath, Zxid), HolderCheck> {

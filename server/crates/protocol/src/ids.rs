@@ -32,10 +32,10 @@ impl SessionId {
         const MIN_DECIMAL_DIGITS: usize = 16;
 
         let decimal = || {
-            text.parse()
-                .ok()
-                .filter(|_| text.len() >= MIN_DECIMAL_DIGITS)
-                .map(Self)
+            if text.len() < MIN_DECIMAL_DIGITS {
+                return None;
+            }
+            text.parse().ok().map(Self)
         };
         text.parse().ok().or_else(decimal)
     }

@@ -160,7 +160,9 @@ impl AclEntry {
 
     /// Removes the password hash of a `digest` entry, because it could be cracked offline.
     pub fn remove_password_hash(&mut self) {
-        if let Some((user, _)) = self.id.split_once(':').filter(|_| self.scheme == "digest") {
+        if self.scheme == "digest"
+            && let Some((user, _)) = self.id.split_once(':')
+        {
             self.id = format!("{user}:…");
         }
     }

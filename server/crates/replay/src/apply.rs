@@ -305,7 +305,11 @@ impl Applier {
             kind,
             ephemeral_owner: znode.and_then(|znode| Some(znode.session()?.0)),
             had_children: znode.is_none_or(|znode| znode.stored.cversion != 0),
-            before: znode.filter(|_| loses_data).map(|znode| znode.data),
+            before: if loses_data {
+                znode.map(|znode| znode.data)
+            } else {
+                None
+            },
             after,
         });
     }

@@ -217,7 +217,7 @@ impl DataDirectory {
             kind: row.kind,
             ephemeral_owner: row.ephemeral_owner.map(SessionId),
             had_children: row.had_children || !was_reliable,
-            before: row.before.filter(|_| was_reliable),
+            before: if was_reliable { row.before } else { None },
             after: row.after,
         })
     }

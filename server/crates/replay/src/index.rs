@@ -256,7 +256,11 @@ impl Index {
             key.is_some_and(|(since, (_, other, _))| since <= position && other == path.as_bytes())
         })?;
         let (since, (_, _, version)) = cursor.get::<VersionRow<'_>>(row)?;
-        version.filter(|_| Some(since) >= self.replacement(position))
+        if Some(since) < self.replacement(position) {
+            return None;
+        }
+
+        version
     }
 
     /// The rows of `versions` that make up a tree, in ascending order.

@@ -263,7 +263,11 @@ impl Listing {
             Some(base.join(value.trim()).join(VERSION_FOLDER))
         };
 
-        let data = folder("dataDir").filter(|_| self.snapshots.is_empty());
+        let data = if self.snapshots.is_empty() {
+            folder("dataDir")
+        } else {
+            None
+        };
         self.layout
             .configured
             .extend(data.clone().zip(folder("dataLogDir")));

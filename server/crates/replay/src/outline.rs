@@ -76,9 +76,12 @@ impl<'a> Outline<'a> {
             Moment::Zxid(zxid) => Some(zxid),
             Moment::Time(time) => self.zxid_at(time),
         };
-        let Some(zxid) = zxid.filter(|_| self.is_clock_steady()) else {
+        let Some(zxid) = zxid else {
             return options;
         };
+        if !self.is_clock_steady() {
+            return options;
+        }
 
         let until = match moment {
             Moment::End => options.until,
@@ -238,9 +241,11 @@ impl DataDirectory {
     }
 
     fn has_margin(&self, moment: Moment, options: &LoadOptions) -> bool {
-        let first_kept = self
-            .at_zxid(options.kept_from)
-            .filter(|_| options.kept_from > Zxid(0));
+        if options.kept_from <= Zxid(0) {
+            return true;
+        }
+
+        let first_kept = self.at_zxid(options.kept_from);
         first_kept
             .is_none_or(|first| self.at(moment) >= Some(Position(first.0 + options.min_kept_steps)))
     }

@@ -225,7 +225,11 @@ impl TransactionStream {
     }
 
     fn check_continuity(&mut self, next: Zxid) -> Option<Entry<'static>> {
-        let last = self.sequence.last.filter(|_| self.sequence.has_started)?;
+        if !self.sequence.has_started {
+            return None;
+        }
+
+        let last = self.sequence.last?;
         if next.0 - 1 == last.0 {
             return None;
         }

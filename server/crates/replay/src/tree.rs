@@ -280,9 +280,11 @@ impl Tree {
             self.ephemerals.extend(new_owner.map(|owner| (owner, slot)));
         }
 
-        let logged = content.filter(|_| !is_unlogged(node.path.as_str()));
         self.digest = self.digest.wrapping_sub(node.digest.into());
-        node.digest = logged.map_or(0, |content| content.digest());
+        node.digest = match content {
+            Some(content) if !is_unlogged(node.path.as_str()) => content.digest(),
+            _ => 0,
+        };
         self.digest = self.digest.wrapping_add(node.digest.into());
     }
 }

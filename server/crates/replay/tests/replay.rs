@@ -153,7 +153,9 @@ fn assert_no_wrong_tree(
         let zxid = directory.step(position).zxid;
         let same = intact.at_zxid(zxid).filter(|it| is_trusted(intact, *it));
 
-        if let Some(same) = same.filter(|_| is_trusted(directory, position)) {
+        if let Some(same) = same
+            && is_trusted(directory, position)
+        {
             let equal = logged(directory.state_at(position)).eq(logged(intact.state_at(same)));
             assert!(equal, "{case}: wrong tree at {:#x}", zxid.0);
         }

@@ -43,7 +43,8 @@ impl Read for IncidentsRequest {
 
         let has_more = records.len() > limit;
         records.truncate(limit);
-        let next = records.last().filter(|_| has_more).map(|record| record.id);
+        let last = if has_more { records.last() } else { None };
+        let next = last.map(|record| record.id);
 
         let items = with_actions(&source.context, records).await;
         Ok(IncidentPage { open, items, next })

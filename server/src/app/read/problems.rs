@@ -35,9 +35,11 @@ impl Read for ProblemRequest {
 
         // A problem that has just returned has no incident yet.
         let current = newest.zip(incidents.first());
-        let mut steps = match current.filter(|_| history.row.since.is_some()) {
-            Some((record, incident)) => history.row.steps(&record.blockers, &incident.actions),
-            None => history.row.steps(&[], &[]),
+        let mut steps = match current {
+            Some((record, incident)) if history.row.since.is_some() => {
+                history.row.steps(&record.blockers, &incident.actions)
+            }
+            _ => history.row.steps(&[], &[]),
         };
         steps.retain(|step| self.at.is_none_or(|at| step.at <= at));
 

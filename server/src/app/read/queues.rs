@@ -60,7 +60,7 @@ impl Read for QueueItemsRequest {
         let mut items = detail.items;
         let has_more = items.len() > limit;
         items.truncate(limit);
-        let next = items.last().filter(|_| has_more);
+        let next = if has_more { items.last() } else { None };
 
         let now = source.visible.now();
         Ok(Page {

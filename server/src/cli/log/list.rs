@@ -51,7 +51,7 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
     let mut covered: Option<(LogMoment, LogMoment)> = None;
     let mut previous_time = Timestamp(i64::MIN);
     while let Some(entry) = stream.next_entry() {
-        let warning = if let Entry::Transaction(transaction) = &entry {
+        let mut warning = if let Entry::Transaction(transaction) = &entry {
             let Transaction { zxid, time, .. } = *transaction;
             if zxid > last {
                 is_partial = true;
@@ -83,11 +83,13 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
             describe_doubt(&entry, printer.last_printed)
         };
 
-        let warning = warning.filter(|_| {
+        if warning.is_some() {
             let count = warnings.entry(kind_of(&entry)).or_insert(0);
             *count += 1;
-            *count <= MAX_SIMILAR_WARNINGS
-        });
+            if *count > MAX_SIMILAR_WARNINGS {
+                warning = None;
+            }
+        }
 
         let is_due = warning.is_some() || printer.buffer.len() >= BUFFER_BYTES;
         if is_due && !printer.flush()? {

@@ -72,10 +72,10 @@ pub(super) fn print_deletion(
     };
 
     let (_, until) = positions.ok_or_else(not_found)?;
-    let deletion = directory
-        .deletion(path, until)
-        .filter(|_| rules.0.can_see(path))
-        .ok_or_else(not_found)?;
+    let deletion = directory.deletion(path, until).ok_or_else(not_found)?;
+    if !rules.0.can_see(path) {
+        return Err(not_found());
+    }
 
     let last_kind = directory.step(deletion.last).kind;
     let deletion = directory

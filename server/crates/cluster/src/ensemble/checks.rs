@@ -96,8 +96,9 @@ pub(crate) fn has_no_evidence(ensemble: &Ensemble, finding: &Finding) -> bool {
 
 impl Coverage {
     fn of_server(topic: CheckTopic, sample: &Sample, can_judge_disk: bool) -> Self {
-        let Some(statistics) = sample.answer.as_ref().ok().filter(|_| !sample.is_balanced) else {
-            return Self::Nothing(CheckGap::ServersMissing);
+        let statistics = match &sample.answer {
+            Ok(statistics) if !sample.is_balanced => statistics,
+            _ => return Self::Nothing(CheckGap::ServersMissing),
         };
 
         let details = &sample.details;

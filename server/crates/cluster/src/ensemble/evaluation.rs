@@ -239,8 +239,11 @@ impl Evaluation {
     }
 
     fn lag_ms(&self, statistics: &Statistics) -> Option<u64> {
-        let follows = matches!(statistics.role, ServerRole::Follower | ServerRole::Observer);
-        let zxid = statistics.zxid.filter(|_| follows)?;
+        if !matches!(statistics.role, ServerRole::Follower | ServerRole::Observer) {
+            return None;
+        }
+
+        let zxid = statistics.zxid?;
         u64::try_from(self.progress.lag(zxid, statistics.at).as_millis()).ok()
     }
 
@@ -320,7 +323,9 @@ impl Evaluation {
         }
 
         let mut findings = Vec::new();
-        if let Some(quorum) = quorum.filter(|_| self.at_risk.since().is_some()) {
+        if let Some(quorum) = quorum
+            && self.at_risk.since().is_some()
+        {
             let fact = QuorumAtRisk {
                 // There is still a quorum, even if the console cannot reach all of it.
                 available: quorum.available.max(quorum.majority()),

@@ -67,7 +67,9 @@ impl SessionExpiry {
 
         self.loss
             .take_if(|loss| now.duration_since(loss.grown_at) >= SHOWN_FOR);
-        if let Some(found) = self.loss_in_window(now).filter(|_| expired > 0) {
+        if let Some(found) = self.loss_in_window(now)
+            && expired > 0
+        {
             self.loss = Some(match self.loss.take() {
                 Some(known) => Loss {
                     since: known.since,
@@ -106,10 +108,13 @@ impl SessionExpiry {
         let sessions = recent.iter().map(|counts| counts.sessions).max()?;
         let is_many = count >= (sessions / 5).clamp(MIN_SESSIONS, MANY_SESSIONS);
 
-        let usual = sum(&earlier)
-            .saturating_mul(recent.len() as u64)
-            .checked_div(earlier.len() as u64)
-            .filter(|_| earlier.len() >= recent.len());
+        let usual = if earlier.len() >= recent.len() {
+            sum(&earlier)
+                .saturating_mul(recent.len() as u64)
+                .checked_div(earlier.len() as u64)
+        } else {
+            None
+        };
         let is_unusual = count / 3 >= usual.or(self.usual_at_start).unwrap_or_default();
 
         let since = recent.iter().find(|counts| counts.expired > 0)?.at.time;

@@ -56,8 +56,11 @@ impl Streak {
 
     /// `None` unless it is long enough for a finding.
     pub(super) fn since(&self) -> Option<Timestamp> {
-        let start = self.start.filter(|_| self.rounds >= MIN_ROUNDS)?;
-        Some(start.time)
+        if self.rounds < MIN_ROUNDS {
+            return None;
+        }
+
+        Some(self.start?.time)
     }
 }
 

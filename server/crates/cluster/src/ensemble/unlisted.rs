@@ -51,7 +51,9 @@ impl UnlistedZnodes {
         let gap = self
             .gap
             .or(self.suspects.first().map(|_| CheckGap::Pending));
-        if let Some(gap) = gap.filter(|_| self.confirmed.is_empty()) {
+        if self.confirmed.is_empty()
+            && let Some(gap) = gap
+        {
             return Err(gap);
         }
 

@@ -207,7 +207,7 @@ impl<'a> Replay<'a> {
     pub(super) fn mark_gap(&mut self, gap: RecordingGap) {
         let was_live = self.is_live();
         let info = &mut self.state.info;
-        if let Some(files) = info.files.as_mut().filter(|_| was_live) {
+        if was_live && let Some(files) = &mut info.files {
             files.certainty = Certainty::Gap;
         }
 

@@ -215,7 +215,7 @@ impl Throttle {
         let interval = 1.0 / requests_per_second;
         let mut spacing = (interval * requests as f64).max(bytes as f64 / bytes_per_second);
 
-        if let Some(idle) = self.idle_latency.filter(|_| adaptive) {
+        if adaptive && let Some(idle) = self.idle_latency {
             let latency = now.saturating_duration_since(sent);
             let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::PAUSE_FACTOR);
             let gain = spacing - shortest.as_secs_f64();

@@ -217,7 +217,8 @@ impl<'a> Updater<'a> {
 
     /// Returns whether the tree has changed.
     fn apply_znode(&mut self, path: ZnodePath, record: Option<Record>) -> Result<bool, Error> {
-        let record = record.filter(|_| path.depth() <= Tree::MAX_DEPTH);
+        let is_too_deep = path.depth() > Tree::MAX_DEPTH;
+        let record = if is_too_deep { None } else { record };
         if record.as_ref().is_none_or(|record| !record.readable) {
             self.reader.child_events.forget(&path);
         }
@@ -285,7 +286,7 @@ impl<'a> Updater<'a> {
         self.listings.observe(
             &self.reader.child_events,
             &path,
-            before.filter(|_| !is_recreated),
+            if is_recreated { None } else { before },
             after,
         );
         self.put(path, record)

@@ -254,10 +254,16 @@ fn row(
     let blocker = blocker_name(&cause, state, &blockers);
 
     let since = current.map(|record| record.since);
-    let holds = blockers.iter().chain(&cause.blockers);
-    let holds = holds.filter(|_| cause.finding.has_holders());
-    let starts = holds.map(|blocker| blocker.since).chain(since);
-    let began = starts.chain(cause.finding.began()).min();
+    let first_hold = if cause.finding.has_holders() {
+        let holds = blockers.iter().chain(&cause.blockers);
+        holds.map(|blocker| blocker.since).min()
+    } else {
+        None
+    };
+    let began = [first_hold, since, cause.finding.began()]
+        .into_iter()
+        .flatten()
+        .min();
 
     ProblemRow {
         key: cause.key(),
@@ -332,20 +338,30 @@ fn blocker_name(cause: &Cause, state: ProblemState, ended: &[Blocker]) -> Option
     );
     let name = |blocker: &Blocker| blocker.client.label();
 
-    let earlier = ended
-        .first()
-        .filter(|_| is_wait && is_aftermath(finding, state));
-    let named = earlier.map(name).or_else(|| finding.blocker());
-    named.or_else(|| cause.blockers.first().filter(|_| is_wait).map(name))
+    if !is_wait {
+        return finding.blocker();
+    }
+    if let Some(earlier) = ended.first()
+        && is_aftermath(finding, state)
+    {
+        return Some(name(earlier));
+    }
+
+    finding
+        .blocker()
+        .or_else(|| cause.blockers.first().map(name))
 }
 
 /// The released holder of a deadlock, or else the longest hold.
 fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
     let is_released = |blocker: &&Blocker| matches!(blocker.end, Some(HoldEnd::Released { .. }));
-    let released = blockers.iter().find(is_released);
-    released
-        .filter(|_| role == FindingRole::Deadlock)
-        .or(blockers.first())
+    if role == FindingRole::Deadlock
+        && let Some(released) = blockers.iter().find(is_released)
+    {
+        return Some(released);
+    }
+
+    blockers.first()
 }
 
 #[cfg(test)]

@@ -165,11 +165,10 @@ impl Periods {
             .max();
 
         let is_next = number(&after.path) <= number(&before.path) + 1;
-        let cause = after
-            .cause
-            .clone()
-            .filter(|_| is_next)
-            .unwrap_or(GapCause::FileDamaged);
+        let cause = match &after.cause {
+            Some(cause) if is_next => cause.clone(),
+            _ => GapCause::FileDamaged,
+        };
 
         Some(RecordingGap {
             since: since.map_or(start, |since| since.max(start)),

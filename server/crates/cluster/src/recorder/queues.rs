@@ -129,7 +129,11 @@ impl QueueColumns {
     fn add(&mut self, text: Option<&str>, at: Timestamp, next_at: Timestamp, next: Option<&str>) {
         let mut since = at.max(self.from);
         let until = next_at.min(self.to);
-        let Some(sample) = text.filter(|_| since < until).and_then(Sample::parse) else {
+        if since >= until {
+            return;
+        }
+
+        let Some(sample) = text.and_then(Sample::parse) else {
             return;
         };
         let oldest_seen = sample.oldest_last_seen(at, next_at, next.and_then(Sample::parse));

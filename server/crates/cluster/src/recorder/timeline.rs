@@ -265,12 +265,11 @@ fn durations(
         }
 
         waited.push(record.since.millis_until(acquired));
-        held.extend(
-            record
-                .until
-                .filter(|_| record.is_end_observed)
-                .map(|ended| acquired.millis_until(ended)),
-        );
+        if record.is_end_observed
+            && let Some(ended) = record.until
+        {
+            held.push(acquired.millis_until(ended));
+        }
 
         let before = released
             .partition_point(|at| *at <= acquired)

@@ -171,7 +171,9 @@ impl RecordingThread {
 
         let previous = std::mem::replace(&mut self.newest, revision);
         let changes = self.count_waits(&previous);
-        if let Some(changes) = changes.as_ref().filter(|_| self.writes_journal) {
+        if self.writes_journal
+            && let Some(changes) = &changes
+        {
             let end_of = |path: &ZnodePath| ends?.get(path).copied();
             for (lock, note) in changes.lock_notes_with_ends(&previous, &self.newest, end_of) {
                 self.mirror.journal().record(Some(lock), note);
@@ -536,11 +538,10 @@ impl Recording {
         known: &mut HashMap<SessionId, String>,
     ) -> Result<(), Error> {
         for (session, client) in &newest.session_report.clients {
-            let address = client
-                .client
-                .as_ref()
-                .filter(|_| newest.owns_znodes(*session));
-            if let Some(address) = address.filter(|address| known.get(session) != Some(*address)) {
+            if let Some(address) = &client.client
+                && newest.owns_znodes(*session)
+                && known.get(session) != Some(address)
+            {
                 self.file.add_client(*session, address)?;
                 known.insert(*session, address.clone());
             }

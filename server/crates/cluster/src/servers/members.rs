@@ -178,7 +178,7 @@ impl Targets {
             .collect();
 
         // The listed ports are not those for TLS.
-        let port_of = |member: &Member| member.client_port.filter(|_| !first.tls);
+        let port_of = |member: &Member| if first.tls { None } else { member.client_port };
 
         let is_loopback = |host: &str| {
             addresses
@@ -268,7 +268,10 @@ fn member_host<'a>(
             .get(*host)
             .is_some_and(|ips| !ips.is_disjoint(own))
     });
-    same.next().filter(|_| same.next().is_none())
+    match (same.next(), same.next()) {
+        (Some(only), None) => Some(only),
+        _ => None,
+    }
 }
 
 pub(super) async fn resolve(host: &str) -> BTreeSet<IpAddr> {

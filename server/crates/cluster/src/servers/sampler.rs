@@ -390,8 +390,11 @@ impl Address {
     }
 
     fn id(&self) -> Option<u64> {
-        let id = self.reported_id.or(self.origin.member_id());
-        id.filter(|_| self.destination != Destination::SeveralServers)
+        if self.destination == Destination::SeveralServers {
+            return None;
+        }
+
+        self.reported_id.or(self.origin.member_id())
     }
 
     fn main_name(&self) -> &str {

@@ -123,7 +123,7 @@ impl Relay {
             addresses.push(listener.local_addr()?);
             let upstream = Upstream {
                 server: server.clone(),
-                tls: tls.clone().filter(|_| server.tls),
+                tls: if server.tls { tls.clone() } else { None },
                 allows_link_local: options.connect.allows_link_local,
                 kerberos: match &options.credentials {
                     Some(Credentials::Kerberos(login)) => Some(login.clone()),

@@ -114,7 +114,11 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             .filter(|since| is_past_threshold(state, *since));
         let is_consumed =
             queue.taken_items.consumers > Some(0) || queue.taken_items.in_flight > Some(0);
-        let Some(since) = since.filter(|_| !is_consumed) else {
+        if is_consumed {
+            continue;
+        }
+
+        let Some(since) = since else {
             continue;
         };
         let Some(item) = first_due(state, queue) else {

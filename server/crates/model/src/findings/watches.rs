@@ -42,9 +42,11 @@ fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
                 let is_reported = stuck_readers
                     .iter()
                     .any(|(reader, _)| reader.path == *waiter);
-                let waiter = lock
-                    .current_waiter(waiter, &silent)
-                    .filter(|_| !is_reported)?;
+                if is_reported {
+                    return None;
+                }
+
+                let waiter = lock.current_waiter(waiter, &silent)?;
                 silent_waiter_finding(&lock, &waiter, &silent)
             });
         found.extend(silent.take(MAX_REPORTED));

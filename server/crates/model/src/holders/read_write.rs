@@ -24,10 +24,10 @@ impl<'a> ReadWrite<'a> {
     /// repeats the writer's number. Before, it gets a new one, like a waiting reader of another thread, and the layout does not show which
     /// one it is.
     fn downgraded(&self) -> Vec<&'a Position> {
-        let Some(writer) = self
-            .holding_writer()
-            .filter(|_| self.readers == ReaderRule::Curator)
-        else {
+        if self.readers != ReaderRule::Curator {
+            return Vec::new();
+        }
+        let Some(writer) = self.holding_writer() else {
             return Vec::new();
         };
 

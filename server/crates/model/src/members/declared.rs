@@ -201,7 +201,11 @@ impl DeclaredRecipe {
 
     /// Classifies a child if it is a member. Its number must be one that ZooKeeper can assign.
     pub(crate) fn classify(&self, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
-        let members = self.members.as_ref().filter(|_| !self.is_single_znode())?;
+        if self.is_single_znode() {
+            return None;
+        }
+
+        let members = self.members.as_ref()?;
         let groups = members.captures(name)?;
         let number = |group: &str| groups.name(group)?.as_str().parse().ok();
         let sequence = if self.is_numbered {

@@ -71,7 +71,9 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
             return displayable(text.split('"').nth(1).unwrap_or(text));
         }
         MemberKind::Ephemeral => {
-            if let Some(process) = process_in_name(name).filter(|_| !is_plain_name(data)) {
+            if let Some(process) = process_in_name(name)
+                && !is_plain_name(data)
+            {
                 return displayable(&process);
             }
         }
@@ -92,10 +94,13 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
     }
 
     // kazoo's semaphore passes the `repr` of the identifier's bytes to its inner lock.
-    match python_bytes(text).filter(|_| kind == MemberKind::KazooLock) {
-        Some(inner) => displayable(&inner),
-        None => displayable(text),
+    if kind == MemberKind::KazooLock
+        && let Some(inner) = python_bytes(text)
+    {
+        return displayable(&inner);
     }
+
+    displayable(text)
 }
 
 /// The first `host:port` in a text or in binary data.
@@ -153,9 +158,9 @@ fn process_in_url(name: &str) -> Option<String> {
 
     let query = rest.split_once('?').map_or("", |(_, query)| query);
     let parameter = |key: &str| query.split('&').find_map(|pair| pair.strip_prefix(key));
-    let process = match parameter("pid=").filter(|_| !address.contains(':')) {
-        Some(pid) => format!("{address}, process {pid}"),
-        None => address.to_owned(),
+    let process = match parameter("pid=") {
+        Some(pid) if !address.contains(':') => format!("{address}, process {pid}"),
+        _ => address.to_owned(),
     };
 
     Some(match parameter("application=") {
@@ -221,7 +226,8 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     };
 
     // In Vitess, only the action tells two commands on one host apart.
-    let vitess_field = |key| field(&json, key).filter(|_| json.get("HostName").is_some());
+    let is_vitess = json.get("HostName").is_some();
+    let vitess_field = |key| if is_vitess { field(&json, key) } else { None };
     let user = vitess_field("UserName").map(|user| format!("{user}@"));
     let action = vitess_field("Action").map(|action| format!(": {action}"));
     Some(format!(

@@ -277,10 +277,11 @@ impl NamedZnode<'_> {
 
     /// Names that begin with a guid, by which Curator and go-zookeeper find their znode after a lost connection.
     fn protected(&self) -> Option<ClassifiedChild> {
-        let rest = self
-            .name
-            .strip_prefix("_c_")
-            .filter(|_| self.may_be_ephemeral())?;
+        let rest = self.name.strip_prefix("_c_")?;
+        if !self.may_be_ephemeral() {
+            return None;
+        }
+
         if let Some((_, rest)) = rest.split_at_checked(36).filter(|(guid, _)| is_uuid(guid)) {
             let infixes = [
                 ("-lock-", MemberKind::CuratorLock, LockMode::Exclusive),
@@ -351,15 +352,21 @@ impl NamedZnode<'_> {
             .split_once('-')?;
         let is_valid =
             hash.len() == 8 && is_hex(hash) && czxid.len() == 19 && self.session.is_none();
-        let czxid = parse_digits(czxid).filter(|_| is_valid)?;
+        if !is_valid {
+            return None;
+        }
+
+        let czxid = parse_digits(czxid)?;
         Some(self.member(MemberKind::DeadLetter, LockMode::Exclusive, czxid, 0))
     }
 
     fn queue_item(&self) -> Option<ClassifiedChild> {
         let item = |kind, primary, number| self.member(kind, LockMode::Exclusive, primary, number);
         if let Some(number) = self.name.strip_prefix("qn-") {
-            let number = sequence::parse(number).filter(|_| self.session.is_none())?;
-            return Some(item(MemberKind::SimpleItem, 0, number));
+            if self.session.is_some() {
+                return None;
+            }
+            return Some(item(MemberKind::SimpleItem, 0, sequence::parse(number)?));
         }
         if let Some(number) = self.name.strip_prefix("qnr-") {
             return Some(item(MemberKind::SolrResponse, 0, sequence::parse(number)?));
@@ -458,7 +465,9 @@ impl NamedZnode<'_> {
 
     fn unnumbered(&self) -> Option<ClassifiedChild> {
         let item = claimed_item(self.name).and_then(sequence::split);
-        if let Some((_, number)) = item.filter(|_| self.may_be_ephemeral()) {
+        if let Some((_, number)) = item
+            && self.may_be_ephemeral()
+        {
             return Some(self.member(MemberKind::ItemClaim, LockMode::Exclusive, 0, number));
         }
 

@@ -139,8 +139,10 @@ fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Optio
         HolderRule::KazooSemaphore => {
             let is_unchanged =
                 change.old_tree.get(path)?.stat().cversion == directory.znode.stat().cversion;
-            let queue = inner_lock_path(path).filter(|_| is_full() && is_unchanged)?;
-            Some(Evidence::Deletions(queue))
+            if !is_full() || !is_unchanged {
+                return None;
+            }
+            inner_lock_path(path).map(Evidence::Deletions)
         }
         // Its capacity is not stored, and each attempt creates a lease.
         HolderRule::CuratorSemaphore => {

@@ -98,11 +98,10 @@ impl<'a> QueuedItem<'a> {
     }
 
     pub(super) fn check_not_taken(&self, policy: TakenPolicy) -> Result<(), Refusal> {
-        let claim = self
-            .items
-            .claim(&self.item.name)
-            .filter(|_| policy == TakenPolicy::Refuse);
-        let Some((claim, session)) = claim else {
+        if policy != TakenPolicy::Refuse {
+            return Ok(());
+        }
+        let Some((claim, session)) = self.items.claim(&self.item.name) else {
             return Ok(());
         };
 

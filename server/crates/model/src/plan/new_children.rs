@@ -52,9 +52,11 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
 pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
     let (_, queue) = queue_with_items(state, &item.parent()?)?;
     let has_same_names = !queue.has_claims_beside_items() && queue.item_kind.item_locks().is_none();
+    if !has_same_names {
+        return None;
+    }
 
-    let claims = queue.claims.as_ref().filter(|_| has_same_names)?;
-    claims.child(item.name()).ok()
+    queue.claims.as_ref()?.child(item.name()).ok()
 }
 
 impl NewChildren {

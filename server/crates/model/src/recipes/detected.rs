@@ -108,10 +108,10 @@ impl DetectedRecipe {
         } else {
             Confidence::Likely
         };
-        let declared = directory
-            .declared()
-            .filter(|_| confidence == Confidence::Declared)
-            .cloned();
+        let declared = match confidence {
+            Confidence::Declared => directory.declared().cloned(),
+            _ => None,
+        };
 
         Self {
             names,

@@ -177,7 +177,9 @@ pub(super) fn words(name: &str) -> Vec<String> {
         if !c.is_alphabetic() || (after_lower_case && c.is_uppercase()) {
             words.push(String::new());
         }
-        if let Some(word) = words.last_mut().filter(|_| c.is_alphabetic()) {
+        if c.is_alphabetic()
+            && let Some(word) = words.last_mut()
+        {
             word.extend(c.to_lowercase());
         }
         after_lower_case = c.is_lowercase();

@@ -291,13 +291,10 @@ fn same_process(
     let mut others = BTreeMap::new();
     for (key, indexes) in by_key {
         let finding = &findings[indexes[0]];
-        let is_missing = finding.profile().role == FindingRole::MissingProcess;
-        let Some(process) = finding
-            .about
-            .path()
-            .filter(|_| is_missing)
-            .and_then(|path| processes.get(path))
-        else {
+        if finding.profile().role != FindingRole::MissingProcess {
+            continue;
+        }
+        let Some(process) = finding.about.path().and_then(|path| processes.get(path)) else {
             continue;
         };
 

@@ -133,13 +133,14 @@ impl MissedContenders {
 impl CountedDirectory {
     /// `earlier` is the same directory in the previous revision. A new one is counted from its creation.
     fn new(lock: ZnodePath, czxid: Zxid, earlier: Option<&Znode>, is_new: bool) -> Self {
-        let start = earlier
-            .filter(|_| !is_new)
-            .map(|earlier| Counter::of(earlier.stat()));
+        let start = match earlier {
+            Some(earlier) if !is_new => Counter::of(earlier.stat()),
+            _ => Counter::default(),
+        };
         let mut directory = Self {
             lock,
             czxid,
-            settled: start.unwrap_or_default(),
+            settled: start,
             pending: VecDeque::new(),
             seen: Vec::new(),
             seen_private: 0,
@@ -208,6 +209,10 @@ fn counted_lock(revision: &Revision, directory: &ZnodePath) -> Option<ZnodePath>
         return has_holders.then(|| directory.clone());
     }
 
-    let outer = outer_directory(directory).filter(|_| directory.name() == "leases")?;
+    if directory.name() != "leases" {
+        return None;
+    }
+
+    let outer = outer_directory(directory)?;
     (revision.lock(&outer)?.rule == HolderRule::CuratorSemaphore).then_some(outer)
 }

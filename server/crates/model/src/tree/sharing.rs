@@ -104,9 +104,13 @@ fn add_children(
     listings: &mut Listings,
     depth: usize,
 ) {
-    let Some(mut children) = listings.remove(path).filter(|_| depth < Tree::MAX_DEPTH) else {
+    let Some(mut children) = listings.remove(path) else {
         return;
     };
+    if depth >= Tree::MAX_DEPTH {
+        return;
+    }
+
     children.sort_unstable_by(|a, b| a.0.cmp(&b.0));
 
     let length = path.len();

@@ -244,10 +244,11 @@ fn leader(
     application: &DetectedApplication,
     contents: &Contents<'_>,
 ) -> Option<Process> {
-    let root = application
-        .roots
-        .first()
-        .filter(|_| application.roots.len() == 1);
+    let root = if application.roots.len() == 1 {
+        application.roots.first()
+    } else {
+        None
+    };
     let of_role = application
         .known
         .zip(root)

@@ -154,9 +154,9 @@ fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
         } else {
             HoldStart::Found
         };
-        let blocked = match holder.session.filter(|_| is_deadlock) {
-            Some(session) => revision.waits().blocked_by_session(session),
-            None => revision.waits().blocked_by_lock(path),
+        let blocked = match holder.session {
+            Some(session) if is_deadlock => revision.waits().blocked_by_session(session),
+            _ => revision.waits().blocked_by_lock(path),
         };
 
         Some(Blocker {

@@ -23,7 +23,8 @@ pub(super) fn page<T, S>(
         .map_or(0, |cursor| index_after(&positions, cursor));
     let end = positions.len().min(start.saturating_add(query.limit));
     let page = &positions[start..end];
-    let last = page.last().filter(|_| end < positions.len());
+    let has_more = end < positions.len();
+    let last = if has_more { page.last() } else { None };
 
     ListPage {
         total: saturating_u32(positions.len()),

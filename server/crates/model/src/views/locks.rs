@@ -111,11 +111,14 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     findings.extend(lease_finding(revision, lock, &directory));
 
     let (kind, kind_evidence) = revision.kind_of(path, lock);
-    let usual_hold_ms = revision.usual_holds().usual_ms(path);
+    let usual_hold_ms = match revision.usual_holds().usual_ms(path) {
+        Some(usual_ms) if changes_hands(revision, path, lock) => Some(usual_ms),
+        _ => None,
+    };
     Some(Lock {
         kind,
         kind_evidence,
-        usual_hold_ms: usual_hold_ms.filter(|_| changes_hands(revision, path, lock)),
+        usual_hold_ms,
         recipe: lock.recipe.libraries(),
         application: lock.recipe.application.map(str::to_owned),
         protection: protection(revision, path, &lock.recipe),
@@ -133,12 +136,12 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
             .full()
             .directory(path)
             .is_some_and(|directory| lock.rule.lease_ended_at(&directory, revision.at).is_some());
-    let tenure = revision
-        .observations
-        .tenures
-        .get(path)
-        // Listed holders share one znode, so their tenures cannot be told apart.
-        .filter(|_| !has_ended && lock.rule != HolderRule::Listed);
+    // Listed holders share one znode, so their tenures cannot be told apart.
+    let tenure = if has_ended || lock.rule == HolderRule::Listed {
+        None
+    } else {
+        revision.observations.tenures.get(path)
+    };
     let written = anonymous_lease_written(revision, path, lock);
     let waiter_count = revision.waiter_count(path, lock);
 
@@ -156,10 +159,11 @@ fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
         harm_level: revision.causes().level(path),
         held_since: tenure.map(|tenure| written.unwrap_or(tenure.since)),
         held_seen: written.is_none() && tenure.is_some_and(|tenure| tenure.seen),
-        waiting_since: lock
-            .counts
-            .waiting_since
-            .filter(|_| waiter_count > 0 && !revision.is_election(path, lock)),
+        waiting_since: if waiter_count > 0 && !revision.is_election(path, lock) {
+            lock.counts.waiting_since
+        } else {
+            None
+        },
         ..Lock::default()
     }
 }

@@ -52,12 +52,17 @@ fn own_name(revision: &Revision, member: &Member) -> Option<String> {
     // The leader of valkeyrie writes its value into the directory. That of Vault writes only a random id.
     let has_written =
         lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock);
-    let directory = revision
-        .tree
-        .get(&path)
-        .filter(|_| has_written && !is_of_application)?;
+    if !has_written || is_of_application {
+        return None;
+    }
+
+    let directory = revision.tree.get(&path)?;
     let is_own = member.state == MemberState::Holding && directory.stat().mtime >= member.created;
-    is_own.then(|| decode_identity(MemberKind::GoLock, "", directory.data()))?
+    if !is_own {
+        return None;
+    }
+
+    decode_identity(MemberKind::GoLock, "", directory.data())
 }
 
 fn with_address(revision: &Revision, session: SessionId, name: Option<String>) -> Option<String> {

@@ -67,11 +67,16 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     };
     // These would reveal how many items are hidden, and when they came.
     let has_hidden = revision.hidden_children(&queue.items) > 0;
-    let flow = revision
-        .observations
-        .flows
-        .get(path)
-        .filter(|_| !has_hidden);
+    let (flow, oldest) = if has_hidden {
+        (None, None)
+    } else {
+        (revision.observations.flows.get(path), queue.oldest)
+    };
+    let (in_flight, consumers) = if has_hidden {
+        (None, None)
+    } else {
+        (queue.taken_items.in_flight, queue.taken_items.consumers)
+    };
 
     let stalled_since = flow.and_then(|flow| flow.stalled_since).filter(|since| {
         queue.kind != QueueKind::DeadLetter && revision.seconds_since(*since) >= MIN_STALL_S
@@ -83,12 +88,12 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         recipe: queue.recipe.libraries(),
         confidence: queue.recipe.confidence,
         depth: visible_depth(revision, queue),
-        in_flight: queue.taken_items.in_flight.filter(|_| !has_hidden),
-        oldest: queue.oldest.filter(|_| !has_hidden),
+        in_flight,
+        oldest,
         in_rate: flow.and_then(|flow| flow.in_rate),
         out_rate: flow.and_then(|flow| flow.out_rate),
         stalled_since,
-        consumers: queue.taken_items.consumers.filter(|_| !has_hidden),
+        consumers,
         application: queue.recipe.application.map(str::to_owned),
         protection: super::protection(revision, path, &queue.recipe),
         trend: flow.map(|flow| flow.trend.clone()).unwrap_or_default(),

@@ -88,9 +88,10 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let server = info.and_then(|info| info.server.clone());
     let current = revision.current_client(Some(session), holder.created);
     let is_disconnected = current.is_some_and(|info| info.connected == Some(false));
-    let expires = info
-        .and_then(|info| info.expires)
-        .filter(|_| is_disconnected);
+    let expires = match info {
+        Some(info) if is_disconnected => info.expires,
+        _ => None,
+    };
 
     let timeout_ms = info.and_then(|info| info.timeout_ms);
     let ephemerals = revision.ephemeral_count(session);

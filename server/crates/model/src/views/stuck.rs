@@ -39,8 +39,12 @@ pub(super) fn holders(revision: &Revision) -> BTreeMap<SessionId, HarmLevel> {
     let mut levels = BTreeMap::new();
     for path in revision.causes().paths() {
         let level = stuck_level(revision, path);
+        if level == HarmLevel::None {
+            continue;
+        }
+
         let found = revision.lock(path).zip(revision.full().directory(path));
-        let Some((lock, directory)) = found.filter(|_| level != HarmLevel::None) else {
+        let Some((lock, directory)) = found else {
             continue;
         };
 

@@ -28,8 +28,11 @@ impl Query for WatchersQuery<'_> {
 
         let report = &revision.session_report;
         let watches = &report.znode_watches;
-        let sessions = watches.by_path.get(self.0);
-        let sessions = sessions.filter(|_| revision.shows(self.0))?.iter().copied();
+        let sessions = watches.by_path.get(self.0)?.iter().copied();
+        if !revision.shows(self.0) {
+            return None;
+        }
+
         let visible = sessions.filter(|session| !revision.hides_session(*session));
 
         let watcher = |session| Watcher {
@@ -187,13 +190,11 @@ pub fn children_after(
     let has_more = found.len() > limit;
     found.truncate(limit);
 
-    let next = found
-        .last()
-        .filter(|_| has_more)
-        .map(|(name, child)| match sort {
-            ChildSort::Name => (*name).to_owned(),
-            _ => format!("{}/{name}", sort_key(sort, name, child)),
-        });
+    let last = if has_more { found.last() } else { None };
+    let next = last.map(|(name, child)| match sort {
+        ChildSort::Name => (*name).to_owned(),
+        _ => format!("{}/{name}", sort_key(sort, name, child)),
+    });
 
     let rows = found
         .into_iter()
@@ -275,7 +276,7 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
     let owner = path.as_ref().and_then(|path| application(revision, path));
     let owner = owner.filter(|name| application(revision, &range.path) != Some(*name));
 
-    let path = path.filter(|_| may_be_directory);
+    let path = if may_be_directory { path } else { None };
     Child {
         name: name.to_owned(),
         created: stat.ctime,

@@ -406,7 +406,11 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 .holders
                 .iter()
                 .all(|holder| holder.session == Some(session));
-            let holder = holder(lock, session).filter(|_| lock.any_holder || is_only)?;
+            if !lock.any_holder && !is_only {
+                return None;
+            }
+
+            let holder = holder(lock, session)?;
             let target = target(holder.path.clone(), state.tree.get(&holder.path)?);
             plan(state, "", &Action::Release(target)).ok()?;
 

@@ -133,10 +133,10 @@ impl WaitInput {
                 indexes.insert(member.path.clone(), waiters.len());
 
                 // The owner of a pending lease has queued before it created the lease.
-                let queued = lock
-                    .counts
-                    .waiting_since
-                    .filter(|_| member.state == MemberState::Pending);
+                let queued = match member.state {
+                    MemberState::Pending => lock.counts.waiting_since,
+                    _ => None,
+                };
                 let waiter = input.contender(member, waits_for);
 
                 waiters.push(Contender {

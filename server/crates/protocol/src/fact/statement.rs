@@ -120,7 +120,11 @@ impl<F: Fact> Hash for Statement<F> {
 
 impl<F: Fact> Serialize for Statement<F> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let fact = self.fact().filter(|_| serializer.is_human_readable());
+        let fact = if serializer.is_human_readable() {
+            self.fact()
+        } else {
+            None
+        };
         let field_count = 2 + usize::from(fact.is_some());
 
         let mut fields = serializer.serialize_struct("Statement", field_count)?;

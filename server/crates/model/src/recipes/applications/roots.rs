@@ -123,7 +123,10 @@ impl ApplicationRoots {
                 && self.examine(&root, tree.get(&root), application)
             {
                 let has_siblings = !APPLICATIONS[application].beside.is_empty();
-                changed.insert(root.parent().filter(|_| has_siblings).unwrap_or(root));
+                changed.insert(match root.parent() {
+                    Some(parent) if has_siblings => parent,
+                    _ => root,
+                });
             }
         }
         changed
@@ -243,7 +246,11 @@ impl ApplicationRoots {
             return self.owner_beside(path);
         };
 
-        let first = pattern::segments(below).next().filter(|_| root.is_root());
+        if !root.is_root() {
+            return Some((application, root));
+        }
+
+        let first = pattern::segments(below).next();
         let top = first.and_then(|name| root.child(name).ok());
         Some((application, top.unwrap_or(root)))
     }
