@@ -150,7 +150,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
         acl,
     } = fields;
 
-    // Also after the browser's Back button.
+    // This is an effect, because the browser's Back button changes the URL without opening the page again.
     Effect::new(move || fields.fill_from_url(router));
 
     let is_file = Memo::new(move |_| *from.read() == FILE);

@@ -158,7 +158,7 @@ fn count_new(paused: &Journal, current: &Journal, filter: &EventFilter) -> u64 {
     let is_new = |event: &&Event| event.seq > paused.newest && filter.accepts(event);
 
     match current.events.iter().filter(is_new).count() as u64 {
-        // More events than the page keeps.
+        // More events have arrived than the page keeps.
         count if count >= u64::from(MAX_EVENTS) => current.newest.saturating_sub(paused.newest),
         count => count,
     }

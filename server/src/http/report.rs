@@ -38,9 +38,9 @@ struct Report {
     cluster: String,
     link: String,
     problem: ProblemRow,
-    /// Of the newest occurrence, the longest hold first.
+    /// The blockers of the newest occurrence, sorted from the longest hold to the shortest.
     blockers: Vec<Blocker>,
-    /// The newest first.
+    /// Sorted from newest to oldest.
     incidents: Vec<Incident>,
     /// The start and the end of the newest occurrence. It ends now if it is open.
     period: (Timestamp, Timestamp),
@@ -239,7 +239,7 @@ impl Report {
         Some(format!("## Item\n\nIts last znode was {znode}. {data}\n"))
     }
 
-    /// The blockers first.
+    /// Lists the blockers before the other clients.
     fn clients(&self) -> Vec<String> {
         let mut clients: Vec<&ProblemClient> = self.problem.clients.iter().collect();
         clients.sort_by_key(|client| !self.is_blocker(client));

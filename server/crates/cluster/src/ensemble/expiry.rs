@@ -22,7 +22,7 @@ const MANY_SESSIONS: u64 = 100;
 pub(super) struct SessionExpiry {
     /// The last count of each server, with its time. It is kept across a short silence, in which sessions are often lost.
     counters: BTreeMap<String, (Instant, u64)>,
-    /// The oldest first.
+    /// Sorted from oldest to newest.
     rounds: VecDeque<RoundCounts>,
     loss: Option<Loss>,
     /// The mean for one window before the console started. It is the usual rate until the earlier rounds fill a window.

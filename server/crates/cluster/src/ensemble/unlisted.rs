@@ -18,9 +18,9 @@ const MAX_CONFIRMED: usize = 100;
 #[derive(Debug)]
 pub(super) struct UnlistedZnodes {
     report: Arc<SessionReport>,
-    /// The likeliest last.
+    /// They are checked from the end. Those that were in two reports in a row stand there, because the others are mostly short-lived.
     suspects: Vec<(ZnodePath, SessionId)>,
-    /// The next to be checked again is first.
+    /// They are checked again in turn, starting with the first.
     confirmed: Vec<UnlistedZnode>,
     gap: Option<CheckGap>,
 }

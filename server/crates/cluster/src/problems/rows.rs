@@ -17,7 +17,7 @@ use super::incident_record::IncidentRecord;
 #[derive(Debug)]
 pub struct Problems {
     causes: Vec<Cause>,
-    /// The newest first.
+    /// Sorted from newest to oldest.
     records: Vec<Arc<IncidentRecord>>,
     is_complete: bool,
     moment: Moment,

@@ -26,7 +26,7 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Periods {
-    /// The oldest first.
+    /// Sorted from oldest to newest.
     pub(super) files: Vec<RecordedFile>,
     /// Why nothing is recorded now.
     pub(super) open_gap: Option<RecordingGap>,

@@ -44,7 +44,7 @@ pub(super) struct QueueColumns {
     to: Timestamp,
     column_ms: u64,
     columns: Vec<Column>,
-    /// The oldest first.
+    /// Sorted from oldest to newest.
     gaps: Vec<RecordingGap>,
 }
 

@@ -132,7 +132,7 @@ fn process_in_name(name: &str) -> Option<String> {
         return Some(process);
     }
 
-    // A supervisor of Storm.
+    // A supervisor of Storm has a UUID and then its address in its name.
     let after_uuid = name
         .split_at_checked(36)
         .filter(|(start, _)| is_uuid(start));

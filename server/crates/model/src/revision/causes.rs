@@ -15,7 +15,7 @@ use crate::findings::changes_hands;
 
 #[derive(Debug, Default)]
 pub(crate) struct Causes {
-    /// The worst first.
+    /// Sorted from worst to mildest.
     pub(crate) groups: Vec<Group>,
     /// For each lock and queue that is part of a problem.
     levels: BTreeMap<ZnodePath, HarmLevel>,
@@ -26,7 +26,7 @@ pub(crate) struct Causes {
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) cause: usize,
-    /// The worst first.
+    /// Sorted from worst to mildest.
     pub(crate) symptoms: Vec<usize>,
     pub(crate) severity: Severity,
     pub(crate) harm: Harm,

@@ -30,7 +30,7 @@ struct Contents<'a> {
     groups: Vec<&'a ZnodePath>,
     locks: Vec<&'a ZnodePath>,
     queues: Vec<&'a ZnodePath>,
-    /// The worst first.
+    /// Sorted from worst to mildest.
     problems: Vec<Finding>,
     changes_per_second: f64,
 }
