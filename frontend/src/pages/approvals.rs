@@ -180,7 +180,7 @@ impl Card {
         });
 
         let kind = request.kind;
-        let title = move || match self.plan.read().as_ref().and_then(OperationPlan::batches) {
+        let title = move || match self.plan.read().as_ref().and_then(OperationPlan::job) {
             Some(work) => text::job_action_title(&work.action),
             None => text::request_title(kind),
         };

@@ -86,7 +86,7 @@ fn risks(plan: &Plan) -> String {
     let mut leads = String::new();
     for warning in &plan.warnings {
         let sentence = match warning.code() {
-            WarningCode::UnknownProgram => continue,
+            WarningCode::UnknownApplication => continue,
             WarningCode::HolderUnchecked => "The holder is not verified.".to_owned(),
             _ => warning.to_string(),
         };
