@@ -34,7 +34,7 @@ pub use transfer::{
     ComparedTrees, FileContent, ImportedFile, LockMembers, Masks, TransferDraft, TransferInput,
     TransferKind, TransferSource, plan_transfer,
 };
-pub use undo::{UndoInput, UndoneTransfer, plan_undo, undo_scopes};
+pub use undo::{LiveTree, UndoInput, UndoneTransfer, plan_undo, undo_scopes};
 
 use zooscope_protocol::ZnodePath;
 

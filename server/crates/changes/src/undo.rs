@@ -14,7 +14,7 @@ use zooscope_protocol::action::{Effect, Warning};
 use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
-pub use self::last_copies::UndoneTransfer;
+pub use self::last_copies::{LiveTree, UndoneTransfer};
 
 use self::cluster::ClusterUndo;
 use self::last_copies::{keep_last_copies, last_copies_warning};

@@ -1,6 +1,7 @@
 //! The undo of a copy or a move destroys the copies. If the originals are gone by then, these are the last ones.
 
 use std::collections::HashSet;
+use std::fmt::Debug;
 
 use zooscope_model::Tree;
 use zooscope_protocol::action::Warning;
@@ -12,14 +13,20 @@ use crate::draft::TreeDraft;
 use crate::side::Access;
 use crate::to_u32;
 
-/// A copy or a move, with the current state of its source cluster.
+/// A tree that clients keep changing while a plan is made.
+pub trait LiveTree: Debug + Sync {
+    fn newest(&self) -> Tree;
+}
+
+/// A copy or a move, with its source cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct UndoneTransfer<'a> {
     pub is_move: bool,
     pub from: &'a ZnodePath,
     pub to: &'a ZnodePath,
     pub source_cluster: &'a str,
-    pub source_tree: &'a Tree,
+    /// It is read last, because an original may be deleted while the planner reads the copies.
+    pub source_tree: &'a dyn LiveTree,
     pub source_access: &'a dyn Access,
 }
 
@@ -28,8 +35,9 @@ pub(super) fn last_copies_warning(
     copied: UndoneTransfer<'_>,
     draft: &TreeDraft,
 ) -> Option<Warning> {
+    let source_tree = copied.source_tree.newest();
     let is_gone = |source: &ZnodePath| {
-        copied.source_access.can_see(source) && copied.source_tree.get(source).is_none()
+        copied.source_access.can_see(source) && source_tree.get(source).is_none()
     };
 
     let destroying = draft.job.changes().filter(|change| destroys_data(change));
@@ -50,9 +58,11 @@ pub(super) fn keep_last_copies(moved: UndoneTransfer<'_>, draft: &mut TreeDraft)
 
     let excluded = draft.excluded.iter();
     let excluded: HashSet<ZnodePath> = excluded.map(|znode| znode.path.clone()).collect();
+
+    let source_tree = moved.source_tree.newest();
     let is_lost = |source: &ZnodePath| {
         !restored.contains(source)
-            && (excluded.contains(source) || moved.source_tree.get(source).is_none())
+            && (excluded.contains(source) || source_tree.get(source).is_none())
     };
 
     let mut kept: Vec<(ZnodePath, Refusal)> = Vec::new();

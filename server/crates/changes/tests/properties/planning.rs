@@ -4,12 +4,13 @@ use std::ops::ControlFlow;
 
 use futures::executor::block_on;
 use zooscope_changes::{
-    Access, Acl, Answer, ComparedTrees, FileContent, ImportedFile, Masks, SavedTransaction, Side,
-    TransferInput, TransferKind, TransferSource, TreeDraft, UndoInput, UndoneTransfer, is_complete,
-    plan_acl_change, plan_deletion, plan_transfer, plan_undo, undo_scopes,
+    Access, Acl, Answer, ComparedTrees, FileContent, ImportedFile, LiveTree, Masks,
+    SavedTransaction, Side, TransferInput, TransferKind, TransferSource, TreeDraft, UndoInput,
+    UndoneTransfer, is_complete, plan_acl_change, plan_deletion, plan_transfer, plan_undo,
+    undo_scopes,
 };
 use zooscope_model::{
-    EqualZnodes, Revision, Subtree, TreeLimit, Znode, compare_trees, deletable_tree, target,
+    EqualZnodes, Revision, Subtree, Tree, TreeLimit, Znode, compare_trees, deletable_tree, target,
 };
 use zooscope_protocol::action::{AclSource, Warning};
 use zooscope_protocol::compare::{ComparisonCounts, DifferenceKind, ZnodeDifference};
@@ -107,7 +108,7 @@ pub(crate) fn undo(
         from: &source_top(),
         to: &target_top(),
         source_cluster,
-        source_tree: &clusters[source_cluster].mirrored(),
+        source_tree: &IdleTree(clusters[source_cluster].mirrored()),
         source_access: &Unrestricted,
     };
 
@@ -252,5 +253,15 @@ impl Masks for Unrestricted {
 
     fn reveals_secret(&self, _: &ZnodePath, _: &ZnodePath) -> bool {
         false
+    }
+}
+
+/// No client writes during a plan.
+#[derive(Debug)]
+struct IdleTree(Tree);
+
+impl LiveTree for IdleTree {
+    fn newest(&self) -> Tree {
+        self.0.clone()
     }
 }

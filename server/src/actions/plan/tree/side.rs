@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zooscope_changes::{Access, Side};
-use zooscope_model::Revision;
+use zooscope_changes::{Access, LiveTree, Side};
+use zooscope_model::{Revision, Tree};
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::AccessRefusal;
 use zooscope_protocol::fact::Statement;
@@ -48,6 +48,12 @@ impl PlannedCluster {
             access: self,
             probe: ZooKeeperProbe::open(&self.caller.cluster.config).await?,
         })
+    }
+}
+
+impl LiveTree for PlannedCluster {
+    fn newest(&self) -> Tree {
+        self.caller.mirror.current().tree.clone()
     }
 }
 

@@ -205,7 +205,7 @@ async fn plan_changes(
         from: transfer.from,
         to: transfer.to,
         source_cluster: source.name(),
-        source_tree: &source.revision.tree,
+        source_tree: source,
         source_access: source,
     });
 
