@@ -88,7 +88,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
     }
 
     /// The descendants of a missing znode that is left out are left out too.
-    pub(crate) fn leave_out(&mut self, path: &ZnodePath) {
+    pub(crate) fn leave_out_descendants(&mut self, path: &ZnodePath) {
         self.left_out.insert(path.clone());
     }
 
@@ -144,7 +144,7 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
                 self.created.insert(path.clone(), acl);
                 *self.new_children.entry(parent).or_default() += 1;
             }
-            Decision::LeaveOut(_) => self.leave_out(path),
+            Decision::LeaveOut(_) => self.leave_out_descendants(path),
         }
         Ok(decision)
     }

@@ -219,7 +219,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
     /// Also leaves out its descendants. The members of a lock are only counted, not listed.
     fn leave_out_new(&mut self, path: &'a ZnodePath, refusal: Refusal) {
-        self.target.leave_out(path);
+        self.target.leave_out_descendants(path);
 
         match self.target.joined_lock(path) {
             Some(lock) => {

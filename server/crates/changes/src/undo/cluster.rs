@@ -148,7 +148,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             return self.recreate(znode).await;
         };
 
-        self.builder.leave_out(&znode.path);
+        self.builder.leave_out_descendants(&znode.path);
         let refusal = ZnodeRefusal::WasInsideLock {
             lock: (&lock).into(),
         };
