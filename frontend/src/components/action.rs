@@ -79,8 +79,8 @@ const FORCE_RELEASE: ActionButton = ActionButton {
     shortcut: None,
 };
 const FIX: ActionButton = ActionButton {
-    label: "Repair…",
-    working: "Repairing…",
+    label: "Fix…",
+    working: "Fixing…",
     testid: "fix-button",
     permission: Permission::Fix,
     shortcut: None,

@@ -222,9 +222,9 @@ fn fix_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     });
 
     let title = if remedy.offered {
-        "Repair"
+        "Fix"
     } else {
-        "Cannot be repaired now"
+        "Cannot be fixed now"
     };
     let reason = remedy.why.to_string();
     let offered = remedy.offered;

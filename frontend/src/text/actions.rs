@@ -17,7 +17,7 @@ pub fn review_title(kind: ActionKind) -> &'static str {
         ActionKind::Release => "Release",
         ActionKind::Revoke => "Ask the holder to release",
         ActionKind::Evict => "Release all locks of",
-        ActionKind::Fix => "Repair",
+        ActionKind::Fix => "Fix",
         ActionKind::GiveBack => "Return an item to",
         ActionKind::DeadLetter => "Move to dead letters: an item of",
         ActionKind::Replay => "Put back an item of",
@@ -102,7 +102,7 @@ pub fn request_title(kind: ActionKind) -> &'static str {
         ActionKind::Release => "Release a lock",
         ActionKind::Revoke => "Ask a holder to release its lock",
         ActionKind::Evict => "Release all locks of a session",
-        ActionKind::Fix => "Repair a lock",
+        ActionKind::Fix => "Fix a lock",
         ActionKind::GiveBack => "Return an item",
         ActionKind::DeadLetter => "Move an item to dead letters",
         ActionKind::Replay => "Put an item back",
@@ -154,7 +154,7 @@ pub fn remedy_title(kind: RemedyKind) -> &'static str {
         RemedyKind::Revoke => "Ask the holder to release",
         RemedyKind::Stop => "Stop the client",
         RemedyKind::Release => "Release by force",
-        RemedyKind::Fix => "Repair",
+        RemedyKind::Fix => "Fix",
     }
 }
 
@@ -314,7 +314,7 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Release => "Release",
         AuditKind::Revoke => "Ask to release",
         AuditKind::Evict => "Evict",
-        AuditKind::Fix => "Repair",
+        AuditKind::Fix => "Fix",
         AuditKind::Requeue => "Requeue",
         AuditKind::GiveBack => "Return item",
         AuditKind::DeadLetter => "Dead-letter",

@@ -106,7 +106,7 @@ impl FindingType for HolderWithoutSession {
         two server reports. ZooKeeper failed to delete the znode, so it will never expire and no \
         other client can take over.";
     const FIX: &str = "\
-        Use Repair to delete the znode. If the lock belongs to an application such as Solr, \
+        Use the Fix button to delete the znode. If the lock belongs to an application such as Solr, \
         follow that application's procedure.";
 
     fn sentence(&self) -> String {

@@ -33,7 +33,7 @@ impl FindingType for BlockedSemaphore {
         default). It probably lost track of its znode after a connection loss. No other client \
         can get a lease, even if one is free. To change the limit, set `thresholds.wedged_s`.";
     const FIX: &str = "\
-        Restart that client, or use Repair to delete the forgotten znode so that the next waiter \
+        Restart that client, or use the Fix button to delete the forgotten znode so that the next waiter \
         gets its turn.";
 
     fn sentence(&self) -> String {
@@ -106,7 +106,7 @@ impl FindingType for WedgedSemaphore {
         because a znode in the semaphore's locks directory was deleted or the number of leases \
         was reduced. To change the limit, set `thresholds.wedged_s`.";
     const FIX: &str = "\
-        Use Repair to delete one pending lease. Its client will try again. Do not delete another \
+        Use the Fix button to delete one pending lease. Its client will try again. Do not delete another \
         one unless the problem is reported again.";
 
     fn sentence(&self) -> String {

@@ -170,7 +170,7 @@ impl FindingType for WatchesSuccessor {
         A waiter is watching a client that is behind it in line and waiting for it, so neither \
         can continue. Before kazoo 2.9, this happens to a reader when a writer queues behind it.";
     const FIX: &str = "\
-        End the session of the watched client, or use Repair (if offered) to delete its znode. \
+        End the session of the watched client, or use the Fix button (if offered) to delete its znode. \
         Then upgrade kazoo.";
 
     fn sentence(&self) -> String {

@@ -27,7 +27,7 @@ impl Wording for Warning {
             Self::HolderUnchecked { pending } => holder_unchecked(*pending).into(),
             Self::LockBlocked { blockage } => blockage.sentence(),
             Self::FixFirst { znode } => format!(
-                "This lock is blocked for a known reason, so its supposed holder may not hold it. Repair it first by deleting `{}`.",
+                "This lock is blocked for a known reason, so its supposed holder may not hold it. Fix it first by deleting `{}`.",
                 znode.name()
             ),
             Self::LocksSkipped { count: 1 } => "1 lock of this session is not released. The plan lists the reason.".into(),
