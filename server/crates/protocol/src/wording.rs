@@ -1,4 +1,4 @@
-//! The English sentences for facts. Those of findings stand beside their evidence.
+//! The English sentences for facts. Those of findings stand beside their evidence, and those of refusals beside their variants.
 //!
 //! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
 //! sentence stays the same.
@@ -17,7 +17,6 @@ mod guard;
 mod mirror;
 mod problem;
 mod problem_steps;
-mod refusal;
 mod servers;
 mod session;
 mod startup;

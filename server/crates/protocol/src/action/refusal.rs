@@ -1,29 +1,34 @@
-//! Refusals: why a request or an action was not executed.
+//! Refusals: why a request or an action was not executed. Each reason is declared with its stable code and its sentence.
+//!
+//! A sentence starts in lower case and has no final full stop, so that it can follow a colon.
 
 use std::fmt;
+use std::ops::Deref;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::fact::{Fact, Statement, Wording};
+use crate::fact::{Excerpt, Fact, FactPath, RecipeText, Statement, Verbatim, Wording};
 use crate::redact::{Reader, Redact};
 
-/// Declares a fact whose variants are reasons for refusals, each followed by its [`RefusalCode`].
+/// Declares a group of reasons. Each variant needs `#[refusal(CODE, "sentence", arguments…)]`.
+///
+/// `CODE` is a [`RefusalCode`]. The rest is passed to `format!`, with each field in scope as a [`Field`].
 macro_rules! reasons {
     (
         #[code($kind:ident)]
         $(#[$meta:meta])*
         pub enum $name:ident {
-            $($(#[$variant_meta:meta])* $variant:ident $({
-                $($(#[$field_meta:meta])* $field:ident: $type:ty),* $(,)?
-            })? => $code:expr),* $(,)?
+            $(
+                $(#[doc = $doc:tt])*
+                #[refusal($code:expr, $($sentence:tt)+)]
+                $variant:ident $({ $($field:ident: $type:ty),* $(,)? })?
+            ),* $(,)?
         }
     ) => {
         $crate::fact::fact!(
             #[code($kind)]
             $(#[$meta])*
-            pub enum $name {
-                $($(#[$variant_meta])* $variant $({ $($(#[$field_meta])* $field: $type),* })?),*
-            }
+            pub enum $name { $($(#[doc = $doc])* $variant $({ $($field: $type),* })?),* }
         );
 
         impl $name {
@@ -33,8 +38,51 @@ macro_rules! reasons {
                 match self { $(Self::$variant $({ $($field),* })? => $code),* }
             }
         }
+
+        impl $crate::fact::Wording for $name {
+            #[allow(unused_variables, reason = "some fields are only for the code or for JSON")]
+            fn sentence(&self) -> String {
+                match self {
+                    $(Self::$variant $({ $($field),* })? => {
+                        $($(let $field = $crate::action::refusal::Field { value: $field };)*)?
+                        format!($($sentence)+)
+                    })*
+                }
+            }
+        }
     };
 }
+
+/// A field of a reason inside its sentence. It displays paths and excerpts, which have no `Display` anywhere else.
+struct Field<'a, T> {
+    value: &'a T,
+}
+
+impl<T> Deref for Field<'_, T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.value
+    }
+}
+
+impl<T: fmt::Display> fmt::Display for Field<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.value.fmt(f)
+    }
+}
+
+macro_rules! display_text {
+    ($($type:ty),*) => {$(
+        impl fmt::Display for Field<'_, $type> {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(self.text())
+            }
+        }
+    )*};
+}
+
+display_text!(Excerpt, FactPath, RecipeText, Verbatim);
 
 mod access;
 mod acl;

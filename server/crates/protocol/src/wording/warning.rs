@@ -183,7 +183,7 @@ fn no_waiters(lock: &FactPath, more: u32) -> String {
 }
 
 impl RecipeDirectory {
-    pub(super) fn phrase(&self) -> String {
+    pub(crate) fn phrase(&self) -> String {
         format!("the {} `{}`", self.kind.noun(), self.path.text())
     }
 }

@@ -1,26 +1,56 @@
 //! Why the model cannot plan to replace an ACL.
 
+use crate::action::SetAcl;
 use crate::fact::{FactPath, Verbatim};
 
-reasons!(
+reasons! {
     #[code(AclRefusalKind)]
     /// Why an ACL cannot be set. A `grantee` is `SCHEME:ID`, without a password hash.
     pub enum AclRefusal {
-        NegativeAclVersion => BadRequest,
-        AclTargetDeleted { path: FactPath } => Changed,
+        #[refusal(BadRequest, "`acl_version` must not be negative")]
+        NegativeAclVersion,
+
+        #[refusal(Changed, "`{path}` was deleted, so its ACL cannot be changed")]
+        AclTargetDeleted { path: FactPath },
+
         /// The sizes are in bytes of JSON.
-        SubtreeAclTooLarge { size: u32, max_size: u32 } => BadRequest,
-        TooManyAcls { path: FactPath } => DataTooLarge,
-        DuplicateGrantee { grantee: Verbatim } => BadRequest,
-        NoAdminEntry => NotAllowed,
-        BadAclPermissions { grantee: Verbatim } => BadRequest,
-        BadWorldId => BadRequest,
-        BadIpId => BadRequest,
-        BadDigestId => BadRequest,
-        BadAclId => BadRequest,
-        AuthSchemeNotAllowed => BadRequest,
-        UnusableScheme => BadRequest,
-        BadSchemeName => BadRequest,
-        HashWithheld { grantee: Verbatim } => NoAuth,
+        #[refusal(BadRequest, "`acl` has {size} bytes, and {max_size} are allowed for a subtree; remove some entries")]
+        SubtreeAclTooLarge { size: u32, max_size: u32 },
+
+        #[refusal(DataTooLarge, "`{path}` has more than {} znodes; replace the ACLs of smaller subtrees", SetAcl::MAX_ZNODES)]
+        TooManyAcls { path: FactPath },
+
+        #[refusal(BadRequest, "the ACL has two entries for `{grantee}`; combine them")]
+        DuplicateGrantee { grantee: Verbatim },
+
+        #[refusal(NotAllowed, "this would lock everyone out: without an entry with the permission ADMIN, nobody can change the ACL again")]
+        NoAdminEntry,
+
+        #[refusal(BadRequest, "the `permissions` of `{grantee}` must be a sum of 1 read, 2 write, 4 create, 8 delete and 16 admin")]
+        BadAclPermissions { grantee: Verbatim },
+
+        #[refusal(BadRequest, "the id of the scheme `world` must be `anyone`")]
+        BadWorldId,
+
+        #[refusal(BadRequest, "the id of the scheme `ip` must be an address, such as `10.0.0.7` or `10.0.0.0/8`")]
+        BadIpId,
+
+        #[refusal(BadRequest, "the id of the scheme `digest` must be `USER:HASH`; use the scheme `password` with `USER:PASSWORD`")]
+        BadDigestId,
+
+        #[refusal(BadRequest, "the id must not be empty or contain control characters")]
+        BadAclId,
+
+        #[refusal(BadRequest, "the scheme `auth` would stand for the console itself; name the user instead")]
+        AuthSchemeNotAllowed,
+
+        #[refusal(BadRequest, "the scheme must be `world`, `digest`, `sasl`, `ip`, `x509` or one of the server's own")]
+        UnusableScheme,
+
+        #[refusal(BadRequest, "the scheme may contain only letters, digits, `-`, `_` and `.`")]
+        BadSchemeName,
+
+        #[refusal(NoAuth, "the password hash of `{grantee}` is hidden, so it cannot be written back; enter the password again")]
+        HashWithheld { grantee: Verbatim },
     }
-);
+}

@@ -3,36 +3,99 @@
 use crate::RefusalCode;
 use crate::fact::{FactPath, Verbatim};
 
-reasons!(
+reasons! {
     #[code(ExecutionRefusalKind)]
     /// Why an execution stopped before its transaction, or why its transaction is known to be lost.
     pub enum ExecutionRefusal {
-        AuditUnwritable => NoAudit,
-        AuditDamaged { data_dir: Verbatim } => NoAudit,
-        PermitForOtherPaths => Internal,
-        IdentityMissing => Internal,
-        ZnodeVanished => Changed,
-        VersionOutdated => Changed,
-        IdentityChanged { path: FactPath } => Changed,
-        ParentRecreated { path: FactPath } => Changed,
-        ParentBusy { path: FactPath } => Changed,
-        AclOutdated { path: FactPath } => Changed,
-        DataIdentical { path: FactPath } => SameData,
-        AclForbids => NoAuth,
-        ReadPermissionNeeded { path: FactPath } => NoAuth,
-        WritePermissionNeeded { path: FactPath } => NoAuth,
-        AclIncomplete { path: FactPath } => NoAuth,
-        TransactionTooLarge { bytes: u64, max_bytes: u64 } => DataTooLarge,
-        OriginTooLong => DataTooLarge,
-        ItemNeverFree { seconds: u64 } => Taken,
-        QueueChanged => Changed,
+        #[refusal(NoAudit, "the audit log cannot be written, so nothing was done; see the server's log")]
+        AuditUnwritable,
+
+        #[refusal(
+            NoAudit,
+            "the audit log is damaged; to set it aside and start a new one, run `zooscope audit set-aside --data-dir {data_dir}`"
+        )]
+        AuditDamaged { data_dir: Verbatim },
+
+        #[refusal(Internal, "the permit is for other paths; nothing was done")]
+        PermitForOtherPaths,
+
+        #[refusal(Internal, "the plan does not identify all of its znodes; nothing was done")]
+        IdentityMissing,
+
+        #[refusal(Changed, "the znode no longer exists; nothing was done")]
+        ZnodeVanished,
+
+        #[refusal(Changed, "the znode changed at the last moment; nothing was done")]
+        VersionOutdated,
+
+        #[refusal(Changed, "`{path}` has changed since the plan (another czxid, owner or version); nothing was done")]
+        IdentityChanged { path: FactPath },
+
+        #[refusal(Changed, "`{path}` was deleted and created again since the plan; nothing was done")]
+        ParentRecreated { path: FactPath },
+
+        #[refusal(Changed, "other clients write to `{path}` all the time; nothing was done")]
+        ParentBusy { path: FactPath },
+
+        #[refusal(Changed, "the ACL of `{path}` has changed since you opened it; open it again")]
+        AclOutdated { path: FactPath },
+
+        #[refusal(SameData, "`{path}` already has this data, so nothing was written")]
+        DataIdentical { path: FactPath },
+
+        #[refusal(NoAuth, "the ACL does not allow the console to do this; nothing was done")]
+        AclForbids,
+
+        #[refusal(NoAuth, "the console needs READ permission for `{path}` to check that it has not changed; nothing was done")]
+        ReadPermissionNeeded { path: FactPath },
+
+        #[refusal(
+            NoAuth,
+            "the console needs WRITE permission for `{path}` to make sure that it deletes the right znode; give it the permission, or \
+             delete the znode with ZooKeeper's own client"
+        )]
+        WritePermissionNeeded { path: FactPath },
+
+        #[refusal(
+            NoAuth,
+            "the console cannot read the complete ACL of `{path}`, which the new znode needs, so nothing was done; give the console ADMIN \
+             permission there"
+        )]
+        AclIncomplete { path: FactPath },
+
+        #[refusal(DataTooLarge, "the transaction would have {bytes} bytes, and ZooKeeper accepts {max_bytes}; nothing was done")]
+        TransactionTooLarge { bytes: u64, max_bytes: u64 },
+
+        #[refusal(DataTooLarge, "the path of the item is too long; nothing was done")]
+        OriginTooLong,
+
+        #[refusal(Taken, "the item was not free within {seconds} seconds, so nothing was done; try again, or stop the consumer first")]
+        ItemNeverFree { seconds: u64 },
+
+        #[refusal(Changed, "the item or its queue has changed, so nothing was done; plan again")]
+        QueueChanged,
+
         /// `error` is ZooKeeper's, or that of its client.
-        RequestFailed { code: RefusalCode, error: Verbatim } => *code,
-        NotCommitted => Unreachable,
+        #[refusal(*code, "{error}; nothing was done")]
+        RequestFailed { code: RefusalCode, error: Verbatim },
+
+        #[refusal(Unreachable, "the connection was lost before anything was changed; plan again")]
+        NotCommitted,
+
         /// The server closed the connection after a request above its default limit.
-        LikelyTooLarge => DataTooLarge,
-        LikelyNotCommitted { path: FactPath } => Unreachable,
-        AclNotReplaced => Unreachable,
-        AclOutcomeUnknown => Changed,
+        #[refusal(
+            DataTooLarge,
+            "ZooKeeper closed the connection and changed nothing, probably because the data exceeds its `jute.maxbuffer`"
+        )]
+        LikelyTooLarge,
+
+        #[refusal(Unreachable, "the connection was lost, and `{path}` still exists, so most likely nothing was done")]
+        LikelyNotCommitted { path: FactPath },
+
+        #[refusal(Unreachable, "the connection was lost before the ACL was replaced")]
+        AclNotReplaced,
+
+        #[refusal(Changed, "the connection was lost, and the znode has changed since, so the result is unknown")]
+        AclOutcomeUnknown,
     }
-);
+}

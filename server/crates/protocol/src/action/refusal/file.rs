@@ -1,27 +1,56 @@
 //! Why an upload, a comparison or a download of saved znodes is refused.
 
-use crate::fact::{Verbatim, fact};
+use crate::fact::{Verbatim, Wording, fact};
 
-reasons!(
+const MIB: u64 = 1024 * 1024;
+
+reasons! {
     #[code(FileRefusalKind)]
     /// Why an upload, a comparison or a download of saved znodes is refused.
     pub enum FileRefusal {
         /// Lines are counted after decompression, from 1.
-        InvalidFile { line: u64, defect: FileDefect } => BadBody,
-        UploadMemoryFull { line: u64 } => TooLarge,
-        UploadNotAllowed => Forbidden,
-        TooManyUploads => Busy,
-        NoSuchUpload => NotFound,
-        TooManyComparisons => Busy,
-        OneSourceRequired => BadRequest,
+        #[refusal(BadBody, "line {line} of the file: {}", defect.sentence())]
+        InvalidFile { line: u64, defect: FileDefect },
+
+        #[refusal(
+            TooLarge,
+            "the memory for uploads is full at line {line} of the file; try again later, export a smaller subtree, or raise \
+             `limits.upload_mib`"
+        )]
+        UploadMemoryFull { line: u64 },
+
+        #[refusal(Forbidden, "uploads need the role operator, or a rule that allows `create`")]
+        UploadNotAllowed,
+
+        #[refusal(Busy, "too many uploads are running; try again in a moment")]
+        TooManyUploads,
+
+        #[refusal(NotFound, "you have no upload with this ID; upload the file again")]
+        NoSuchUpload,
+
+        #[refusal(Busy, "too many comparisons are running; try again in a moment")]
+        TooManyComparisons,
+
+        #[refusal(BadRequest, "give either `upload`, or `source` and optionally `source_cluster`")]
+        OneSourceRequired,
+
         /// `path` is the one in the request or the file.
-        SourceEphemeral { path: Verbatim } => NotAllowed,
-        ZnodeOutsideTarget => BadRequest,
-        OneActionRequired => BadRequest,
-        DownloadNeedsAdmin => Forbidden,
-        NothingToDownload => NotFound,
+        #[refusal(NotAllowed, "`{path}` is ephemeral; only persistent znodes are compared and copied")]
+        SourceEphemeral { path: Verbatim },
+
+        #[refusal(BadRequest, "`znode` must be at or below `path`")]
+        ZnodeOutsideTarget,
+
+        #[refusal(BadRequest, "give either `audit_id` or `job`")]
+        OneActionRequired,
+
+        #[refusal(Forbidden, "only administrators can download saved znodes")]
+        DownloadNeedsAdmin,
+
+        #[refusal(NotFound, "the audit log has no saved znodes for this action in this cluster")]
+        NothingToDownload,
     }
-);
+}
 
 fact!(
     /// The first error in an uploaded file.
@@ -62,3 +91,46 @@ fact!(
         DeletesProperty,
     }
 );
+
+impl Wording for FileDefect {
+    fn sentence(&self) -> String {
+        let sentence = match self {
+            Self::UnknownFormat => "this is no export of Zooscope, ZooNavigator, zkui or zk-shell",
+            Self::DamagedGzip => "the compressed data is damaged",
+            Self::Truncated => "the file ends too early; export it again",
+            Self::InvalidJson { column, error } => &format!("{} at column {column}", error.text()),
+            Self::WrongChecksum => {
+                "the checksum or the number of znodes is wrong, so the file was changed after the export"
+            }
+            Self::TextAfterEnd => "there is more text after the checksum",
+            Self::NoZnodes => "the file has no znodes",
+            Self::TooManyZnodes { max } => {
+                &format!("a file may have at most {max} znodes; export smaller subtrees")
+            }
+            Self::TextTooLarge { max_bytes } => &format!(
+                "a file may have at most {} MiB after decompression; export smaller subtrees",
+                max_bytes / MIB
+            ),
+            Self::ZnodeTooLarge { max_bytes } => {
+                &format!("one znode may take at most {} MiB", max_bytes / MIB)
+            }
+            Self::PathOutsideTop => "the path is outside the exported subtree",
+            Self::PathTooDeep { max } => &format!("the path has more than {max} segments"),
+            Self::DuplicatePath => "the path occurs twice",
+            Self::ParentMissing => "the znode does not come after its parent",
+            Self::ParentEphemeral => "the parent of the znode is ephemeral",
+            Self::AmbiguousData => {
+                "a znode needs exactly one of `text`, `base64`, `null` and `omitted`"
+            }
+            Self::InvalidAcl => {
+                "the ACL is empty, or has an entry without a scheme or with unknown permissions"
+            }
+            Self::InvalidProperty => "a line of zkui must have the form `/PARENT=NAME=VALUE`",
+            Self::DeletesProperty => {
+                "the line deletes a znode, which an import does not do; remove the line"
+            }
+            Self::InvalidCounter => "`children_created` is higher than ZooKeeper can count",
+        };
+        sentence.to_owned()
+    }
+}

@@ -6,47 +6,146 @@ use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 use crate::redact::{Reader, Redact};
 use crate::{Refusal, RefusalCode, SessionId};
 
-reasons!(
+reasons! {
     #[code(LockRefusalKind)]
     /// Why a lock cannot be released, revoked or fixed.
     pub enum LockRefusal {
-        NotContender { path: FactPath } => NoLock,
-        IsRecipeDirectory => NotAllowed,
+        #[refusal(NoLock, "`{path}` is not a contender of a known lock")]
+        NotContender { path: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "this is the directory of a lock or queue. Deleting it would wake all waiters at once, and several of them could get the \
+             lock. Release a holder instead"
+        )]
+        IsRecipeDirectory,
+
         /// The znode is a consumer's claim on an item.
-        IsClaim => NoLock,
+        #[refusal(NoLock, "this is a consumer's claim on an item: return the item on the queue's page")]
+        IsClaim,
+
         /// The znode opens a double barrier.
-        IsBarrierSignal => NotAllowed,
-        IsInInnerLock => NotAllowed,
+        #[refusal(
+            NotAllowed,
+            "this znode tells the participants of a double barrier that the barrier is open. Without it, they could wait for each other \
+             forever. Stop the process of a participant instead"
+        )]
+        IsBarrierSignal,
+
+        #[refusal(
+            NotAllowed,
+            "this client waits in the inner lock of a semaphore. Deleting its znode would block a Curator semaphore forever, and let too \
+             many clients hold a kazoo semaphore. Release one of the holders instead"
+        )]
+        IsInInnerLock,
+
         /// Each `reaction` is from the recipe, and says what a waiter does if its znode is deleted.
-        IsPendingLease { reaction: RecipeText } => NotHolder,
-        IsGroupMember { reaction: RecipeText } => NotAllowed,
-        IsWaiter { reaction: RecipeText } => NotHolder,
-        ReactionUnknown { reaction: RecipeText } => NotAllowed,
-        HolderHasChildren => NotAllowed,
+        #[refusal(NotHolder, "this lease is pending, so its client still waits and holds nothing. {reaction} Release a holder instead")]
+        IsPendingLease { reaction: RecipeText },
+
+        #[refusal(NotAllowed, "this is a member of a group, so it holds nothing that could be released. {reaction}")]
+        IsGroupMember { reaction: RecipeText },
+
+        #[refusal(NotHolder, "this client waits for the lock and holds nothing. {reaction} Release the holder instead")]
+        IsWaiter { reaction: RecipeText },
+
+        #[refusal(NotAllowed, "it is not known how a holder of this recipe reacts, or who gets the lock next. {reaction}")]
+        ReactionUnknown { reaction: RecipeText },
+
+        #[refusal(NotAllowed, "the znode has children, although contenders of this recipe have none; look at them first")]
+        HolderHasChildren,
+
         /// `end` is the time in the holder's data.
-        LeaseEnded { end: Excerpt } => NotAllowed,
-        BlockingChild { child: FactPath } => NotAllowed,
-        UnknownBlockingChild => NotAllowed,
+        #[refusal(
+            NotAllowed,
+            "there is nothing to release: by its holder's clock, the lease ended at {end}, and the next client that asks gets it"
+        )]
+        LeaseEnded { end: Excerpt },
+
+        #[refusal(
+            NotAllowed,
+            "`{}` is in this lock's directory, but is not a contender. It can prevent the next client from getting the lock. Find out \
+             what it is, and delete it first",
+            child.name()
+        )]
+        BlockingChild { child: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "this lock's directory has a child that is not a contender. It can prevent the next client from getting the lock. Find out \
+             what it is, and delete it first"
+        )]
+        UnknownBlockingChild,
+
         /// The watches contradict the detected recipe.
-        HolderWaits { client: Client, recipe: Verbatim, lock: FactPath } => HolderWaits,
-        LikelyLock { lock: FactPath } => NotAllowed,
-        DirectoryDeleted => NotAllowed,
+        #[refusal(
+            HolderWaits,
+            "ZooKeeper's watches show that the supposed holder waits for another client: {}. So this lock does not work like `{recipe}`, \
+             and its holder is unknown. Declare a recipe for `{lock}` on the Recipes page first",
+            client.text()
+        )]
+        HolderWaits { client: Client, recipe: Verbatim, lock: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "`{lock}` only looks like a lock: other applications create the same layout, and may react differently if a znode is deleted. \
+             If you know the application, declare its recipe"
+        )]
+        LikelyLock { lock: FactPath },
+
+        #[refusal(NotAllowed, "the znode's directory no longer exists; plan again")]
+        DirectoryDeleted,
+
         /// `description` is from the recipe.
-        NotRevocable { description: RecipeText } => NotAllowed,
+        #[refusal(NotAllowed, "{description}")]
+        NotRevocable { description: RecipeText },
+
         /// Curator writes no data for a revocable lock.
-        HolderNotRevocable => NotAllowed,
-        HolderNotListening => NotAllowed,
-        NoFix => NotAllowed,
+        #[refusal(NotAllowed, "this client does not support release requests. Stop it, or release the lock by force")]
+        HolderNotRevocable,
+
+        #[refusal(
+            NotAllowed,
+            "this client does not listen for release requests: its session does not watch its own znode. Stop it, or release the lock by \
+             force"
+        )]
+        HolderNotListening,
+
+        #[refusal(
+            NotAllowed,
+            "deleting this znode resolves no known problem. A fix exists only for a wedged or blocked semaphore, a holder without a \
+             session, and a reader of kazoo before 2.9 that waits for a later writer"
+        )]
+        NoFix,
+
         /// Stopping the client would not release the lock.
-        HolderIsPersistent => NotAllowed,
-        HolderSessionUnknown => NotAllowed,
-        HolderSessionGone => NotAllowed,
-        SessionHoldsNothing { session: SessionId } => NotHolder,
+        #[refusal(NotAllowed, "the znode is persistent, so it remains when its client ends. Its data may show who created it")]
+        HolderIsPersistent,
+
+        #[refusal(
+            NotAllowed,
+            "its client is unknown: the console has no READ permission for the znode, and no server has named its owner in `dump`"
+        )]
+        HolderSessionUnknown,
+
+        #[refusal(NotAllowed, "the holder's session no longer exists, so stopping a client does not free the lock")]
+        HolderSessionGone,
+
+        #[refusal(NotHolder, "session {session} holds no known lock; there is nothing to release")]
+        SessionHoldsNothing { session: SessionId },
+
         /// Each of the session's locks was refused.
-        NothingReleasable { session: SessionId, first: RefusedZnode } => first.code,
-        TooManyLocks { session: SessionId, count: u32, first: FactPath } => DataTooLarge,
+        #[refusal(first.code, "{}", nothing_releasable(*session, &first))]
+        NothingReleasable { session: SessionId, first: RefusedZnode },
+
+        #[refusal(
+            DataTooLarge,
+            "session {session} holds {count} locks and leases that may be released, which are too many for one transaction. Stop its \
+             client, which releases them all, or release them one by one, `{first}` first"
+        )]
+        TooManyLocks { session: SessionId, count: u32, first: FactPath },
     }
-);
+}
 
 /// A znode, and why it was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -65,5 +164,14 @@ impl Redact for RefusedZnode {
             self.refusal = None;
         }
         self.refusal.redact(reader);
+    }
+}
+
+fn nothing_releasable(session: SessionId, first: &RefusedZnode) -> String {
+    let summary = format!("no lock of session {session} can be released");
+
+    match &first.refusal {
+        Some(refusal) => format!("{summary}. `{}`: {refusal}", first.path.text()),
+        None => summary,
     }
 }

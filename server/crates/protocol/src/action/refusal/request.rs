@@ -2,40 +2,101 @@
 
 use crate::fact::Verbatim;
 
-reasons!(
+reasons! {
     #[code(RequestRefusalKind)]
     /// Why a request is invalid, or cannot be served now.
     pub enum RequestRefusal {
-        UnknownRoute => NotFound,
-        UnsupportedMethod => BadMethod,
-        NoClusterInPath => BadRequest,
-        InvalidQuery { error: Verbatim } => BadRequest,
-        InvalidParameter { name: Verbatim, error: Verbatim } => BadRequest,
-        InvalidPath { error: Verbatim } => BadPath,
-        InvalidLimit { max: u32 } => BadRequest,
-        ParameterTooLong { name: Verbatim, max_chars: u64 } => BadRequest,
-        SearchTooLong { max_bytes: u64 } => BadRequest,
-        TooManyBytes { max: u64 } => BadRequest,
-        EmptyTimeRange => BadRequest,
-        MuteTooLong { max_minutes: u32 } => BadRequest,
-        InvalidReason => NoReason,
-        InvalidPasswordId => BadRequest,
-        DeadLetterDirectoryGiven => BadRequest,
-        BatchInBatch => BadRequest,
-        PlanOutdated => PlanChanged,
-        BodyTooLarge { max_bytes: u64 } => TooLarge,
-        BodyNotJson => BadMediaType,
-        InvalidBody { error: Verbatim } => BadBody,
-        FormatOutsideExport => BadRequest,
-        NoExportFormat => BadRequest,
-        PagedExport => BadRequest,
-        InvalidAuditKind => BadRequest,
-        InvalidAuditOutcome => BadRequest,
-        InvalidRecipe { key: Verbatim, error: Verbatim } => BadRecipe,
-        RecipeNameTaken => RecipeExists,
-        RecipeInConfiguration => NotAllowed,
-        TooManySearches => Busy,
-        TooManyExports => Busy,
-        InternalError => Internal,
+        #[refusal(NotFound, "the API has no such path")]
+        UnknownRoute,
+
+        #[refusal(BadMethod, "this path does not support this method")]
+        UnsupportedMethod,
+
+        #[refusal(BadRequest, "the cluster is missing from the path")]
+        NoClusterInPath,
+
+        #[refusal(BadRequest, "{error}")]
+        InvalidQuery { error: Verbatim },
+
+        #[refusal(BadRequest, "`{name}`: {error}")]
+        InvalidParameter { name: Verbatim, error: Verbatim },
+
+        #[refusal(BadPath, "`path`: {error}")]
+        InvalidPath { error: Verbatim },
+
+        #[refusal(BadRequest, "`limit` must be 1 to {max}")]
+        InvalidLimit { max: u32 },
+
+        #[refusal(BadRequest, "`{name}` must have at most {max_chars} characters")]
+        ParameterTooLong { name: Verbatim, max_chars: u64 },
+
+        #[refusal(BadRequest, "`q` must have at most {max_bytes} bytes")]
+        SearchTooLong { max_bytes: u64 },
+
+        #[refusal(BadRequest, "`bytes` must be at most {max}; `node/data` returns all data")]
+        TooManyBytes { max: u64 },
+
+        #[refusal(BadRequest, "`from` must be earlier than `to`")]
+        EmptyTimeRange,
+
+        #[refusal(BadRequest, "`minutes` must be at most {max_minutes}, which is a week")]
+        MuteTooLong { max_minutes: u32 },
+
+        #[refusal(NoReason, "`reason` must have 3 to 500 characters")]
+        InvalidReason,
+
+        #[refusal(BadRequest, "the id of the scheme `password` must be `USER:PASSWORD`")]
+        InvalidPasswordId,
+
+        #[refusal(BadRequest, "the directory for dead letters is set by `[[dead_letter]]` in the configuration; omit `to`")]
+        DeadLetterDirectoryGiven,
+
+        #[refusal(BadRequest, "a `batch` cannot contain another `batch`")]
+        BatchInBatch,
+
+        #[refusal(PlanChanged, "the plan has changed since you reviewed it; review the new plan")]
+        PlanOutdated,
+
+        #[refusal(TooLarge, "the body exceeds {max_bytes} bytes")]
+        BodyTooLarge { max_bytes: u64 },
+
+        #[refusal(BadMediaType, "the body must have the `Content-Type` application/json")]
+        BodyNotJson,
+
+        #[refusal(BadBody, "{error}")]
+        InvalidBody { error: Verbatim },
+
+        #[refusal(BadRequest, "`format` is only valid for /api/v1/audit/export")]
+        FormatOutsideExport,
+
+        #[refusal(BadRequest, "`format` must be csv, json or ndjson")]
+        NoExportFormat,
+
+        #[refusal(BadRequest, "an export contains all matching entries; leave out `after` and `limit`")]
+        PagedExport,
+
+        #[refusal(BadRequest, "`kind` must be one or more kinds of entries, for example release,requeue")]
+        InvalidAuditKind,
+
+        #[refusal(BadRequest, "`outcome` must be done, refused, unknown, denied or open")]
+        InvalidAuditOutcome,
+
+        #[refusal(BadRecipe, "`{key}`: {error}")]
+        InvalidRecipe { key: Verbatim, error: Verbatim },
+
+        #[refusal(RecipeExists, "a recipe with this name exists; change that one, or choose another name")]
+        RecipeNameTaken,
+
+        #[refusal(NotAllowed, "this recipe is in the configuration file; change it there, and restart the console")]
+        RecipeInConfiguration,
+
+        #[refusal(Busy, "too many searches are running; try again in a moment")]
+        TooManySearches,
+
+        #[refusal(Busy, "too many exports are running, or you have started more than 120 in ten minutes; try again later")]
+        TooManyExports,
+
+        #[refusal(Internal, "internal error; see the server's log")]
+        InternalError,
     }
-);
+}

@@ -1,15 +1,32 @@
 //! Why the audit log does not allow to undo an action.
 
-reasons!(
+reasons! {
     #[code(RestoreRefusalKind)]
     /// Why the audit log does not allow to undo an action.
     pub enum RestoreRefusal {
-        ActionNotLogged => NothingToRestore,
-        ActionInOtherCluster => NothingToRestore,
-        ActionNotDone => NothingToRestore,
-        NothingSaved => NothingToRestore,
-        NothingToUndo => NothingToRestore,
-        AlreadyRestored => NothingToRestore,
-        RestoreRunning => NothingToRestore,
+        #[refusal(NothingToRestore, "the audit log has no action with this `audit_id`")]
+        ActionNotLogged,
+
+        #[refusal(NothingToRestore, "this action was done in another cluster; restore it there")]
+        ActionInOtherCluster,
+
+        #[refusal(NothingToRestore, "this action was not done, so there is nothing to restore")]
+        ActionNotDone,
+
+        #[refusal(
+            NothingToRestore,
+            "this action deleted nothing that can be restored: ephemeral znodes cannot be restored, and moved items still exist under \
+             another name"
+        )]
+        NothingSaved,
+
+        #[refusal(NothingToRestore, "there is nothing to undo: the znodes are as they were before this action")]
+        NothingToUndo,
+
+        #[refusal(NothingToRestore, "this was already restored; see the audit log")]
+        AlreadyRestored,
+
+        #[refusal(NothingToRestore, "this is being restored right now, or the outcome is not known yet; see the audit log")]
+        RestoreRunning,
     }
-);
+}

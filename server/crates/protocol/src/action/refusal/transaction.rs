@@ -3,19 +3,43 @@
 use crate::RefusalCode;
 use crate::fact::{FactPath, Verbatim};
 
-reasons!(
+reasons! {
     #[code(TransactionRefusalKind)]
     /// Why ZooKeeper has refused a transaction. A `path` is that of the write that failed.
     pub enum TransactionRefusal {
-        TakenAtCommit { path: FactPath } => Taken,
-        ExistsAtCommit { path: FactPath } => Exists,
-        ChangedAtCommit { path: FactPath } => Changed,
-        NewChildAtCommit { path: FactPath } => NotEmpty,
-        WriteForbidden { path: FactPath } => NoAuth,
-        SequenceExhausted { path: FactPath } => NotAllowed,
-        TtlUnsupported => NotAllowed,
-        ContainerUnsupported => NotAllowed,
+        #[refusal(Taken, "a consumer has taken the item (`{path}` exists); nothing was done")]
+        TakenAtCommit { path: FactPath },
+
+        #[refusal(Exists, "`{path}` already exists; nothing was done")]
+        ExistsAtCommit { path: FactPath },
+
+        #[refusal(Changed, "`{path}` changed at the last moment; nothing was done")]
+        ChangedAtCommit { path: FactPath },
+
+        #[refusal(NotEmpty, "`{path}` has a new child; nothing was done")]
+        NewChildAtCommit { path: FactPath },
+
+        #[refusal(NoAuth, "the ACL does not allow the console to write to `{path}`; nothing was done")]
+        WriteForbidden { path: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "ZooKeeper has no sequence number left for `{path}`, because the directory has had 2,147,483,647 children, so nothing was \
+             done; delete and create the directory while nobody uses it"
+        )]
+        SequenceExhausted { path: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "a TTL needs ZooKeeper 3.5 or newer, with `extendedTypesEnabled=true` in its configuration; nothing was done"
+        )]
+        TtlUnsupported,
+
+        #[refusal(NotAllowed, "containers need ZooKeeper 3.5 or newer; nothing was done")]
+        ContainerUnsupported,
+
         /// `error` is ZooKeeper's.
-        WriteFailed { path: FactPath, code: RefusalCode, error: Verbatim } => *code,
+        #[refusal(*code, "`{path}`: {error}; nothing was done")]
+        WriteFailed { path: FactPath, code: RefusalCode, error: Verbatim },
     }
-);
+}

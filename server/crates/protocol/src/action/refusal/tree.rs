@@ -1,57 +1,186 @@
 //! Why an undo, an import, a copy or a move is not possible, or leaves out a znode.
 
 use crate::Refusal;
-use crate::fact::{FactPath, Verbatim};
+use crate::fact::{FactPath, Verbatim, counted};
 
-reasons!(
+reasons! {
     #[code(TreeRefusalKind)]
     /// Why an undo, an import, a copy or a move is not possible, or leaves out a znode.
     pub enum TreeRefusal {
-        SourceIsUpload => BadRequest,
-        SourceIsSubtree => BadRequest,
-        SourceOverlapsTarget => NotAllowed,
-        MoveDeletesSurplus => BadRequest,
-        PartialFileDeletesSurplus => BadRequest,
-        TooManySelected { max: u32 } => BadRequest,
-        SelectionTooLarge { max_znodes: u32 } => DataTooLarge,
+        #[refusal(BadRequest, "the source of a copy or a move is a `path`; use the action `import` for an upload")]
+        SourceIsUpload,
+
+        #[refusal(BadRequest, "the source of an import is an `upload`; use the action `copy` for a path")]
+        SourceIsSubtree,
+
+        #[refusal(NotAllowed, "the source and the target overlap; choose a target outside the source and its ancestors")]
+        SourceOverlapsTarget,
+
+        #[refusal(
+            BadRequest,
+            "a move cannot delete surplus znodes, because a second run would delete those that the first has moved; copy with this \
+             option, and then move"
+        )]
+        MoveDeletesSurplus,
+
+        #[refusal(
+            BadRequest,
+            "this file has only selected znodes, so all their siblings would count as surplus; import it without deleting surplus znodes"
+        )]
+        PartialFileDeletesSurplus,
+
+        #[refusal(BadRequest, "a selection can have at most {max} paths; select fewer, or their parent")]
+        TooManySelected { max: u32 },
+
+        #[refusal(DataTooLarge, "the selected subtrees have more than {max_znodes} znodes, the limit of one job; select fewer")]
+        SelectionTooLarge { max_znodes: u32 },
+
         /// A client has created a child since the plan.
-        DirectoryUsed { path: FactPath } => Changed,
-        PathsTooLong => DataTooLarge,
+        #[refusal(Changed, "a client has used `{path}` since the plan was made, so it is not left over")]
+        DirectoryUsed { path: FactPath },
+
+        #[refusal(DataTooLarge, "the paths of these znodes are too long for one job; choose a smaller subtree or a shorter target")]
+        PathsTooLong,
+
         /// The target keeps `different` and `surplus` znodes.
-        NothingToWrite { different: u64, surplus: u64 } => SameData,
+        #[refusal(SameData, "{}", nothing_to_write(*different, *surplus))]
+        NothingToWrite { different: u64, surplus: u64 },
+
         /// `path` is in the target, like the next ones.
-        SourceUnreadable { path: FactPath } => NoAuth,
-        SourceAclUnknown { path: FactPath } => NoAuth,
-        NotCompared { path: FactPath } => NoAuth,
-        TargetDiffers { path: FactPath } => Exists,
-        SchemeUnknown { path: FactPath, scheme: Verbatim } => NotAllowed,
-        CopyUnmasksData { path: FactPath } => Forbidden,
-        TargetTooDeep { path: FactPath } => NotAllowed,
+        #[refusal(NoAuth, "the data for `{path}` is masked or unreadable in the source")]
+        SourceUnreadable { path: FactPath },
+
+        #[refusal(NoAuth, "the ACL for `{path}` is unknown in the source; let new znodes inherit the ACL of their parent instead")]
+        SourceAclUnknown { path: FactPath },
+
+        #[refusal(NoAuth, "`{path}` cannot be compared, because its data or its ACL is masked or unreadable on one side")]
+        NotCompared { path: FactPath },
+
+        #[refusal(Exists, "`{path}` is different in the target, and is kept unless you choose to replace it")]
+        TargetDiffers { path: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "the ACL for `{path}` has the scheme `{scheme}`, which this ZooKeeper does not accept; let new znodes inherit the ACL of \
+             their parent instead"
+        )]
+        SchemeUnknown { path: FactPath, scheme: Verbatim },
+
+        #[refusal(
+            Forbidden,
+            "a rule or mask protects the source of `{path}`, and none would protect the copy; add the same rule for the target first"
+        )]
+        CopyUnmasksData { path: FactPath },
+
+        #[refusal(NotAllowed, "`{path}` would be too deep for the console to show")]
+        TargetTooDeep { path: FactPath },
+
         /// Below `path` are znodes that the mirror lacks.
-        TooDeepToRead { path: FactPath, max_depth: u32 } => NotAllowed,
-        DeletePermissionMissing { directory: FactPath } => NoAuth,
-        LastCopy { path: FactPath } => Changed,
-        PasswordHashesMissing { path: FactPath } => NoAuth,
-        RequestTooLarge { path: FactPath } => DataTooLarge,
-        CreatePermissionMissing { directory: FactPath } => NoAuth,
-        WouldJoinLock { lock: FactPath } => NotAllowed,
-        ParentLeftOut { parent: FactPath } => Changed,
-        HasOtherChildren { path: FactPath } => NotEmpty,
-        NotCopied { path: FactPath } => Changed,
+        #[refusal(
+            NotAllowed,
+            "the console does not mirror znodes below level {max_depth}, so the result would lack those below `{path}`; choose a subtree \
+             without them"
+        )]
+        TooDeepToRead { path: FactPath, max_depth: u32 },
+
+        #[refusal(NoAuth, "the ACL of `{directory}` gives the console no DELETE permission; copy the znodes instead")]
+        DeletePermissionMissing { directory: FactPath },
+
+        #[refusal(Changed, "`{path}` stays, because its original does not come back")]
+        LastCopy { path: FactPath },
+
+        #[refusal(
+            NoAuth,
+            "the ACL for `{path}` lacks its password hashes, because it was read without ADMIN permission or by a user who is no \
+             administrator; an import or a copy can let new znodes inherit the ACL of their parent instead"
+        )]
+        PasswordHashesMissing { path: FactPath },
+
+        #[refusal(DataTooLarge, "`{path}` is too large for one request to ZooKeeper")]
+        RequestTooLarge { path: FactPath },
+
+        #[refusal(NoAuth, "the ACL of `{directory}` gives the console no CREATE permission")]
+        CreatePermissionMissing { directory: FactPath },
+
+        #[refusal(NotAllowed, "a new znode in the lock `{lock}` could become its holder, or block its clients")]
+        WouldJoinLock { lock: FactPath },
+
+        #[refusal(Changed, "its parent `{parent}` is left out")]
+        ParentLeftOut { parent: FactPath },
+
+        #[refusal(NotEmpty, "`{path}` stays, because it has children that are not deleted")]
+        HasOtherChildren { path: FactPath },
+
+        #[refusal(Changed, "`{path}` stays, because its copy was not written")]
+        NotCopied { path: FactPath },
+
         /// `path` is in the source, like the next ones.
-        SourceChanged { path: FactPath } => Changed,
-        SourceDeleted { path: FactPath } => NoNode,
+        #[refusal(Changed, "its source `{path}` has changed since the plan; plan again")]
+        SourceChanged { path: FactPath },
+
+        #[refusal(NoNode, "its source `{path}` no longer exists")]
+        SourceDeleted { path: FactPath },
+
         /// Another console has announced that it deletes at `path`, where this job has its copies.
-        OppositeMove { path: FactPath } => Overlaps,
+        #[refusal(
+            Overlaps,
+            "another console is moving `{path}` away from the target, so both moves together could lose znodes; wait until it has ended"
+        )]
+        OppositeMove { path: FactPath },
+
         /// The console cannot announce a move between clusters in `cluster`.
-        MoveNotAnnounced { cluster: Verbatim } => NoAuth,
-        CopyChanged { path: FactPath } => Changed,
+        #[refusal(
+            NoAuth,
+            "an ACL or a quota in the cluster `{cluster}` keeps the console from creating a znode below /zooscope/moves, which protects a \
+             move from other consoles; copy the znodes, and then delete them"
+        )]
+        MoveNotAnnounced { cluster: Verbatim },
+
+        #[refusal(Changed, "`{path}` stays, because its copy was changed or deleted")]
+        CopyChanged { path: FactPath },
+
         /// A move could not delete a source after its copy was written.
-        AlreadyCopied { copy: FactPath, refusal: Refusal } => refusal.code,
-        OtherEnsemble { path: FactPath } => NotAllowed,
-        AlreadyDeleted { path: FactPath } => NoNode,
-        ChangedSinceCreation { path: FactPath } => Changed,
-        AclChangedAgain { path: FactPath } => Changed,
-        AdminPermissionLost { path: FactPath } => NoAuth,
+        #[refusal(refusal.code, "the target already has its copy `{copy}`, but {refusal}")]
+        AlreadyCopied { copy: FactPath, refusal: Refusal },
+
+        #[refusal(
+            NotAllowed,
+            "`{path}` stays, because nothing shows that the action ran on this ZooKeeper; connect the cluster to its earlier address and \
+             chroot"
+        )]
+        OtherEnsemble { path: FactPath },
+
+        #[refusal(NoNode, "`{path}` no longer exists")]
+        AlreadyDeleted { path: FactPath },
+
+        #[refusal(Changed, "`{path}` stays, because it was changed after its creation")]
+        ChangedSinceCreation { path: FactPath },
+
+        #[refusal(
+            Changed,
+            "the ACL of `{path}` was changed again, and restoring the old one would overwrite that change; edit the ACL instead"
+        )]
+        AclChangedAgain { path: FactPath },
+
+        #[refusal(NoAuth, "the ACL of `{path}` no longer gives the console ADMIN permission")]
+        AdminPermissionLost { path: FactPath },
     }
-);
+}
+
+fn nothing_to_write(different: u64, surplus: u64) -> String {
+    let mut kept = Vec::new();
+    if different > 0 {
+        kept.push(counted(different, "different znode"));
+    }
+    if surplus > 0 {
+        kept.push(counted(surplus, "surplus znode"));
+    }
+
+    if kept.is_empty() {
+        return "there is nothing to write: the target already equals the source".into();
+    }
+    format!(
+        "there is nothing to write: the target has all znodes of the source, and keeps {} unless you choose to replace or delete them",
+        kept.join(" and ")
+    )
+}

@@ -1,42 +1,94 @@
 //! Why the model cannot plan an action on a znode.
 
 use crate::SessionId;
+use crate::action::{CreateMode, SetData};
 use crate::fact::{FactPath, fact};
-use crate::protection::{Protection, RecipeDirectory};
+use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
 
-reasons!(
+reasons! {
     #[code(ZnodeRefusalKind)]
     /// Why a znode cannot be created, changed, deleted or restored. Sizes are in bytes.
     pub enum ZnodeRefusal {
-        TargetDeleted { path: FactPath } => Changed,
-        TargetChanged { path: FactPath, change: TargetChange } => Changed,
-        TargetUnreadable { path: FactPath } => NoAuth,
-        ReservedByZookeeper { path: FactPath } => NotAllowed,
-        ReservedByConsole { path: FactPath } => NotAllowed,
+        #[refusal(Changed, "the znode `{path}` no longer exists, so there is nothing to do")]
+        TargetDeleted { path: FactPath },
+
+        #[refusal(Changed, "{}", target_changed(&path, *change))]
+        TargetChanged { path: FactPath, change: TargetChange },
+
+        #[refusal(NoAuth, "the console cannot act on `{path}`, because it has no READ permission there")]
+        TargetUnreadable { path: FactPath },
+
+        #[refusal(NotAllowed, "`{path}` belongs to ZooKeeper and cannot be changed here")]
+        ReservedByZookeeper { path: FactPath },
+
+        #[refusal(NotAllowed, "`{path}` belongs to this console and cannot be changed here")]
+        ReservedByConsole { path: FactPath },
+
         /// The recipe forbids actions, usually because the znode belongs to another application.
-        ProtectedRecipe { protection: Protection } => NotAllowed,
+        #[refusal(NotAllowed, "{}", protection.sentence())]
+        ProtectedRecipe { protection: Protection },
+
         /// A declaration has `actions = false`.
-        ActionsOff { protection: Protection } => NotAllowed,
+        #[refusal(NotAllowed, "{}", protection.sentence())]
+        ActionsOff { protection: Protection },
+
         /// Members of locks and queues have actions of their own.
-        MemberOfRecipe { path: FactPath, owner: RecipeDirectory } => NotAllowed,
-        ChildOfRecipe { owner: RecipeDirectory } => NotAllowed,
-        RecipeInUse { directory: RecipeDirectory } => NotAllowed,
-        HasChildren { path: FactPath } => NotEmpty,
-        SubtreeTooLarge { path: FactPath, max_znodes: u32 } => DataTooLarge,
-        DescendantUnreadable { path: FactPath } => NoAuth,
-        DataUnchanged { path: FactPath } => SameData,
-        NewDataTooLarge { size: u32 } => DataTooLarge,
-        PathTooDeep { max_depth: u32 } => NotAllowed,
-        PathExists { path: FactPath } => Exists,
-        EphemeralParent { parent: FactPath, session: SessionId } => NotAllowed,
-        BadTtl => BadRequest,
-        NoSavedZnodes => NothingToRestore,
-        EditedAgain { path: FactPath } => Changed,
-        NameReused { path: FactPath } => Exists,
-        ParentDeleted { parent: FactPath } => NotAllowed,
-        WasInsideLock { lock: FactPath } => NotAllowed,
+        #[refusal(NotAllowed, "{}", member_of_recipe(&path, &owner))]
+        MemberOfRecipe { path: FactPath, owner: RecipeDirectory },
+
+        #[refusal(NotAllowed, "{}", child_of_recipe(&owner))]
+        ChildOfRecipe { owner: RecipeDirectory },
+
+        #[refusal(NotAllowed, "{}", recipe_in_use(&directory))]
+        RecipeInUse { directory: RecipeDirectory },
+
+        #[refusal(NotEmpty, "`{path}` has children; use `delete_tree` to delete them too")]
+        HasChildren { path: FactPath },
+
+        #[refusal(DataTooLarge, "`{path}` has more than {max_znodes} znodes; delete it in parts")]
+        SubtreeTooLarge { path: FactPath, max_znodes: u32 },
+
+        #[refusal(NoAuth, "the console has no READ permission for `{path}`, so it could not restore it")]
+        DescendantUnreadable { path: FactPath },
+
+        #[refusal(SameData, "`{path}` already has this data")]
+        DataUnchanged { path: FactPath },
+
+        #[refusal(DataTooLarge, "the data has {size} bytes, but at most {} are allowed", SetData::MAX_DATA)]
+        NewDataTooLarge { size: u32 },
+
+        #[refusal(NotAllowed, "the console does not show znodes below level {max_depth}")]
+        PathTooDeep { max_depth: u32 },
+
+        #[refusal(Exists, "`{path}` already exists")]
+        PathExists { path: FactPath },
+
+        #[refusal(NotAllowed, "`{parent}` is an ephemeral znode of session {session}, which cannot have children")]
+        EphemeralParent { parent: FactPath, session: SessionId },
+
+        #[refusal(BadRequest, "`ttl` must be 1 to {} milliseconds", CreateMode::MAX_TTL_MS)]
+        BadTtl,
+
+        #[refusal(NothingToRestore, "this action saved no znodes that could be restored")]
+        NoSavedZnodes,
+
+        #[refusal(Changed, "`{path}` was changed again, and restoring its old data would overwrite that change; edit the data instead")]
+        EditedAgain { path: FactPath },
+
+        #[refusal(Exists, "`{path}` exists, so the deleted znode cannot be restored with its name")]
+        NameReused { path: FactPath },
+
+        #[refusal(NotAllowed, "its parent `{parent}` no longer exists; create or restore it first")]
+        ParentDeleted { parent: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "it was inside the lock `{lock}`. Another client may hold the lock now, so restoring a znode there could result in two \
+             holders. If it was a contender, its client must acquire the lock again"
+        )]
+        WasInsideLock { lock: FactPath },
     }
-);
+}
 
 fact!(
     /// How a znode differs from the one that the operator saw.
@@ -47,3 +99,43 @@ fact!(
         Data,
     }
 );
+
+fn target_changed(path: &FactPath, change: TargetChange) -> String {
+    let path = path.text();
+    let change = match change {
+        TargetChange::Recreated => "it was deleted and recreated",
+        TargetChange::Owner => "another session owns it",
+        TargetChange::Data => "its data was changed",
+    };
+    format!("`{path}` has changed since you opened it: {change}. Reload it, and plan again")
+}
+
+fn member_of_recipe(path: &FactPath, owner: &RecipeDirectory) -> String {
+    let path = path.text();
+    let advice = match owner.kind {
+        DirectoryKind::Group => "stop its client",
+        DirectoryKind::Lock => "use the action `release`",
+        DirectoryKind::Queue => "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
+    };
+    format!("`{path}` belongs to {}; {advice} instead", owner.phrase())
+}
+
+fn child_of_recipe(owner: &RecipeDirectory) -> String {
+    let advice = match owner.kind {
+        DirectoryKind::Queue => "use the action `put`",
+        DirectoryKind::Lock | DirectoryKind::Group => "create it elsewhere",
+    };
+    format!(
+        "a new znode in {} could disturb its clients; {advice}",
+        owner.phrase()
+    )
+}
+
+fn recipe_in_use(directory: &RecipeDirectory) -> String {
+    let phrase = directory.phrase();
+    let state = match directory.kind {
+        DirectoryKind::Queue => format!("an item of {phrase} is being processed"),
+        DirectoryKind::Lock | DirectoryKind::Group => format!("{phrase} is held"),
+    };
+    format!("{state}; wait until its client is done, or stop the client")
+}
