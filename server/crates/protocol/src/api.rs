@@ -71,7 +71,7 @@ pub struct ErrorResponse {
     pub detail: String,
     /// The reason, for programs.
     pub code: RefusalCode,
-    /// The exact reason, with typed fields.
+    /// The exact reason, for debugging. Unstable: its names and fields may change with any version. Use `code` instead.
     #[cfg(feature = "facts")]
     pub fact: Option<Box<crate::action::refusal::Reason>>,
     /// The new plan, if the plan has changed.

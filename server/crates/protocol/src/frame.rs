@@ -80,7 +80,7 @@ pub enum ServerFrame {
         code: RefusalCode,
         /// The reason, for people.
         detail: String,
-        /// The exact reason, with typed fields. Only in JSON.
+        /// The exact reason, for debugging. Only in JSON, and unstable: it may change with any version. Use `code` instead.
         #[cfg(feature = "facts")]
         #[serde(default, with = "crate::action::refusal::json_only")]
         fact: Option<Box<crate::action::refusal::Reason>>,

@@ -1,4 +1,5 @@
-//! The snapshots show the contract of the API without its descriptions: one line for each route, field and variant.
+//! The snapshots show the contract of the API without its descriptions: one line for each route, field and variant. Unstable
+//! schemas are not part of the contract, so only their names are listed.
 
 use std::collections::BTreeSet;
 
@@ -149,7 +150,33 @@ fn route_line(method: &str, path: &str, operation: &Value) -> String {
     words.join(" ")
 }
 
+fn is_unstable(schema: &Value) -> bool {
+    schema["x-unstable"] == true
+}
+
+/// Adds the names of the schemas that `value` refers to, directly or through stable schemas.
+fn collect_references<'a>(value: &'a Value, schemas: &'a Value, names: &mut BTreeSet<&'a str>) {
+    if is_unstable(value) {
+        return;
+    }
+
+    if let Some(reference) = value["$ref"].as_str() {
+        let name = reference.trim_start_matches("#/components/schemas/");
+        if names.insert(name) {
+            collect_references(&schemas[name], schemas, names);
+        }
+    }
+
+    for inner in list(value).chain(entries(value).map(|(_, inner)| inner)) {
+        collect_references(inner, schemas, names);
+    }
+}
+
 fn schema_lines(name: &str, schema: &Value) -> Vec<String> {
+    if is_unstable(schema) {
+        return vec![format!("{name} = unstable")];
+    }
+
     let fields = fields(schema).into_iter().map(|field| format!("  {field}"));
     let variants = variants(schema)
         .into_iter()
@@ -187,8 +214,13 @@ fn routes_match_snapshot() {
 fn schemas_match_snapshot() {
     let document = whole_document();
 
-    let lines: Vec<String> = entries(&document["components"]["schemas"])
-        .flat_map(|(name, schema)| schema_lines(name, schema))
+    let schemas = &document["components"]["schemas"];
+    let mut names = BTreeSet::new();
+    collect_references(&document["paths"], schemas, &mut names);
+
+    let lines: Vec<String> = names
+        .into_iter()
+        .flat_map(|name| schema_lines(name, &schemas[name]))
         .collect();
     assert_snapshot("schemas", &lines);
 }

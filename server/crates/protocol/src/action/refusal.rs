@@ -130,8 +130,10 @@ pub use znode::{TargetChange, ZnodeRefusal, ZnodeRefusalKind};
 macro_rules! reason_groups {
     ($($variant:ident($group:ident)),* $(,)?) => {
         /// The exact reason for a refusal. The names of the reasons are unique, so JSON does not name their group.
+        ///
+        /// Unstable: the names and fields of reasons may change with any version.
         #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(extend("x-unstable" = true)))]
         #[serde(untagged)]
         pub enum Reason { $($variant($group)),* }
 
@@ -245,7 +247,7 @@ struct RefusalBody {
     code: RefusalCode,
     /// The reason and what to do, for people.
     detail: String,
-    /// The exact reason, with typed fields.
+    /// The exact reason, for debugging. Unstable: its names and fields may change with any version. Use `code` instead.
     #[cfg(feature = "facts")]
     #[serde(default, with = "json_only")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Reason>"))]
