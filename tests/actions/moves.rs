@@ -130,7 +130,10 @@ async fn changed_and_consumed_sources_are_skipped() {
             [items[0], items[1], "/same=old"],
             "{request}"
         );
-        assert!(reason(&progress, &format!("{to}/edited")).contains("has changed since the plan"));
+        assert!(
+            reason(&progress, &format!("{to}/edited"))
+                .contains("has changed since the job was planned")
+        );
         assert!(reason(&progress, &format!("{to}/deleted")).contains("no longer exists"));
 
         // The same request completes it.
@@ -224,7 +227,7 @@ async fn move_between_clusters_reports_what_clients_did() {
     );
     for path in ["/app/consumed", "/app/edited"] {
         assert!(
-            reason(&progress, path).contains("already has its copy"),
+            reason(&progress, path).contains("was already copied"),
             "{progress:?}"
         );
     }
@@ -388,7 +391,7 @@ async fn undo_on_another_ensemble_only_creates_znodes() {
         assert!(
             refusal(&console, CLUSTER, &undo_copy)
                 .await
-                .contains("nothing shows that the action ran")
+                .contains("cannot confirm that the action ran")
         );
         assert!(
             console

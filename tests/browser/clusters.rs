@@ -48,7 +48,7 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
         .await;
     browser.click("cluster-save").await;
     browser
-        .wait_for_text(ERROR, "would travel unencrypted")
+        .wait_for_text(ERROR, "unencrypted; turn on TLS")
         .await;
     browser.clear_console_errors().await;
 
@@ -161,7 +161,7 @@ async fn hidden_cluster_says_why_and_can_be_removed() {
     let browser = Browser::start().await;
     browser.open(&console.url("/c/test/clusters")).await;
     browser
-        .wait_for_text(HIDDEN, "hides the saved clusters")
+        .wait_for_text(HIDDEN, "clusters are hidden while")
         .await;
     check_appearance(&browser, "hidden-cluster").await;
 

@@ -83,7 +83,10 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
 
     confirm_job(&browser).await;
     browser
-        .wait_for_texts(PLAN_DIALOG, &["Incomplete", "has changed since the plan"])
+        .wait_for_texts(
+            PLAN_DIALOG,
+            &["Incomplete", "has changed since the job was planned"],
+        )
         .await;
     check_appearance(&browser, "copy-incomplete").await;
 

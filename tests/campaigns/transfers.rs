@@ -376,7 +376,7 @@ impl Round<'_> {
                 let path = format!("{}{name}", &top[place.chroot.len()..]);
                 let mut results = progress["results"].as_array().unwrap().iter();
                 results.any(|result| {
-                    result["path"] == path && result.to_string().contains("has its copy")
+                    result["path"] == path && result.to_string().contains("was already copied")
                 })
             }
             Ending::Interrupted => plan["warnings"]

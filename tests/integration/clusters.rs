@@ -346,7 +346,7 @@ async fn connection_test_cannot_explore_the_network() {
         assert_refused(
             &console.post(url, &form(NO_ZOOKEEPER)).await,
             RefusalCode::TooMany,
-            "wait",
+            "try again in a minute",
         );
     }
 }
@@ -470,12 +470,12 @@ async fn flag_hides_saved_clusters_for_one_run() {
 
     console.restart_with(&["flag=127.0.0.1:3"], &[]).await;
     assert_eq!(names(&console).await, ["flag"]);
-    assert!(console.log().contains("hides the saved clusters"));
+    assert!(console.log().contains("saved clusters are hidden"));
     let without_password = password_form(NO_ZOOKEEPER, "digest", "ann", "");
     assert_refused(
         &console.put(SAVED, &without_password).await,
         RefusalCode::NotAllowed,
-        "hides",
+        "saved clusters are hidden",
     );
     assert_refused(
         &console.post(TESTS, &without_password).await,
@@ -539,7 +539,7 @@ async fn hidden_protected_cluster_gets_no_second_name() {
     assert_refused(
         &reply,
         RefusalCode::NotAllowed,
-        "second name for the protected cluster `prod`",
+        "the protected cluster `prod` under another name",
     );
 }
 

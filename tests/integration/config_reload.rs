@@ -145,7 +145,7 @@ async fn demotion_ends_job_and_sign_out_does_not() {
 
             let reason = ended.stop_reason.unwrap().to_string();
             assert!(
-                reason.contains("ann no longer has the role operator"),
+                reason.contains("ann no longer has the operator role"),
                 "{reason}"
             );
         } else {

@@ -215,7 +215,7 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
             .refusal
             .unwrap()
             .to_string()
-            .contains("needs READ permission for `/lock/")
+            .contains("needs READ permission on `/lock/")
     );
     assert_eq!(app.list_children("/lock").await.unwrap().len(), 1);
 }

@@ -347,12 +347,17 @@ mod tests {
                 RefusalCode::Rejected,
                 "bob rejected this (not now)",
             ),
-            ("running", "execute", RefusalCode::UnknownPlan, "plan again"),
+            (
+                "running",
+                "execute",
+                RefusalCode::UnknownPlan,
+                "start the action again",
+            ),
             (
                 "approved",
                 "reject",
                 RefusalCode::Changed,
-                "bob has already decided",
+                "bob has already approved or rejected",
             ),
             (
                 "planned",

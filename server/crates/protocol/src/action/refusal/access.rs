@@ -8,42 +8,45 @@ reasons! {
     #[code(AccessRefusalKind)]
     /// Why the role of the user, the policy or a freeze does not allow a request. A `rule` is the path pattern of a `[[policy]]`.
     pub enum AccessRefusal {
-        #[refusal(Forbidden, "`{permission}` needs the role {needed}; yours is {role}")]
+        #[refusal(Forbidden, "you need the {needed} role to {}, but your role is {role}", activity(*permission))]
         RoleTooLow { permission: Permission, role: Role, needed: Role },
 
-        #[refusal(Forbidden, "the rule for `{rule}` denies `{permission}` to the role {role}")]
+        #[refusal(Forbidden, "the rule for `{rule}` forbids the {role} role to {}", activity(*permission))]
         RuleDenies { rule: Verbatim, permission: Permission, role: Role },
 
-        #[refusal(Forbidden, "the rule for `{rule}` does not allow `{permission}` to the role {role}")]
+        #[refusal(Forbidden, "the rule for `{rule}` does not allow the {role} role to {}", activity(*permission))]
         RuleDoesNotAllow { rule: Verbatim, permission: Permission, role: Role },
 
-        #[refusal(Forbidden, "the role {role} cannot see all paths that this affects")]
+        #[refusal(Forbidden, "this affects paths that the {role} role cannot see")]
         PathsHidden { role: Role },
 
-        #[refusal(Forbidden, "different rules apply to the item's current path; plan the action again")]
+        #[refusal(Forbidden, "the item is now at a path with different rules; start the action again")]
         RulesDiffer,
 
         /// The plan changes znodes of another application, which only a rule that names the permission allows.
         #[refusal(
             NotAllowed,
-            "{warning} A `[[policy]]` for `{path}` can allow `{permission}` by its name; a rule that also covers the surroundings of an \
-             application does not count"
+            "{warning} To allow this anyway, add a `[[policy]]` for `{path}` that explicitly allows `{permission}`. A rule that also \
+             covers paths outside the application does not count"
         )]
         NotAllowedByName { warning: Box<Statement<Warning>>, path: FactPath, permission: Permission },
 
         #[refusal(
             NotAllowed,
-            "data of this queue is hidden from some roles, and would be visible to them in `{directory}`; add a `[[policy]]` or \
-             `[[mask]]` for that directory to the configuration first"
+            "some roles cannot see the data of this queue, but could read it in `{directory}`; first add a `[[policy]]` or `[[mask]]` for \
+             that directory to the configuration"
         )]
         DeadLetterExposed { directory: FactPath },
 
         /// A new ACL could let any ZooKeeper client read the data.
-        #[refusal(Forbidden, "you may not see the data of `{path}`, so you cannot change its ACL; ask a user who may")]
+        #[refusal(Forbidden, "you cannot change the ACL of `{path}`, because you are not allowed to see its data; ask a user who is")]
         AclOfMaskedZnode { path: FactPath },
 
         /// The new path of a masked znode would not be masked.
-        #[refusal(Forbidden, "you may not see the data of `{path}`, and it would be visible at its new path; ask a user who may")]
+        #[refusal(
+            Forbidden,
+            "you are not allowed to see the data of `{path}`, and moving it would reveal that data; ask a user who has access"
+        )]
         MoveUnmasksData { path: FactPath },
 
         #[refusal(ReadOnly, "read-only mode: actions are disabled")]
@@ -52,10 +55,10 @@ reasons! {
         #[refusal(Frozen, "{by} froze all actions at {at:#} ({reason}); an administrator can unfreeze them")]
         ActionsFrozen { by: Verbatim, at: Timestamp, reason: Verbatim },
 
-        #[refusal(NoReason, "this action needs a `reason`")]
+        #[refusal(NoReason, "enter a reason for this action")]
         ReasonRequired,
 
-        #[refusal(NoTicket, "this action needs a `ticket` of the form {pattern}")]
+        #[refusal(NoTicket, "this action requires a ticket that matches {pattern}")]
         TicketRequired { pattern: Verbatim },
 
         #[refusal(NotConfirmed, "type the confirmation to execute this action; nothing was done")]
@@ -63,15 +66,44 @@ reasons! {
 
         #[refusal(
             StepUp,
-            "this action needs a login within the last {max_age_seconds} s; enter your password again (POST /api/v1/session/step-up) or \
-             sign in again"
+            "this action requires a sign-in within the last {max_age_seconds} s; enter your password again, or sign in again"
         )]
         StepUpRequired { max_age_seconds: u64 },
 
-        #[refusal(NeedsApproval, "this action needs the approval of another person")]
+        #[refusal(NeedsApproval, "another person must approve this action")]
         ApprovalRequired,
 
-        #[refusal(TooMany, "the limit is {max_actions} actions in {period_seconds} s; try again in {wait_seconds} s")]
+        #[refusal(TooMany, "the limit of {max_actions} actions in {period_seconds} s has been reached; try again in {wait_seconds} s")]
         RateExceeded { max_actions: u32, period_seconds: u64, wait_seconds: u64 },
+    }
+}
+
+/// What a permission allows. It follows "to".
+fn activity(permission: Permission) -> &'static str {
+    match permission {
+        Permission::View => "view znodes",
+        Permission::Data => "read znode data",
+        Permission::Release => "release locks",
+        Permission::Revoke => "ask a holder to release its lock",
+        Permission::Evict => "release all locks of a session",
+        Permission::Fix => "fix locks",
+        Permission::Requeue => "requeue items",
+        Permission::GiveBack => "return items to their queue",
+        Permission::DeadLetter => "move items to the dead-letter queue",
+        Permission::Replay => "put dead letters back",
+        Permission::Delete => "delete znodes",
+        Permission::Put => "add items",
+        Permission::Restore => "restore znodes",
+        Permission::Create => "create znodes",
+        Permission::SetData => "edit znode data",
+        Permission::SetAcl => "change ACLs",
+        Permission::Other => "run other actions",
+        Permission::DeclareRecipe => "declare recipes",
+        Permission::TryRecipe => "try out recipes",
+        Permission::Freeze => "freeze actions",
+        Permission::Unfreeze => "unfreeze actions",
+        Permission::Approve => "approve requests",
+        Permission::ReadAudit => "read the audit entries of other users",
+        Permission::Mute => "mute alerts",
     }
 }

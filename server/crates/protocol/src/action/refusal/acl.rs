@@ -14,7 +14,7 @@ reasons! {
         AclTargetDeleted { path: FactPath },
 
         /// The sizes are in bytes of JSON.
-        #[refusal(BadRequest, "`acl` has {size} bytes, and {max_size} are allowed for a subtree; remove some entries")]
+        #[refusal(BadRequest, "the ACL is {size} bytes long, but the limit for a subtree is {max_size} bytes; remove some entries")]
         SubtreeAclTooLarge { size: u32, max_size: u32 },
 
         #[refusal(DataTooLarge, "`{path}` has more than {} znodes; replace the ACLs of smaller subtrees", SetAcl::MAX_ZNODES)]
@@ -23,28 +23,28 @@ reasons! {
         #[refusal(BadRequest, "the ACL has two entries for `{grantee}`; combine them")]
         DuplicateGrantee { grantee: Verbatim },
 
-        #[refusal(NotAllowed, "this would lock everyone out: without an entry with the permission ADMIN, nobody can change the ACL again")]
+        #[refusal(NotAllowed, "this would lock everyone out: without an entry that grants ADMIN, nobody can change the ACL again")]
         NoAdminEntry,
 
         #[refusal(BadRequest, "the `permissions` of `{grantee}` must be a sum of 1 read, 2 write, 4 create, 8 delete and 16 admin")]
         BadAclPermissions { grantee: Verbatim },
 
-        #[refusal(BadRequest, "the id of the scheme `world` must be `anyone`")]
+        #[refusal(BadRequest, "the only ID in the `world` scheme is `anyone`")]
         BadWorldId,
 
-        #[refusal(BadRequest, "the id of the scheme `ip` must be an address, such as `10.0.0.7` or `10.0.0.0/8`")]
+        #[refusal(BadRequest, "an ID in the `ip` scheme must be an address, such as `10.0.0.7` or `10.0.0.0/8`")]
         BadIpId,
 
-        #[refusal(BadRequest, "the id of the scheme `digest` must be `USER:HASH`; use the scheme `password` with `USER:PASSWORD`")]
+        #[refusal(BadRequest, "an ID in the `digest` scheme must be `USER:HASH`; to enter `USER:PASSWORD`, use the `password` scheme")]
         BadDigestId,
 
-        #[refusal(BadRequest, "the id must not be empty or contain control characters")]
+        #[refusal(BadRequest, "the ID must not be empty or contain control characters")]
         BadAclId,
 
-        #[refusal(BadRequest, "the scheme `auth` would stand for the console itself; name the user instead")]
+        #[refusal(BadRequest, "the `auth` scheme would grant access to the console's own user; name the user instead")]
         AuthSchemeNotAllowed,
 
-        #[refusal(BadRequest, "the scheme must be `world`, `digest`, `sasl`, `ip`, `x509` or one of the server's own")]
+        #[refusal(BadRequest, "the scheme must be `world`, `digest`, `sasl`, `ip`, `x509` or a custom scheme of the server")]
         UnusableScheme,
 
         #[refusal(BadRequest, "the scheme may contain only letters, digits, `-`, `_` and `.`")]

@@ -18,7 +18,7 @@ reasons! {
         #[refusal(BadRequest, "each of the `actions` must have a different znode")]
         BatchRepeatsZnode,
 
-        #[refusal(BadRequest, "only one item can become the first of a queue; requeue the items to the tail")]
+        #[refusal(BadRequest, "only one item at a time can move to the head of a queue; requeue the items to the tail")]
         BatchToHead,
 
         #[refusal(BadRequest, "only `requeue`, `give_back`, `dead_letter`, `replay` and `delete` can be part of a batch")]

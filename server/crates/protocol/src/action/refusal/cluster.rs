@@ -6,71 +6,83 @@ reasons! {
     #[code(ClusterRefusalKind)]
     /// Why a cluster cannot be added, changed, removed or tested, or why its settings refuse an action.
     pub enum ClusterRefusal {
-        #[refusal(NotAllowed, "clusters come only from the configuration, because `edit_clusters` is false")]
+        #[refusal(NotAllowed, "editing clusters is turned off; to turn it on, set `edit_clusters = true` in the configuration")]
         EditingSwitchedOff,
 
         #[refusal(
             NotAllowed,
-            "clusters come only from the configuration, because another name or chroot would escape its policies and masks, or a \
-             `read_only`; `edit_clusters = true` accepts that"
+            "editing clusters is turned off, because another name or chroot could bypass policies, masks and read-only settings; to \
+             accept that risk, set `edit_clusters = true` in the configuration"
         )]
         EditingEscapesRules,
 
-        #[refusal(NotAllowed, "the demo is open to every user of this machine, so it saves no clusters; run `zooscope` to add your own")]
+        #[refusal(
+            NotAllowed,
+            "the demo does not save clusters, because every user of this machine can open it; run `zooscope` to add your own"
+        )]
         DemoSavesNothing,
 
-        #[refusal(NotAllowed, "this cluster comes from the configuration; change it there, and reload the console")]
+        #[refusal(NotAllowed, "this cluster is defined in the configuration file; change it there, and reload the console")]
         ClusterInConfiguration,
 
-        #[refusal(ClusterExists, "a cluster has this name already; choose another")]
+        #[refusal(ClusterExists, "a cluster with this name already exists; choose another name")]
         ClusterNameTaken,
 
         /// The same ensemble, and one chroot contains the other.
         #[refusal(
             ClusterExists,
-            "this leads to znodes of the cluster `{cluster}`, and would escape its protection; use that cluster instead"
+            "this address reaches znodes of the cluster `{cluster}`, and would bypass its protection; use that cluster instead"
         )]
         OverlapsCluster { cluster: Verbatim },
 
-        #[refusal(NotAllowed, "`--zookeeper` hides the saved clusters; start the console without it to use this one")]
+        #[refusal(
+            NotAllowed,
+            "saved clusters are hidden while the console runs with `--zookeeper`; restart it without that flag to use this one"
+        )]
         HiddenByFlag,
 
         /// The hidden cluster is production or read-only, and has no session with which the new one could be compared.
         #[refusal(
             NotAllowed,
-            "this could be a second name for the protected cluster `{cluster}`, which `--zookeeper` hides; start the console without that \
-             flag, so that it can compare them"
+            "this could be the protected cluster `{cluster}` under another name; restart the console without `--zookeeper`, which hides \
+             that cluster, so that it can compare the two"
         )]
         MayOverlapHidden { cluster: Verbatim },
 
-        #[refusal(BadCluster, "the name of a cluster cannot be changed; add a new cluster instead")]
+        #[refusal(BadCluster, "a cluster cannot be renamed; add a new cluster instead")]
         ClusterRenamed,
 
         #[refusal(BadCluster, "{field}: {error}")]
         InvalidCluster { field: Verbatim, error: Verbatim },
 
-        #[refusal(BadCluster, "`{server}` has a link-local address; only the configuration can name such a server")]
+        #[refusal(BadCluster, "`{server}` has a link-local address; add such a server in the configuration file instead")]
         LinkLocalServer { server: Verbatim },
 
-        #[refusal(BadCluster, "the password would travel unencrypted to `{server}`; turn on TLS, or allow that")]
+        #[refusal(BadCluster, "the password would be sent to `{server}` unencrypted; turn on TLS, or allow unencrypted passwords")]
         PasswordNeedsConsent { server: Verbatim },
 
-        #[refusal(BadCluster, "enter the password; a saved one is not used after a change of the address, authentication or TLS")]
+        #[refusal(
+            BadCluster,
+            "enter the password; a saved password is not reused after you change the address, authentication or TLS settings"
+        )]
         PasswordMissing,
 
-        #[refusal(BadCluster, "enter the private key; a saved one is not used after a change of the address, authentication or TLS")]
+        #[refusal(
+            BadCluster,
+            "enter the private key; a saved key is not reused after you change the address, authentication or TLS settings"
+        )]
         PrivateKeyMissing,
 
-        #[refusal(TooMany, "{max} clusters are saved already; remove one, or use the configuration")]
+        #[refusal(TooMany, "you can save at most {max} clusters; remove one, or add this one in the configuration file")]
         TooManyClusters { max: u32 },
 
-        #[refusal(TooMany, "too many connections were tried; wait a minute")]
+        #[refusal(TooMany, "too many connection attempts; try again in a minute")]
         TooManyConnectionTests,
 
-        #[refusal(Running, "an action or a job is running in the cluster `{cluster}`; wait for it, or stop it")]
+        #[refusal(Running, "an action or a job is running in the cluster `{cluster}`; wait until it finishes, or stop it")]
         ClusterInUse { cluster: Verbatim },
 
-        #[refusal(Busy, "the clusters have just been changed; try again")]
+        #[refusal(Busy, "the list of clusters has just changed; try again")]
         ClustersChanged,
 
         #[refusal(ReadOnly, "actions are disabled, because this cluster is set to read-only")]

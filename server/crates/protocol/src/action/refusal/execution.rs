@@ -7,7 +7,7 @@ reasons! {
     #[code(ExecutionRefusalKind)]
     /// Why an execution stopped before its transaction, or why its transaction is known to be lost.
     pub enum ExecutionRefusal {
-        #[refusal(NoAudit, "the audit log cannot be written, so nothing was done; see the server's log")]
+        #[refusal(NoAudit, "the console cannot write to the audit log, so nothing was done; see the server's log")]
         AuditUnwritable,
 
         #[refusal(
@@ -16,7 +16,7 @@ reasons! {
         )]
         AuditDamaged { data_dir: Verbatim },
 
-        #[refusal(Internal, "the permit is for other paths; nothing was done")]
+        #[refusal(Internal, "the action was authorized for other paths; nothing was done")]
         PermitForOtherPaths,
 
         #[refusal(Internal, "the plan does not identify all of its znodes; nothing was done")]
@@ -28,13 +28,13 @@ reasons! {
         #[refusal(Changed, "the znode changed at the last moment; nothing was done")]
         VersionOutdated,
 
-        #[refusal(Changed, "`{path}` has changed since the plan (another czxid, owner or version); nothing was done")]
+        #[refusal(Changed, "`{path}` has changed since the action was planned (different czxid, owner or version); nothing was done")]
         IdentityChanged { path: FactPath },
 
-        #[refusal(Changed, "`{path}` was deleted and created again since the plan; nothing was done")]
+        #[refusal(Changed, "`{path}` was deleted and recreated after the action was planned; nothing was done")]
         ParentRecreated { path: FactPath },
 
-        #[refusal(Changed, "other clients write to `{path}` all the time; nothing was done")]
+        #[refusal(Changed, "other clients keep writing to `{path}`; nothing was done")]
         ParentBusy { path: FactPath },
 
         #[refusal(Changed, "the ACL of `{path}` has changed since you opened it; open it again")]
@@ -46,40 +46,43 @@ reasons! {
         #[refusal(NoAuth, "the ACL does not allow the console to do this; nothing was done")]
         AclForbids,
 
-        #[refusal(NoAuth, "the console needs READ permission for `{path}` to check that it has not changed; nothing was done")]
+        #[refusal(NoAuth, "the console needs READ permission on `{path}` to check that it has not changed; nothing was done")]
         ReadPermissionNeeded { path: FactPath },
 
         #[refusal(
             NoAuth,
-            "the console needs WRITE permission for `{path}` to make sure that it deletes the right znode; give it the permission, or \
+            "the console needs WRITE permission on `{path}` to make sure that it deletes the right znode; grant that permission, or \
              delete the znode with ZooKeeper's own client"
         )]
         WritePermissionNeeded { path: FactPath },
 
         #[refusal(
             NoAuth,
-            "the console cannot read the complete ACL of `{path}`, which the new znode needs, so nothing was done; give the console ADMIN \
+            "the new znode needs the ACL of `{path}`, but the console cannot read all of it, so nothing was done; give the console ADMIN \
              permission there"
         )]
         AclIncomplete { path: FactPath },
 
-        #[refusal(DataTooLarge, "the transaction would have {bytes} bytes, and ZooKeeper accepts {max_bytes}; nothing was done")]
+        #[refusal(DataTooLarge, "the transaction would be {bytes} bytes long, but ZooKeeper accepts at most {max_bytes}; nothing was done")]
         TransactionTooLarge { bytes: u64, max_bytes: u64 },
 
-        #[refusal(DataTooLarge, "the path of the item is too long; nothing was done")]
+        #[refusal(DataTooLarge, "the item's path is too long; nothing was done")]
         OriginTooLong,
 
-        #[refusal(Taken, "the item was not free within {seconds} seconds, so nothing was done; try again, or stop the consumer first")]
+        #[refusal(
+            Taken,
+            "the item did not become available within {seconds} seconds, so nothing was done; try again, or stop the consumer first"
+        )]
         ItemNeverFree { seconds: u64 },
 
-        #[refusal(Changed, "the item or its queue has changed, so nothing was done; plan again")]
+        #[refusal(Changed, "the item or its queue has changed, so nothing was done; start the action again")]
         QueueChanged,
 
         /// `error` is ZooKeeper's, or that of its client.
         #[refusal(*code, "{error}; nothing was done")]
         RequestFailed { code: RefusalCode, error: Verbatim },
 
-        #[refusal(Unreachable, "the connection was lost before anything was changed; plan again")]
+        #[refusal(Unreachable, "the connection was lost before anything was changed; start the action again")]
         NotCommitted,
 
         /// The server closed the connection after a request above its default limit.

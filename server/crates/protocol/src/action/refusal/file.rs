@@ -14,18 +14,18 @@ reasons! {
 
         #[refusal(
             TooLarge,
-            "the memory for uploads is full at line {line} of the file; try again later, export a smaller subtree, or raise \
-             `limits.upload_mib`"
+            "the console ran out of memory for uploads at line {line} of the file; try again later, export a smaller subtree, or raise \
+             `limits.upload_mib` in the configuration"
         )]
         UploadMemoryFull { line: u64 },
 
-        #[refusal(Forbidden, "uploads need the role operator, or a rule that allows `create`")]
+        #[refusal(Forbidden, "to upload a file, you need the operator role or a rule that allows you to create znodes")]
         UploadNotAllowed,
 
         #[refusal(Busy, "too many uploads are running; try again in a moment")]
         TooManyUploads,
 
-        #[refusal(NotFound, "you have no upload with this ID; upload the file again")]
+        #[refusal(NotFound, "this upload was not found; upload the file again")]
         NoSuchUpload,
 
         #[refusal(Busy, "too many comparisons are running; try again in a moment")]
@@ -35,7 +35,7 @@ reasons! {
         OneSourceRequired,
 
         /// `path` is the one in the request or the file.
-        #[refusal(NotAllowed, "`{path}` is ephemeral; only persistent znodes are compared and copied")]
+        #[refusal(NotAllowed, "`{path}` is ephemeral; only persistent znodes can be compared or copied")]
         SourceEphemeral { path: Verbatim },
 
         #[refusal(BadRequest, "`znode` must be at or below `path`")]
@@ -95,9 +95,11 @@ fact!(
 impl Wording for FileDefect {
     fn sentence(&self) -> String {
         let sentence = match self {
-            Self::UnknownFormat => "this is no export of Zooscope, ZooNavigator, zkui or zk-shell",
+            Self::UnknownFormat => {
+                "this is not an export from Zooscope, ZooNavigator, zkui or zk-shell"
+            }
             Self::DamagedGzip => "the compressed data is damaged",
-            Self::Truncated => "the file ends too early; export it again",
+            Self::Truncated => "the file is truncated; export it again",
             Self::InvalidJson { column, error } => &format!("{} at column {column}", error.text()),
             Self::WrongChecksum => {
                 "the checksum or the number of znodes is wrong, so the file was changed after the export"
@@ -105,19 +107,19 @@ impl Wording for FileDefect {
             Self::TextAfterEnd => "there is more text after the checksum",
             Self::NoZnodes => "the file has no znodes",
             Self::TooManyZnodes { max } => {
-                &format!("a file may have at most {max} znodes; export smaller subtrees")
+                &format!("a file can contain at most {max} znodes; export smaller subtrees")
             }
             Self::TextTooLarge { max_bytes } => &format!(
-                "a file may have at most {} MiB after decompression; export smaller subtrees",
+                "a file can be at most {} MiB after decompression; export smaller subtrees",
                 max_bytes / MIB
             ),
             Self::ZnodeTooLarge { max_bytes } => {
-                &format!("one znode may take at most {} MiB", max_bytes / MIB)
+                &format!("a znode can be at most {} MiB", max_bytes / MIB)
             }
             Self::PathOutsideTop => "the path is outside the exported subtree",
             Self::PathTooDeep { max } => &format!("the path has more than {max} segments"),
             Self::DuplicatePath => "the path occurs twice",
-            Self::ParentMissing => "the znode does not come after its parent",
+            Self::ParentMissing => "the znode is listed without its parent, or before it",
             Self::ParentEphemeral => "the parent of the znode is ephemeral",
             Self::AmbiguousData => {
                 "a znode needs exactly one of `text`, `base64`, `null` and `omitted`"
@@ -125,9 +127,11 @@ impl Wording for FileDefect {
             Self::InvalidAcl => {
                 "the ACL is empty, or has an entry without a scheme or with unknown permissions"
             }
-            Self::InvalidProperty => "a line of zkui must have the form `/PARENT=NAME=VALUE`",
+            Self::InvalidProperty => {
+                "a line of a zkui export must have the form `/PARENT=NAME=VALUE`"
+            }
             Self::DeletesProperty => {
-                "the line deletes a znode, which an import does not do; remove the line"
+                "the line deletes a znode, which imports do not support; remove the line"
             }
             Self::InvalidCounter => "`children_created` is higher than ZooKeeper can count",
         };

@@ -8,7 +8,7 @@ reasons! {
     #[code(ItemRefusalKind)]
     /// Why an item cannot be moved, returned or added.
     pub enum ItemRefusal {
-        #[refusal(NotItem, "`{path}` is not an item of a known queue")]
+        #[refusal(NotItem, "`{path}` is not an item in a known queue")]
         NotItem { path: FactPath },
 
         #[refusal(NoQueue, "there is no known queue at `{path}`")]
@@ -16,12 +16,12 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "`{queue}` only looks like a queue: other applications create the same layout, and may react differently if an item moves. If \
+            "`{queue}` only looks like a queue: other applications use the same layout, and may react differently if an item moves. If \
              you know the application, declare its recipe"
         )]
         LikelyQueue { queue: FactPath },
 
-        #[refusal(NotAllowed, "the item has children, although items of this recipe have none; look at them first")]
+        #[refusal(NotAllowed, "the item has children, which this recipe never creates; inspect them first")]
         ItemHasChildren,
 
         #[refusal(DataTooLarge, "the item's data is too large to be moved in one transaction")]
@@ -31,20 +31,20 @@ reasons! {
         ItemTaken { claim: FactPath, session: Option<SessionId> },
 
         /// A returning item has no znode at the moment.
-        #[refusal(Taken, "a consumer has this poison item at the moment; try again when it has returned")]
+        #[refusal(Taken, "a consumer is processing this poison item right now; try again when it is back in the queue")]
         PoisonItemTaken,
 
         #[refusal(
             NotAllowed,
-            "the console cannot give the item a new number, because its name does not end with one, or the group `sequence` is missing in \
-             `members` of the declared recipe"
+            "the console cannot give the item a new number: either its name does not end with one, or the member pattern of the declared \
+             recipe has no `sequence` group"
         )]
         NoSequenceGroup,
 
         #[refusal(
             NotAllowed,
-            "consumers of this queue do not record the items that they have taken: they delete an item before they process it, so there \
-             is nothing to return. Add the item again if it was lost"
+            "there is nothing to return, because consumers of this queue delete an item before they process it. If an item was lost, add \
+             it again"
         )]
         QueueWithoutClaims,
 
@@ -53,8 +53,8 @@ reasons! {
 
         #[refusal(
             ConsumerAlive,
-            "the item's claim has no known owner, so the console cannot tell whether a consumer is still processing the item. Find out \
-             who created the claim, or use force if processing the item twice does no harm"
+            "the console cannot tell whether a consumer is still processing the item, because its claim has no known owner. Find out who \
+             created the claim, or force the return if it is safe to process the item twice"
         )]
         ConsumerUnknown,
 
@@ -65,62 +65,62 @@ reasons! {
         #[refusal(BadRequest, "if `to` is `head`, the item gets the priority or time that it needs; omit `priority` and `not_before`")]
         HeadWithOptions,
 
-        #[refusal(NotAllowed, "the item is already the first of this queue")]
+        #[refusal(NotAllowed, "the item is already at the head of the queue")]
         AlreadyFirst,
 
         #[refusal(
             NotAllowed,
-            "the item cannot be placed before `{}`, because there is neither a lower number nor a lower priority. Move the items before \
-             this one to the tail instead",
+            "the item cannot go before `{}`, because no lower number or priority is available. Instead, move the items ahead of it to the \
+             tail",
             first.name()
         )]
         NoLowerNumber { first: FactPath },
 
-        #[refusal(NotAllowed, "the item cannot be placed before `{}`, because that item has no due time", first.name())]
+        #[refusal(NotAllowed, "the item cannot go before `{}`, because that item has no due time", first.name())]
         NoEarlierTime { first: FactPath },
 
-        #[refusal(Exists, "`{path}` already exists, and no other name comes before the first item")]
+        #[refusal(Exists, "`{path}` already exists, and no other name sorts before the first item")]
         HeadNameExists { path: FactPath },
 
-        #[refusal(NotAllowed, "the items of this queue have no ids; omit `id`")]
+        #[refusal(NotAllowed, "items in this queue have no IDs; leave out the ID")]
         QueueWithoutIds,
 
-        #[refusal(NotAllowed, "the items of this queue have no priorities; omit `priority`")]
+        #[refusal(NotAllowed, "items in this queue have no priorities; leave out the priority")]
         QueueWithoutPriorities,
 
-        #[refusal(NotAllowed, "the items of this queue have no due times; omit `not_before`")]
+        #[refusal(NotAllowed, "items in this queue have no due times; leave out the due time")]
         QueueWithoutTimes,
 
-        #[refusal(NotAllowed, "the console does not know how the items of this queue are named and encoded")]
+        #[refusal(NotAllowed, "the console does not know how this queue names and encodes its items")]
         ItemFormatUnknown,
 
         #[refusal(NotAllowed, "the console does not know how this queue encodes priorities, so it cannot change them")]
         PriorityFormatUnknown,
 
-        #[refusal(BadRequest, "`priority` must be 0 to 999 in a kazoo queue")]
+        #[refusal(BadRequest, "the priority in a kazoo queue must be between 0 and 999")]
         BadKazooPriority,
 
-        #[refusal(BadRequest, "`not_before` must be in the years 2001 to 2100")]
+        #[refusal(BadRequest, "the due time must be between the years 2001 and 2100")]
         BadDueTime,
 
-        #[refusal(BadRequest, "`data` can have at most {} bytes", Put::MAX_DATA)]
+        #[refusal(BadRequest, "the item's data must be at most {} bytes long", Put::MAX_DATA)]
         NewItemTooLarge,
 
-        #[refusal(BadRequest, "`id` must have 1 to {} bytes and no control characters", Put::MAX_ID)]
+        #[refusal(BadRequest, "the ID must be 1 to {} bytes long, without control characters", Put::MAX_ID)]
         BadItemId,
 
-        #[refusal(BadRequest, "the items of this queue have ids; set `id`")]
+        #[refusal(BadRequest, "items in this queue need an ID; enter one")]
         ItemIdMissing,
 
-        #[refusal(BadRequest, "`id` contains a character that ZooKeeper does not allow in names")]
+        #[refusal(BadRequest, "the ID contains a character that ZooKeeper does not allow in names")]
         BadItemName,
     }
 }
 
 fn item_taken(claim: &FactPath, session: Option<SessionId>) -> String {
-    let consumer = session.map_or_else(String::new, |id| format!(" by session {id}"));
+    let consumer = session.map_or_else(|| "a consumer".to_owned(), |id| format!("session {id}"));
     format!(
-        "the item is taken{consumer} (`{}`): if it were moved now, it would be processed twice. Wait until the consumer has \
+        "{consumer} has taken the item (`{}`). If you moved it now, it would be processed twice. Wait until the consumer has \
          finished, or stop it; the item becomes available when its session ends",
         claim.text()
     )
@@ -128,13 +128,13 @@ fn item_taken(claim: &FactPath, session: Option<SessionId>) -> String {
 
 fn consumer_alive(session: SessionId, is_certain: bool) -> String {
     let connection = if is_certain {
-        "which is connected"
+        " and is still connected"
     } else {
-        "and not every server reports whether it is still connected"
+        ", and not every server reports whether it is still connected"
     };
 
     format!(
-        "the item is taken by session {session}, {connection}: if it were returned now, it would be processed twice. Stop that \
-         consumer, or wait until its session ends. Use force only if processing the item twice does no harm"
+        "session {session} has taken the item{connection}. If you returned the item now, it would be processed twice. Stop that \
+         consumer, or wait until its session ends. Force the return only if it is safe to process the item twice"
     )
 }

@@ -10,7 +10,7 @@ reasons! {
     #[code(LockRefusalKind)]
     /// Why a lock cannot be released, revoked or fixed.
     pub enum LockRefusal {
-        #[refusal(NoLock, "`{path}` is not a contender of a known lock")]
+        #[refusal(NoLock, "`{path}` is not a holder or waiter of a known lock")]
         NotContender { path: FactPath },
 
         #[refusal(
@@ -21,7 +21,7 @@ reasons! {
         IsRecipeDirectory,
 
         /// The znode is a consumer's claim on an item.
-        #[refusal(NoLock, "this is a consumer's claim on an item: return the item on the queue's page")]
+        #[refusal(NoLock, "this is a consumer's claim on an item; return the item from the queue's page instead")]
         IsClaim,
 
         /// The znode opens a double barrier.
@@ -34,66 +34,72 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "this client waits in the inner lock of a semaphore. Deleting its znode would block a Curator semaphore forever, and let too \
-             many clients hold a kazoo semaphore. Release one of the holders instead"
+            "this client is waiting in the inner lock of a semaphore. Deleting its znode would block a Curator semaphore forever, and let \
+             too many clients hold a kazoo semaphore. Release one of the holders instead"
         )]
         IsInInnerLock,
 
         /// Each `reaction` is from the recipe, and says what a waiter does if its znode is deleted.
-        #[refusal(NotHolder, "this lease is pending, so its client still waits and holds nothing. {reaction} Release a holder instead")]
+        #[refusal(
+            NotHolder,
+            "this lease is pending, so its client is still waiting and holds nothing. {reaction} Release a holder instead"
+        )]
         IsPendingLease { reaction: RecipeText },
 
-        #[refusal(NotAllowed, "this is a member of a group, so it holds nothing that could be released. {reaction}")]
+        #[refusal(NotAllowed, "this is a member of a group, so there is nothing to release. {reaction}")]
         IsGroupMember { reaction: RecipeText },
 
-        #[refusal(NotHolder, "this client waits for the lock and holds nothing. {reaction} Release the holder instead")]
+        #[refusal(NotHolder, "this client is waiting for the lock and holds nothing. {reaction} Release the holder instead")]
         IsWaiter { reaction: RecipeText },
 
-        #[refusal(NotAllowed, "it is not known how a holder of this recipe reacts, or who gets the lock next. {reaction}")]
+        #[refusal(
+            NotAllowed,
+            "the console does not know how a holder of this recipe would react, or who would get the lock next. {reaction}"
+        )]
         ReactionUnknown { reaction: RecipeText },
 
-        #[refusal(NotAllowed, "the znode has children, although contenders of this recipe have none; look at them first")]
+        #[refusal(NotAllowed, "the znode has children, which this recipe never creates; inspect them first")]
         HolderHasChildren,
 
         /// `end` is the time in the holder's data.
         #[refusal(
             NotAllowed,
-            "there is nothing to release: by its holder's clock, the lease ended at {end}, and the next client that asks gets it"
+            "there is nothing to release: by its holder's clock, the lease ended at {end}, so the next client to ask will get it"
         )]
         LeaseEnded { end: Excerpt },
 
         #[refusal(
             NotAllowed,
-            "`{}` is in this lock's directory, but is not a contender. It can prevent the next client from getting the lock. Find out \
-             what it is, and delete it first",
+            "`{}` is in this lock's directory, but is not a holder or waiter. It can prevent the next client from getting the lock. Find \
+             out what it is, and delete it first",
             child.name()
         )]
         BlockingChild { child: FactPath },
 
         #[refusal(
             NotAllowed,
-            "this lock's directory has a child that is not a contender. It can prevent the next client from getting the lock. Find out \
-             what it is, and delete it first"
+            "this lock's directory has a child that is not a holder or waiter. It can prevent the next client from getting the lock. Find \
+             out what it is, and delete it first"
         )]
         UnknownBlockingChild,
 
         /// The watches contradict the detected recipe.
         #[refusal(
             HolderWaits,
-            "ZooKeeper's watches show that the supposed holder waits for another client: {}. So this lock does not work like `{recipe}`, \
-             and its holder is unknown. Declare a recipe for `{lock}` on the Recipes page first",
+            "{} appears to hold this lock, but ZooKeeper's watches show that it is waiting for another client. So the lock does not work \
+             like `{recipe}`, and its holder is unknown. Declare a recipe for `{lock}` on the Recipes page first",
             client.text()
         )]
         HolderWaits { client: Client, recipe: Verbatim, lock: FactPath },
 
         #[refusal(
             NotAllowed,
-            "`{lock}` only looks like a lock: other applications create the same layout, and may react differently if a znode is deleted. \
-             If you know the application, declare its recipe"
+            "`{lock}` only looks like a lock: other applications use the same layout, and may react differently if a znode is deleted. If \
+             you know the application, declare its recipe"
         )]
         LikelyLock { lock: FactPath },
 
-        #[refusal(NotAllowed, "the znode's directory no longer exists; plan again")]
+        #[refusal(NotAllowed, "the znode's directory no longer exists; start the action again")]
         DirectoryDeleted,
 
         /// `description` is from the recipe.
@@ -106,25 +112,25 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "this client does not listen for release requests: its session does not watch its own znode. Stop it, or release the lock by \
+            "this client is not listening for release requests: its session does not watch its own znode. Stop it, or release the lock by \
              force"
         )]
         HolderNotListening,
 
         #[refusal(
             NotAllowed,
-            "deleting this znode resolves no known problem. A fix exists only for a wedged or blocked semaphore, a holder without a \
-             session, and a reader of kazoo before 2.9 that waits for a later writer"
+            "deleting this znode would not fix any known problem. The console can only fix a wedged or blocked semaphore, a holder \
+             without a session, and a reader that waits for a later writer in kazoo before 2.9"
         )]
         NoFix,
 
         /// Stopping the client would not release the lock.
-        #[refusal(NotAllowed, "the znode is persistent, so it remains when its client ends. Its data may show who created it")]
+        #[refusal(NotAllowed, "the znode is persistent, so stopping its client does not remove it. Its data may show who created it")]
         HolderIsPersistent,
 
         #[refusal(
             NotAllowed,
-            "its client is unknown: the console has no READ permission for the znode, and no server has named its owner in `dump`"
+            "its client is unknown: the console has no READ permission on the znode, and no server lists its owner in `dump`"
         )]
         HolderSessionUnknown,
 
@@ -140,8 +146,8 @@ reasons! {
 
         #[refusal(
             DataTooLarge,
-            "session {session} holds {count} locks and leases that may be released, which are too many for one transaction. Stop its \
-             client, which releases them all, or release them one by one, `{first}` first"
+            "session {session} holds {count} locks and leases that could be released, too many for one transaction. Stop its client to \
+             release them all, or release them one by one, starting with `{first}`"
         )]
         TooManyLocks { session: SessionId, count: u32, first: FactPath },
     }

@@ -8,28 +8,28 @@ reasons! {
     #[code(OperationRefusalKind)]
     /// Why an operation cannot be planned, approved, started or stopped.
     pub enum OperationRefusal {
-        #[refusal(ReadOnly, "this cluster is ClickHouse Keeper, on which the console is read-only; use clickhouse-keeper-client")]
+        #[refusal(ReadOnly, "the console is read-only on ClickHouse Keeper; use clickhouse-keeper-client instead")]
         KeeperIsReadOnly,
 
-        #[refusal(Forbidden, "{user} no longer has the role {role}")]
+        #[refusal(Forbidden, "{user} no longer has the {role} role")]
         RoleLost { user: Verbatim, role: Role },
 
-        #[refusal(Forbidden, "you cannot see the data of this znode, so you cannot replace it")]
+        #[refusal(Forbidden, "you cannot replace the data of this znode, because you are not allowed to see it")]
         ReplacesMaskedData,
 
         #[refusal(BadRequest, "`idempotency_key` must have 1 to 64 letters, digits, '-' and '_'")]
         InvalidIdempotencyKey,
 
-        #[refusal(BadRequest, "`ticket` must be one line of at most 100 characters")]
+        #[refusal(BadRequest, "the ticket must be one line of at most 100 characters")]
         InvalidTicket,
 
-        #[refusal(NotConfirmed, "`confirm` does not match {}; nothing was done", prompt.sentence())]
+        #[refusal(NotConfirmed, "the confirmation does not match {}; nothing was done", prompt.sentence())]
         WrongConfirmation { prompt: Prompt },
 
-        #[refusal(UnknownPlan, "this plan does not exist, was already executed, or has expired; plan again")]
+        #[refusal(UnknownPlan, "this plan has expired, was already executed, or does not exist; start the action again")]
         PlanMissing,
 
-        #[refusal(UnknownPlan, "this operation does not exist or has expired; for earlier ones, see the audit log")]
+        #[refusal(UnknownPlan, "this operation has expired or does not exist; see the audit log for earlier operations")]
         OperationMissing,
 
         #[refusal(NotFound, "the plan has no such change; only jobs on trees list their changes")]
@@ -41,7 +41,7 @@ reasons! {
         #[refusal(Running, "the request with this `idempotency_key` is still running; repeat it to get the result")]
         IdempotencyKeyInUse,
 
-        #[refusal(NoApproval, "this request does not exist, or it is older than ten minutes")]
+        #[refusal(NoApproval, "this request does not exist or has expired; requests expire after ten minutes")]
         ApprovalRequestMissing,
 
         #[refusal(Changed, "the plan has changed since the request; request approval again")]
@@ -50,22 +50,22 @@ reasons! {
         #[refusal(Rejected, "{}", rejected(&by, reason.as_ref()))]
         ApprovalRequestRejected { by: Verbatim, reason: Option<Verbatim> },
 
-        #[refusal(Changed, "{by} has already decided this request")]
+        #[refusal(Changed, "{by} has already approved or rejected this request")]
         AlreadyDecided { by: Verbatim },
 
-        #[refusal(Changed, "the plan of this request has changed since you opened it; review it again")]
+        #[refusal(Changed, "the plan in this request has changed since you opened it; review it again")]
         OtherPlanReviewed,
 
-        #[refusal(Forbidden, "another person must decide your own request")]
+        #[refusal(Forbidden, "you cannot approve or reject your own request; ask another person")]
         OwnApprovalRequest,
 
-        #[refusal(Forbidden, "only administrators and approvers can decide requests")]
+        #[refusal(Forbidden, "only administrators and approvers can approve or reject requests")]
         NotApprover,
 
-        #[refusal(BadRequest, "`reason` must have at most 500 characters")]
+        #[refusal(BadRequest, "the reason must be at most 500 characters long")]
         DecisionReasonTooLong,
 
-        #[refusal(TooMany, "too many requests for approval are open; try again when some were executed or have expired")]
+        #[refusal(TooMany, "too many approval requests are open; try again after some have been executed or have expired")]
         TooManyApprovalRequests,
 
         #[refusal(
@@ -85,17 +85,17 @@ reasons! {
         TooManyItems { max: u64 },
 
         /// `refusal` is the reason for the `first` item.
-        #[refusal(refusal.code, "all items were refused; the first, `{first}`: {refusal}")]
+        #[refusal(refusal.code, "all items were refused, starting with `{first}`: {refusal}")]
         AllItemsRefused { first: FactPath, refusal: Refusal },
 
-        #[refusal(NothingToRestore, "the audit log has no job with this digest in this cluster that can be restored")]
+        #[refusal(NothingToRestore, "the audit log of this cluster has no restorable job with this digest")]
         JobNotLogged,
 
-        #[refusal(TooMany, "{max} jobs are already running; wait for one of them, or stop one")]
+        #[refusal(TooMany, "{max} jobs are already running; wait until one finishes, or stop one")]
         TooManyJobs { max: u32 },
 
         /// `path` belongs to the refused job.
-        #[refusal(Overlaps, "a running job also works on `{path}`; wait until it has ended, and plan again")]
+        #[refusal(Overlaps, "another job is working on `{path}`; wait until it finishes, and start this one again")]
         JobsOverlap { path: FactPath },
 
         #[refusal(BadRequest, "this job was already started with another `idempotency_key`; see its progress")]
@@ -104,7 +104,7 @@ reasons! {
         #[refusal(Changed, "this job has not started, so it cannot be stopped")]
         JobNotStarted,
 
-        #[refusal(Forbidden, "stopping a job requires the role operator")]
+        #[refusal(Forbidden, "you need the operator role to stop a job")]
         StopNeedsOperator,
     }
 }

@@ -10,7 +10,7 @@ reasons! {
         #[refusal(ForeignHost, "the request names two different hosts")]
         HostAmbiguous,
 
-        #[refusal(ForeignHost, "the Host is unknown; add it to `allowed_hosts` in the configuration")]
+        #[refusal(ForeignHost, "the console does not know this host name; add it to `allowed_hosts` in the configuration")]
         HostUnknown,
 
         #[refusal(ForeignRequest, "this console has no TLS certificate and can only be reached through its proxy")]
@@ -34,7 +34,7 @@ reasons! {
         #[refusal(NotSignedIn, "the request has a header that resembles the proxy's; make the proxy remove it")]
         ProxyHeaderLookalike,
 
-        #[refusal(NotSignedIn, "the request lacks the proxy's secret")]
+        #[refusal(NotSignedIn, "the request does not include the proxy's secret")]
         ProxySecretMissing,
 
         #[refusal(NotSignedIn, "the proxy must name exactly one user")]

@@ -9,59 +9,59 @@ reasons! {
     ///
     /// A `path` is the one in the request. It is never redacted, because that would distinguish a hidden znode from a missing one.
     pub enum ReadRefusal {
-        #[refusal(UnknownCluster, "there is no cluster called `{cluster}`; GET /api/v1/clusters lists them")]
+        #[refusal(UnknownCluster, "there is no cluster named `{cluster}`")]
         NoSuchCluster { cluster: Verbatim },
 
         #[refusal(NoNode, "there is no znode at `{path}`")]
         NoSuchZnode { path: Verbatim },
 
-        #[refusal(NoLock, "no lock is recognised at `{path}`")]
+        #[refusal(NoLock, "no lock was detected at `{path}`")]
         NoSuchLock { path: Verbatim },
 
-        #[refusal(NoQueue, "no queue is recognised at `{path}`")]
+        #[refusal(NoQueue, "no queue was detected at `{path}`")]
         NoSuchQueue { path: Verbatim },
 
-        #[refusal(NoLock, "the console has no READ permission for `{path}`, so it cannot see whether it is a lock")]
+        #[refusal(NoLock, "the console has no READ permission on `{path}`, so it cannot tell whether it is a lock")]
         LockUnreadable { path: Verbatim },
 
-        #[refusal(NoQueue, "the console has no READ permission for `{path}`, so it cannot see whether it is a queue")]
+        #[refusal(NoQueue, "the console has no READ permission on `{path}`, so it cannot tell whether it is a queue")]
         QueueUnreadable { path: Verbatim },
 
         #[refusal(NoNode, "there is no such znode")]
         ZnodeDeleted,
 
-        #[refusal(NoAuth, "the console has no permission to read this znode; see its ACL")]
+        #[refusal(NoAuth, "the console has no permission to read this znode; check its ACL")]
         ZnodeUnreadable,
 
-        #[refusal(Forbidden, "your role may not read the data of `{path}`")]
+        #[refusal(Forbidden, "your role is not allowed to read the data of `{path}`")]
         DataMasked { path: Verbatim },
 
         /// `error` is ZooKeeper's, or that of its client.
         #[refusal(*code, "{error}")]
         ReadFailed { code: RefusalCode, error: Verbatim },
 
-        #[refusal(NotLive, "the console is not up to date with the cluster; wait until its status is live again")]
+        #[refusal(NotLive, "the console's view of the cluster is not up to date; wait until its status is live again")]
         MirrorOutdated,
 
-        #[refusal(NotFound, "no session {session} owns an ephemeral znode or is known to a server; it may have ended")]
+        #[refusal(NotFound, "session {session} owns no ephemeral znode, and no server reports it; it may have ended")]
         NoSuchSession { session: SessionId },
 
-        #[refusal(NotFound, "there is no incident with this number; old ones are deleted")]
+        #[refusal(NotFound, "there is no incident with this number; old incidents are deleted")]
         NoSuchIncident,
 
-        #[refusal(NotFound, "there is no problem with this key; short ones are not kept")]
+        #[refusal(NotFound, "this problem was not found; short-lived problems are not kept")]
         NoSuchProblem,
 
-        #[refusal(NotFound, "there is no application with this key; take it from the list of applications")]
+        #[refusal(NotFound, "this application was not found; choose one from the list of applications")]
         NoSuchApplication,
 
-        #[refusal(NoRecipe, "there is no recipe with this name; GET /api/v1/recipes lists them")]
+        #[refusal(NoRecipe, "there is no recipe with this name")]
         NoSuchRecipe,
 
         #[refusal(NotFound, "the audit log has no action with this ID")]
         NoSuchAuditAction,
 
-        #[refusal(NoAudit, "the audit log cannot be read; see the server's log")]
+        #[refusal(NoAudit, "the console cannot read the audit log; see the server's log")]
         AuditUnreadable,
 
         #[refusal(NoLock, "no lock was recorded at `{path}` in this time range")]
@@ -70,10 +70,10 @@ reasons! {
         #[refusal(BadRequest, "this time range has too many clients; choose a shorter one")]
         TooManyClients,
 
-        #[refusal(BadRequest, "`at` is in the future")]
+        #[refusal(BadRequest, "this time is in the future")]
         TimeInFuture,
 
-        #[refusal(Busy, "this moment is not recorded yet; try again")]
+        #[refusal(Busy, "this moment has not been recorded yet; try again")]
         MomentNotRecordedYet,
 
         #[refusal(BeforeHistory, "nothing was recorded before {since:#}")]
@@ -82,16 +82,16 @@ reasons! {
         #[refusal(BeforeHistory, "nothing has been recorded yet; try again in a moment")]
         RecordingEmpty,
 
-        #[refusal(BeforeHistory, "nothing is recorded, because `history.keep_days` is 0 in the configuration")]
+        #[refusal(BeforeHistory, "history is turned off; to record it, set `history.keep_days` above 0 in the configuration")]
         RecordingDisabled,
 
-        #[refusal(BeforeHistory, "the recording of this time is damaged")]
+        #[refusal(BeforeHistory, "the recording for this time is damaged")]
         RecordingDamaged,
 
-        #[refusal(Internal, "the recording of this time cannot be read; see the server's log")]
+        #[refusal(Internal, "the console cannot read the recording for this time; see the server's log")]
         RecordingUnreadable,
 
-        #[refusal(BadRequest, "the earlier znodes of a running cluster are not recorded; open its data directory with `zooscope open`")]
+        #[refusal(BadRequest, "the console does not record past trees of a running cluster; open its data directory with `zooscope open`")]
         TreeNotRecorded,
 
         #[refusal(NotFound, "this is a running cluster; open its data directory with `zooscope open`")]
@@ -103,13 +103,13 @@ reasons! {
         #[refusal(BeforeHistory, "the files have no tree at zxid {:#x}", zxid.0)]
         ZxidOutsideFiles { zxid: Zxid },
 
-        #[refusal(BeforeHistory, "this moment is in a gap of the files; choose another one, or add the folder of another server")]
+        #[refusal(BeforeHistory, "transactions are missing at this point; choose another moment, or add the folder of another server")]
         MomentInGap,
 
         #[refusal(BeforeHistory, "the console has no record of the servers at this time; choose another one")]
         ServersNotRecorded,
 
-        #[refusal(Forbidden, "the list of clients covers the whole tree, so it needs access to all znodes")]
+        #[refusal(Forbidden, "you need access to all znodes to list the clients, because the list covers the whole tree")]
         ClientsHidden,
     }
 }

@@ -42,10 +42,10 @@ reasons! {
         #[refusal(BadRequest, "`minutes` must be at most {max_minutes}, which is a week")]
         MuteTooLong { max_minutes: u32 },
 
-        #[refusal(NoReason, "`reason` must have 3 to 500 characters")]
+        #[refusal(NoReason, "the reason must be 3 to 500 characters long")]
         InvalidReason,
 
-        #[refusal(BadRequest, "the id of the scheme `password` must be `USER:PASSWORD`")]
+        #[refusal(BadRequest, "an ID in the `password` scheme must be `USER:PASSWORD`")]
         InvalidPasswordId,
 
         #[refusal(BadRequest, "the directory for dead letters is set by `[[dead_letter]]` in the configuration; omit `to`")]
@@ -84,10 +84,10 @@ reasons! {
         #[refusal(BadRecipe, "`{key}`: {error}")]
         InvalidRecipe { key: Verbatim, error: Verbatim },
 
-        #[refusal(RecipeExists, "a recipe with this name exists; change that one, or choose another name")]
+        #[refusal(RecipeExists, "a recipe with this name already exists; edit that one, or choose another name")]
         RecipeNameTaken,
 
-        #[refusal(NotAllowed, "this recipe is in the configuration file; change it there, and restart the console")]
+        #[refusal(NotAllowed, "this recipe is defined in the configuration file; change it there, and restart the console")]
         RecipeInConfiguration,
 
         #[refusal(Busy, "too many searches are running; try again in a moment")]

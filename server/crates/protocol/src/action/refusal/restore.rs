@@ -7,10 +7,10 @@ reasons! {
         #[refusal(NothingToRestore, "the audit log has no action with this `audit_id`")]
         ActionNotLogged,
 
-        #[refusal(NothingToRestore, "this action was done in another cluster; restore it there")]
+        #[refusal(NothingToRestore, "this action ran in another cluster; restore it there")]
         ActionInOtherCluster,
 
-        #[refusal(NothingToRestore, "this action was not done, so there is nothing to restore")]
+        #[refusal(NothingToRestore, "the audit log does not show this action as done, so there is nothing to restore")]
         ActionNotDone,
 
         #[refusal(
@@ -23,7 +23,7 @@ reasons! {
         #[refusal(NothingToRestore, "there is nothing to undo: the znodes are as they were before this action")]
         NothingToUndo,
 
-        #[refusal(NothingToRestore, "this was already restored; see the audit log")]
+        #[refusal(NothingToRestore, "this has already been restored; see the audit log")]
         AlreadyRestored,
 
         #[refusal(NothingToRestore, "this is being restored right now, or the outcome is not known yet; see the audit log")]

@@ -12,13 +12,13 @@ reasons! {
 
         #[refusal(
             NotSignedIn,
-            "open the newest link that Zooscope has printed, or run `zooscope invite` on its machine; each link works once"
+            "open the latest link that Zooscope printed, or run `zooscope invite` on its machine; each link works only once"
         )]
         SignInLinkRequired,
 
         #[refusal(
             NotSignedIn,
-            "only the user who started this console gets in without its key; that user or root can print a link with `zooscope link`"
+            "you need an access link, unless you started this console; the user who did, or root, can print one with `zooscope link`"
         )]
         AccessKeyRequired,
 
@@ -28,13 +28,16 @@ reasons! {
         #[refusal(NotSignedIn, "the token is unknown or has expired")]
         TokenUnknown,
 
-        #[refusal(Forbidden, "you have no role here; see `auth.proxy.roles` in the configuration")]
+        #[refusal(
+            Forbidden,
+            "you have no role in this console; ask an administrator to add you to `auth.proxy.roles` in the configuration"
+        )]
         NoProxyRole,
 
-        #[refusal(BadRequest, "password login is disabled; `auth.mode` is {mode}")]
+        #[refusal(BadRequest, "password sign-in is disabled; to enable it, change `auth.mode` from {mode} to static in the configuration")]
         PasswordsDisabled { mode: AuthMode },
 
-        #[refusal(BadLogin, "wrong name or password")]
+        #[refusal(BadLogin, "wrong user name or password")]
         WrongPassword,
 
         #[refusal(TooMany, "too many wrong passwords; try again in {wait_seconds} s")]
@@ -43,16 +46,16 @@ reasons! {
         #[refusal(Busy, "too many users are signing in at once; try again in a moment")]
         TooManySignIns,
 
-        #[refusal(BadLogin, "the configuration was reloaded while you signed in; sign in again")]
+        #[refusal(BadLogin, "the configuration was reloaded while you were signing in; sign in again")]
         ReloadedDuringSignIn,
 
         #[refusal(BadRequest, "sign in again at the provider: GET /oidc/start?again=true")]
         StepUpAtProvider,
 
-        #[refusal(BadRequest, "users have no passwords here")]
+        #[refusal(BadRequest, "this console does not use passwords")]
         StepUpWithoutPassword,
 
-        #[refusal(NotFound, "you have no such session; it may have ended already")]
+        #[refusal(NotFound, "this session was not found; it may have ended already")]
         NoSuchSignIn,
 
         #[refusal(NotFound, "no OpenID provider is configured")]
@@ -77,22 +80,25 @@ reasons! {
         #[refusal(Busy, "too many logout requests; try again in a moment")]
         TooManyLogouts,
 
-        #[refusal(Forbidden, "only administrators may do this")]
+        #[refusal(Forbidden, "only administrators can do this")]
         AdministratorRequired,
 
-        #[refusal(NotAllowed, "invitations need the sign-in with passwords; `auth.mode` is {mode}")]
+        #[refusal(
+            NotAllowed,
+            "invitations need password sign-in; to enable it, change `auth.mode` from {mode} to static in the configuration"
+        )]
         InvitationsDisabled { mode: AuthMode },
 
-        #[refusal(BadRequest, "an invitation needs a name of 1 to 64 characters, and lasts 1 minute to 7 days")]
+        #[refusal(BadRequest, "an invitation needs a name of 1 to 64 characters and a duration between 1 minute and 7 days")]
         InvalidInvitation,
 
-        #[refusal(TooMany, "there are {max} invitations already; revoke one")]
+        #[refusal(TooMany, "there are already {max} invitations; revoke one first")]
         TooManyInvitations { max: u32 },
 
         #[refusal(NotFound, "there is no such invitation; it may have expired")]
         NoSuchInvitation,
 
-        #[refusal(BadLogin, "this invitation was used or revoked, or has expired; ask for a new one")]
+        #[refusal(BadLogin, "this invitation has already been used, was revoked, or has expired; ask for a new one")]
         InvitationKeyUnknown,
     }
 }

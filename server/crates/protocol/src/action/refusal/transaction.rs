@@ -24,8 +24,8 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "ZooKeeper has no sequence number left for `{path}`, because the directory has had 2,147,483,647 children, so nothing was \
-             done; delete and create the directory while nobody uses it"
+            "ZooKeeper has run out of sequence numbers for `{path}` after 2,147,483,647 children, so nothing was done; delete and \
+             recreate the directory while nobody is using it"
         )]
         SequenceExhausted { path: FactPath },
 

@@ -18,25 +18,26 @@ reasons! {
 
         #[refusal(
             BadRequest,
-            "a move cannot delete surplus znodes, because a second run would delete those that the first has moved; copy with this \
-             option, and then move"
+            "a move cannot delete surplus znodes, because running it again would delete the znodes that it has already moved; copy with \
+             this option first, and then move"
         )]
         MoveDeletesSurplus,
 
         #[refusal(
             BadRequest,
-            "this file has only selected znodes, so all their siblings would count as surplus; import it without deleting surplus znodes"
+            "this file contains only selected znodes, so all their siblings would count as surplus; import it without deleting surplus \
+             znodes"
         )]
         PartialFileDeletesSurplus,
 
-        #[refusal(BadRequest, "a selection can have at most {max} paths; select fewer, or their parent")]
+        #[refusal(BadRequest, "you can select at most {max} paths; select fewer, or select their parent")]
         TooManySelected { max: u32 },
 
-        #[refusal(DataTooLarge, "the selected subtrees have more than {max_znodes} znodes, the limit of one job; select fewer")]
+        #[refusal(DataTooLarge, "the selected subtrees exceed the limit of {max_znodes} znodes per job; select fewer")]
         SelectionTooLarge { max_znodes: u32 },
 
         /// A client has created a child since the plan.
-        #[refusal(Changed, "a client has used `{path}` since the plan was made, so it is not left over")]
+        #[refusal(Changed, "a client has used `{path}` since the plan was made, so it is not a leftover")]
         DirectoryUsed { path: FactPath },
 
         #[refusal(DataTooLarge, "the paths of these znodes are too long for one job; choose a smaller subtree or a shorter target")]
@@ -61,14 +62,14 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "the ACL for `{path}` has the scheme `{scheme}`, which this ZooKeeper does not accept; let new znodes inherit the ACL of \
+            "the ACL for `{path}` uses the `{scheme}` scheme, which this ZooKeeper does not accept; let new znodes inherit the ACL of \
              their parent instead"
         )]
         SchemeUnknown { path: FactPath, scheme: Verbatim },
 
         #[refusal(
             Forbidden,
-            "a rule or mask protects the source of `{path}`, and none would protect the copy; add the same rule for the target first"
+            "a rule or mask protects the source of `{path}`, but the copy would be unprotected; add the same rule for the target first"
         )]
         CopyUnmasksData { path: FactPath },
 
@@ -78,28 +79,28 @@ reasons! {
         /// Below `path` are znodes that the mirror lacks.
         #[refusal(
             NotAllowed,
-            "the console does not mirror znodes below level {max_depth}, so the result would lack those below `{path}`; choose a subtree \
+            "the console does not read znodes deeper than {max_depth} levels, so those below `{path}` would be missing; choose a subtree \
              without them"
         )]
         TooDeepToRead { path: FactPath, max_depth: u32 },
 
-        #[refusal(NoAuth, "the ACL of `{directory}` gives the console no DELETE permission; copy the znodes instead")]
+        #[refusal(NoAuth, "the console has no DELETE permission on `{directory}`; copy the znodes instead")]
         DeletePermissionMissing { directory: FactPath },
 
-        #[refusal(Changed, "`{path}` stays, because its original does not come back")]
+        #[refusal(Changed, "`{path}` is kept, because its original is not being restored")]
         LastCopy { path: FactPath },
 
         #[refusal(
             NoAuth,
-            "the ACL for `{path}` lacks its password hashes, because it was read without ADMIN permission or by a user who is no \
-             administrator; an import or a copy can let new znodes inherit the ACL of their parent instead"
+            "the ACL for `{path}` is missing its password hashes, because it was read without ADMIN permission or by a non-administrator; \
+             when you import or copy, you can let new znodes inherit the ACL of their parent instead"
         )]
         PasswordHashesMissing { path: FactPath },
 
         #[refusal(DataTooLarge, "`{path}` is too large for one request to ZooKeeper")]
         RequestTooLarge { path: FactPath },
 
-        #[refusal(NoAuth, "the ACL of `{directory}` gives the console no CREATE permission")]
+        #[refusal(NoAuth, "the console has no CREATE permission on `{directory}`")]
         CreatePermissionMissing { directory: FactPath },
 
         #[refusal(NotAllowed, "a new znode in the lock `{lock}` could become its holder, or block its clients")]
@@ -108,14 +109,14 @@ reasons! {
         #[refusal(Changed, "its parent `{parent}` is left out")]
         ParentLeftOut { parent: FactPath },
 
-        #[refusal(NotEmpty, "`{path}` stays, because it has children that are not deleted")]
+        #[refusal(NotEmpty, "`{path}` is kept, because it has children that are not being deleted")]
         HasOtherChildren { path: FactPath },
 
-        #[refusal(Changed, "`{path}` stays, because its copy was not written")]
+        #[refusal(Changed, "`{path}` is kept, because its copy was not written")]
         NotCopied { path: FactPath },
 
         /// `path` is in the source, like the next ones.
-        #[refusal(Changed, "its source `{path}` has changed since the plan; plan again")]
+        #[refusal(Changed, "its source `{path}` has changed since the job was planned; start the job again")]
         SourceChanged { path: FactPath },
 
         #[refusal(NoNode, "its source `{path}` no longer exists")]
@@ -124,36 +125,36 @@ reasons! {
         /// Another console has announced that it deletes at `path`, where this job has its copies.
         #[refusal(
             Overlaps,
-            "another console is moving `{path}` away from the target, so both moves together could lose znodes; wait until it has ended"
+            "another console is moving `{path}` out of the target, and running both moves could lose znodes; wait until it finishes"
         )]
         OppositeMove { path: FactPath },
 
         /// The console cannot announce a move between clusters in `cluster`.
         #[refusal(
             NoAuth,
-            "an ACL or a quota in the cluster `{cluster}` keeps the console from creating a znode below /zooscope/moves, which protects a \
-             move from other consoles; copy the znodes, and then delete them"
+            "an ACL or a quota in the cluster `{cluster}` prevents the console from creating a znode below /zooscope/moves, which \
+             protects a move from other consoles; copy the znodes, and then delete them"
         )]
         MoveNotAnnounced { cluster: Verbatim },
 
-        #[refusal(Changed, "`{path}` stays, because its copy was changed or deleted")]
+        #[refusal(Changed, "`{path}` is kept, because its copy was changed or deleted")]
         CopyChanged { path: FactPath },
 
         /// A move could not delete a source after its copy was written.
-        #[refusal(refusal.code, "the target already has its copy `{copy}`, but {refusal}")]
+        #[refusal(refusal.code, "it was already copied to `{copy}`, but {refusal}")]
         AlreadyCopied { copy: FactPath, refusal: Refusal },
 
         #[refusal(
             NotAllowed,
-            "`{path}` stays, because nothing shows that the action ran on this ZooKeeper; connect the cluster to its earlier address and \
-             chroot"
+            "`{path}` is kept, because the console cannot confirm that the action ran on this ZooKeeper; reconnect the cluster to its \
+             previous address and chroot"
         )]
         OtherEnsemble { path: FactPath },
 
         #[refusal(NoNode, "`{path}` no longer exists")]
         AlreadyDeleted { path: FactPath },
 
-        #[refusal(Changed, "`{path}` stays, because it was changed after its creation")]
+        #[refusal(Changed, "`{path}` is kept, because it has changed since it was created")]
         ChangedSinceCreation { path: FactPath },
 
         #[refusal(
@@ -162,7 +163,7 @@ reasons! {
         )]
         AclChangedAgain { path: FactPath },
 
-        #[refusal(NoAuth, "the ACL of `{path}` no longer gives the console ADMIN permission")]
+        #[refusal(NoAuth, "the console no longer has ADMIN permission on `{path}`")]
         AdminPermissionLost { path: FactPath },
     }
 }
@@ -177,10 +178,10 @@ fn nothing_to_write(different: u64, surplus: u64) -> String {
     }
 
     if kept.is_empty() {
-        return "there is nothing to write: the target already equals the source".into();
+        return "there is nothing to write: the target already matches the source".into();
     }
     format!(
-        "there is nothing to write: the target has all znodes of the source, and keeps {} unless you choose to replace or delete them",
+        "there is nothing to write: the target already has every znode in the source, and keeps {} unless you choose to replace or delete them",
         kept.join(" and ")
     )
 }

@@ -42,31 +42,31 @@ reasons! {
         #[refusal(NotAllowed, "{}", recipe_in_use(&directory))]
         RecipeInUse { directory: RecipeDirectory },
 
-        #[refusal(NotEmpty, "`{path}` has children; use `delete_tree` to delete them too")]
+        #[refusal(NotEmpty, "`{path}` has children; delete the subtree to remove them too")]
         HasChildren { path: FactPath },
 
         #[refusal(DataTooLarge, "`{path}` has more than {max_znodes} znodes; delete it in parts")]
         SubtreeTooLarge { path: FactPath, max_znodes: u32 },
 
-        #[refusal(NoAuth, "the console has no READ permission for `{path}`, so it could not restore it")]
+        #[refusal(NoAuth, "the console has no READ permission on `{path}`, so it would not be able to restore it")]
         DescendantUnreadable { path: FactPath },
 
         #[refusal(SameData, "`{path}` already has this data")]
         DataUnchanged { path: FactPath },
 
-        #[refusal(DataTooLarge, "the data has {size} bytes, but at most {} are allowed", SetData::MAX_DATA)]
+        #[refusal(DataTooLarge, "the data is {size} bytes long, but the limit is {} bytes", SetData::MAX_DATA)]
         NewDataTooLarge { size: u32 },
 
-        #[refusal(NotAllowed, "the console does not show znodes below level {max_depth}")]
+        #[refusal(NotAllowed, "the path is too deep: the console shows at most {max_depth} levels")]
         PathTooDeep { max_depth: u32 },
 
         #[refusal(Exists, "`{path}` already exists")]
         PathExists { path: FactPath },
 
-        #[refusal(NotAllowed, "`{parent}` is an ephemeral znode of session {session}, which cannot have children")]
+        #[refusal(NotAllowed, "`{parent}` cannot have children, because it is an ephemeral znode of session {session}")]
         EphemeralParent { parent: FactPath, session: SessionId },
 
-        #[refusal(BadRequest, "`ttl` must be 1 to {} milliseconds", CreateMode::MAX_TTL_MS)]
+        #[refusal(BadRequest, "the TTL must be between 1 and {} milliseconds", CreateMode::MAX_TTL_MS)]
         BadTtl,
 
         #[refusal(NothingToRestore, "this action saved no znodes that could be restored")]
@@ -75,7 +75,7 @@ reasons! {
         #[refusal(Changed, "`{path}` was changed again, and restoring its old data would overwrite that change; edit the data instead")]
         EditedAgain { path: FactPath },
 
-        #[refusal(Exists, "`{path}` exists, so the deleted znode cannot be restored with its name")]
+        #[refusal(Exists, "the deleted znode cannot be restored, because `{path}` exists again")]
         NameReused { path: FactPath },
 
         #[refusal(NotAllowed, "its parent `{parent}` no longer exists; create or restore it first")]
@@ -107,22 +107,22 @@ fn target_changed(path: &FactPath, change: TargetChange) -> String {
         TargetChange::Owner => "another session owns it",
         TargetChange::Data => "its data was changed",
     };
-    format!("`{path}` has changed since you opened it: {change}. Reload it, and plan again")
+    format!("`{path}` has changed since you opened it: {change}. Reload it, and try again")
 }
 
 fn member_of_recipe(path: &FactPath, owner: &RecipeDirectory) -> String {
     let path = path.text();
     let advice = match owner.kind {
         DirectoryKind::Group => "stop its client",
-        DirectoryKind::Lock => "use the action `release`",
-        DirectoryKind::Queue => "use the actions `requeue`, `give_back`, `dead_letter` or `delete`",
+        DirectoryKind::Lock => "release it",
+        DirectoryKind::Queue => "requeue, return, dead-letter or delete the item",
     };
     format!("`{path}` belongs to {}; {advice} instead", owner.phrase())
 }
 
 fn child_of_recipe(owner: &RecipeDirectory) -> String {
     let advice = match owner.kind {
-        DirectoryKind::Queue => "use the action `put`",
+        DirectoryKind::Queue => "add an item to the queue instead",
         DirectoryKind::Lock | DirectoryKind::Group => "create it elsewhere",
     };
     format!(

@@ -15,6 +15,7 @@ where
         let json = serde_json::to_value(&refusal).unwrap();
         assert_eq!(json["code"], refusal.code.to_string());
         assert_eq!(json["detail"], refusal.to_string());
+        assert!(!has_adjacent_numbers(&refusal.to_string()), "{refusal}");
 
         let from_json: Refusal = serde_json::from_value(json).unwrap();
         assert_eq!(from_json.reason(), refusal.reason());
@@ -29,6 +30,21 @@ where
     }
 
     assert_sentences(kind, examples);
+}
+
+/// Whether a sentence or a clause ends with a number right before the next begins with one.
+fn has_adjacent_numbers(text: &str) -> bool {
+    let is_match =
+        |bytes: &[u8]| matches!(bytes, [b'0'..=b'9', b'.' | b';' | b':', b' ', b'0'..=b'9']);
+    text.replace('`', "").as_bytes().windows(4).any(is_match)
+}
+
+#[test]
+fn numbers_are_adjacent_only_across_sentences() {
+    assert!(has_adjacent_numbers("it holds `/locks/7`. 3 clients wait"));
+    assert!(!has_adjacent_numbers(
+        "ZooKeeper 3.5 at 2027-01-15 08:00:00"
+    ));
 }
 
 #[test]
