@@ -66,7 +66,7 @@ impl Cluster {
 impl From<Error> for ClusterRefusal {
     fn from(error: Error) -> Self {
         match error {
-            Error::Value { key, why } => invalid(&key, why),
+            Error::Value { key, why } => invalid(key.trim_start_matches("cluster."), why),
             Error::Unreadable { .. } => invalid("cluster", error.to_string()),
         }
     }
@@ -90,7 +90,10 @@ fn parse_address(settings: &ClusterSettings) -> Result<ConnectString, ClusterRef
     // The error quotes the address, which must not reveal a password.
     let parse = |text: &str| {
         ConnectString::parse(text).map_err(|why| match text.contains('@') {
-            true => invalid("address", "user and password have fields of their own"),
+            true => invalid(
+                "address",
+                "enter the user and the password in their own fields",
+            ),
             false => invalid("address", why),
         })
     };
@@ -99,7 +102,7 @@ fn parse_address(settings: &ClusterSettings) -> Result<ConnectString, ClusterRef
     if !chroot.is_empty() {
         ZnodePath::parse(chroot).map_err(|error| invalid("chroot", error.to_string()))?;
         if !connect.chroot().is_root() {
-            return Err(invalid("chroot", "the address has one already"));
+            return Err(invalid("chroot", "the address already includes a chroot"));
         }
         connect = parse(&format!("{connect}{chroot}"))?;
     }
@@ -132,20 +135,30 @@ fn parse_login(login: &Login, password: Option<&Secret>) -> Result<Credentials, 
 
 fn parse_tls(tls: &Tls, key: Option<&Secret>) -> Result<TlsOptions, ClusterRefusal> {
     let mut options = TlsOptions {
-        ca: public_pem("ca", &tls.ca)?,
+        ca: public_pem(tls_label("ca"), &tls.ca)?,
         client_certificate: None,
     };
 
     if let Some(certificate) = &tls.certificate {
-        let certificate = public_pem("certificate", certificate)?;
+        let certificate = public_pem(tls_label("certificate"), certificate)?;
         let key = key.ok_or(ClusterRefusal::PrivateKeyMissing)?;
         options.client_certificate = Some((certificate, Pem::Text(key.clone())));
     }
 
     options
         .client_config()
-        .map_err(|(field, why)| invalid(field, why))?;
+        .map_err(|(key, why)| invalid(tls_label(key), why))?;
     Ok(options)
+}
+
+/// The form's name for a key of `[cluster.tls]`.
+fn tls_label(key: &str) -> &str {
+    match key {
+        "ca" => "CA certificate",
+        "certificate" => "client certificate",
+        "key" => "private key",
+        other => other,
+    }
 }
 
 /// The API returns certificates, and PEM files often have the key beside them.

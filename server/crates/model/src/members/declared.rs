@@ -76,23 +76,24 @@ impl DeclaredRecipe {
         if !(1..=64).contains(&name.len()) || !name.chars().all(is_name_char) {
             return Err(DeclarationError::invalid(
                 "name",
-                "use 1 to 64 letters, digits, '-', '_' and '.'",
+                "the name must have 1 to 64 letters, digits, '-', '_' and '.'",
             ));
         }
 
-        let path = PathPattern::parse(&declaration.path)
-            .map_err(|error| DeclarationError::invalid("path", error.to_string()))?;
+        let path = PathPattern::parse(&declaration.path).map_err(|error| {
+            DeclarationError::invalid("path", format!("the path pattern is invalid: {error}"))
+        })?;
         annotation::validate(&declaration)?;
 
         let whole_name = |text: &str| {
-            regex("members", text)?;
-            regex("members", &format!("^(?:{text})$"))
+            regex("members", "member", text)?;
+            regex("members", "member", &format!("^(?:{text})$"))
         };
         let members = declaration.members.as_deref().map(whole_name).transpose()?;
         let readers = declaration
             .readers
             .as_deref()
-            .map(|text| regex("readers", text))
+            .map(|text| regex("readers", "reader", text))
             .transpose()?;
 
         let group = |name: &str| {
@@ -111,37 +112,37 @@ impl DeclaredRecipe {
             (
                 is_priority_queue && !has_priority,
                 "members",
-                "add the group `(?<priority>…)` to the regular expression, because a priority_queue is sorted by it",
+                "add the group `(?<priority>…)` to the pattern for the member names, because a priority queue is sorted by it",
             ),
             (
                 is_priority_queue && !is_numbered,
                 "members",
-                "add the group `(?<sequence>…)` to the regular expression, because items with the same priority are sorted by it",
+                "add the group `(?<sequence>…)` to the pattern for the member names, because items with the same priority are sorted by it",
             ),
             (
                 !is_priority_queue && has_priority,
                 "members",
-                "only a priority_queue has priorities; remove the group `priority`, or change the kind",
+                "only a priority queue has priorities; remove the group `priority` from the pattern, or change the type",
             ),
             (
                 is_read_write && readers.is_none(),
                 "readers",
-                "required for a read_write lock: a regular expression that matches the names of readers, but not those of writers",
+                "enter a pattern for the reader names: a regular expression that matches readers, but not writers",
             ),
             (
                 !is_read_write && readers.is_some(),
                 "readers",
-                "only a read_write lock has readers; remove this key, or change the kind",
+                "only a read-write lock has readers; remove the pattern for the reader names, or change the type",
             ),
             (
                 is_semaphore && !capacity.is_some_and(|capacity| (1..=1_000).contains(&capacity)),
                 "capacity",
-                "required for a semaphore: the maximum number of holders, from 1 to 1000",
+                "enter the maximum number of holders of the semaphore, from 1 to 1000",
             ),
             (
                 !is_semaphore && capacity.is_some(),
                 "capacity",
-                "only a semaphore has a capacity; remove this key, or change the kind",
+                "only a semaphore has a maximum number of holders; remove it, or change the type",
             ),
             (
                 matches!(identity, IdentityDecoder::Json(pointer) if !is_pointer(pointer)),
@@ -376,24 +377,31 @@ impl Declarations {
     }
 }
 
-fn regex(key: &'static str, text: &str) -> Result<Regex, DeclarationError> {
+/// `role` is `member` or `reader`, for the error.
+fn regex(key: &'static str, role: &str, text: &str) -> Result<Regex, DeclarationError> {
     const MAX_CHARS: usize = 512;
     /// The maximum size of a compiled regular expression.
     const MAX_BYTES: usize = 1 << 20;
 
+    let invalid = |reason: String| {
+        DeclarationError::invalid(
+            key,
+            format!("in the pattern for the {role} names, {reason}"),
+        )
+    };
     let too_large = format!(
         "the regular expression is too large; use at most {MAX_CHARS} characters and smaller repetitions"
     );
     if text.chars().count() > MAX_CHARS + "^(?:)$".len() {
-        return Err(DeclarationError::invalid(key, too_large));
+        return Err(invalid(too_large));
     }
 
     RegexBuilder::new(text)
         .size_limit(MAX_BYTES)
         .build()
         .map_err(|error| match error {
-            regex::Error::CompiledTooBig(_) => DeclarationError::invalid(key, too_large),
-            error => DeclarationError::invalid(key, invalid_regex(&error)),
+            regex::Error::CompiledTooBig(_) => invalid(too_large),
+            error => invalid(invalid_regex(&error)),
         })
 }
 

@@ -31,28 +31,28 @@ pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError
         (
             is_layout && kind.is_none(),
             "kind",
-            "required with `members`: the kind of lock or queue, for example `mutex`",
+            "choose the type of lock or queue, for example `mutex`",
         ),
         (
             !is_layout && (describes_members || kind.is_some() && !is_mark),
             "members",
-            "required to describe a layout; without it, the kind can only be `mutex` or `election`, and `persistent`, \
-             `identity` and `unique_names` do not apply",
+            "enter a pattern for the member names. Without one, the type can only be a mutex or an election, and no other \
+             option for members can be set",
         ),
         (
             !is_layout && !has_effect,
             "members",
-            "the recipe has no effect; add `members`, `kind`, `note`, `runbook` or `actions = false`",
+            "the recipe has no effect; add member names, a type, a note or a runbook, or disable actions",
         ),
         (
             note.as_deref().is_some_and(|note| !is_note(note)),
             "note",
-            "use one line of 1 to 1000 characters",
+            "the note must be one line of 1 to 1000 characters",
         ),
         (
             runbook.as_deref().is_some_and(|url| !is_web_url(url)),
             "runbook",
-            "use a URL of at most 500 characters that begins with http:// or https://; percent-encode spaces and other special characters",
+            "the runbook must be a URL of at most 500 characters that begins with http:// or https://; percent-encode spaces and other special characters",
         ),
     ];
 

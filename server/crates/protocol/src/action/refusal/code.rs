@@ -103,7 +103,7 @@ pub enum RefusalCode {
     Unreachable,
     /// The audit log cannot be written, so nothing is executed.
     NoAudit,
-    /// The declared recipe is invalid. The detail names the key.
+    /// The declared recipe is invalid. The detail says what to correct.
     BadRecipe,
     /// A declared recipe of this name exists already.
     RecipeExists,

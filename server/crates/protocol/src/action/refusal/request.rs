@@ -81,7 +81,8 @@ reasons! {
         #[refusal(BadRequest, "`outcome` must be done, refused, unknown, denied or open")]
         InvalidAuditOutcome,
 
-        #[refusal(BadRecipe, "`{key}`: {error}")]
+        /// `key` is the invalid field. The sentence names it as the form does.
+        #[refusal(BadRecipe, "{error}")]
         InvalidRecipe { key: Verbatim, error: Verbatim },
 
         #[refusal(RecipeExists, "a recipe with this name already exists; edit that one, or choose another name")]

@@ -95,7 +95,7 @@ fn request_refusals() {
         InvalidAuditOutcome,
         InvalidRecipe {
             key: Verbatim::new("path"),
-            error: Verbatim::new("it must start with '/'"),
+            error: Verbatim::new("the path pattern is invalid"),
         },
         RecipeNameTaken,
         RecipeInConfiguration,
