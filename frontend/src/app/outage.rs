@@ -122,10 +122,7 @@ pub(crate) fn CertaintyBanner() -> impl IntoView {
             view! {
                 <section class="page-banner" aria-label="Certainty" data-testid="certainty">
                     {icon(Icon::WARN)}
-                    <p class="grow">
-                        <span class="strong">{format!("This moment is uncertain: {}. ", certainty.label())}</span>
-                        {certainty.explanation()}
-                    </p>
+                    <p class="grow strong">{certainty.explanation()}</p>
                 </section>
             }
         })

@@ -1,10 +1,11 @@
 //! The sessions that watch a znode, such as the clients that wait at a barrier.
 
 use leptos::prelude::*;
+use zooscope_protocol::session::SourceProblemCode;
 use zooscope_protocol::znode::{Watcher, Watchers};
 use zooscope_protocol::{SessionSource, View, ZnodePath};
 
-use crate::components::{age, dynamic, footnote, section};
+use crate::components::{age, dynamic, footnote, prose, section};
 use crate::format::format_number;
 use crate::router::{Page, Router};
 use crate::state::use_view;
@@ -12,8 +13,7 @@ use crate::text;
 
 const UNLISTED_WATCHES: &str =
     "ZooKeeper does not list child watches, nor recursive watches from above.";
-const UNKNOWN_SERVERS: &str =
-    "The ensemble may have servers that the console does not know. Their clients are not listed.";
+const UNKNOWN_SERVERS: &str = "The ensemble may have servers that the console does not know. Watchers on those servers are not listed.";
 
 pub(super) fn watchers_section(path: ZnodePath) -> AnyView {
     let view = use_view(move || View::Watchers { path: path.clone() });
@@ -71,21 +71,45 @@ fn watcher_row(watcher: &Watcher) -> AnyView {
 
 /// Why the list is incomplete.
 fn notes(watchers: &Watchers) -> Vec<AnyView> {
-    let missing = |source: &SessionSource| {
-        let problem = source.problem_text().unwrap_or_default();
-        format!("The clients of {} are not listed. {problem}", source.server)
-    };
-
     let mut notes = Vec::new();
     let listed = watchers.sessions.len();
     if watchers.total as usize > listed {
-        notes.push(format!("Showing the first {listed}."));
+        notes.push(footnote(format!("Showing the first {listed}.")));
     }
 
-    notes.extend(watchers.missing.iter().map(missing));
+    notes.extend(watchers.missing.iter().map(unavailable_note));
     if !watchers.is_complete && watchers.missing.is_empty() {
-        notes.push(UNKNOWN_SERVERS.to_owned());
+        notes.push(footnote(UNKNOWN_SERVERS));
     }
 
-    notes.into_iter().map(footnote).collect()
+    notes
+}
+
+fn unavailable_note(source: &SessionSource) -> AnyView {
+    let headline = format!("Watchers on {} are unavailable.", source.server);
+    let Some(explanation) = source.problem_text() else {
+        return footnote(headline);
+    };
+
+    let needs_setting = source.problems.iter().any(|problem| {
+        matches!(
+            problem.code(),
+            SourceProblemCode::WordsNotAllowed
+                | SourceProblemCode::WordsTurnedOff
+                | SourceProblemCode::WordsOverTls
+        )
+    });
+    let label = if needs_setting {
+        "How to enable"
+    } else {
+        "Details"
+    };
+
+    view! {
+        <details class="quiet footnote detection" data-testid="watchers-unavailable">
+            <summary>{headline} " " <span class="link">{label}</span></summary>
+            <p>{prose(&explanation)}</p>
+        </details>
+    }
+    .into_any()
 }

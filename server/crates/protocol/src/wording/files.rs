@@ -25,13 +25,15 @@ impl Certainty {
     pub fn explanation(self) -> &'static str {
         match self {
             Self::Exact => "The tree is as clients saw it.",
-            Self::TimeOccursTwice => "The leader's clock went back, so only a zxid is unambiguous.",
+            Self::TimeOccursTwice => {
+                "This time occurs twice, because the leader's clock went back. Only a zxid is unambiguous."
+            }
             Self::NotConfirmed => "The last changes were logged, but perhaps never committed.",
             Self::Fuzzy => {
-                "The tree may have later changes, from the time in which the snapshot was written."
+                "The tree may include later changes, made while the snapshot was being written."
             }
             Self::WrongDigest => "The tree differs from ZooKeeper's digest, so it may be wrong.",
-            Self::Gap => "Transactions are missing, so the tree is unknown.",
+            Self::Gap => "Transactions are missing at this point, so the tree is unknown.",
         }
     }
 }

@@ -33,7 +33,7 @@ impl Wording for SourceProblem {
                 admin.sentence()
             ),
             Self::WordsTurnedOff { admin } => format!(
-                "{} Four-letter words are turned off in the console's configuration (`four_letter_words`).",
+                "{} Four-letter words are turned off. To use them, set `four_letter_words = true` in the console's configuration.",
                 admin.sentence()
             ),
             Self::WordsNotAllowed { failures, admin } => format!(
@@ -61,7 +61,7 @@ impl Wording for AdminProblem {
     #[rustfmt::skip]
     fn sentence(&self) -> String {
         match self {
-            Self::TurnedOff => "`admin` in the console's configuration is \"off\", or has no {host}.".into(),
+            Self::TurnedOff => "No AdminServer is configured for this server; set `admin` in the console's configuration to an address with {host}.".into(),
             Self::NotQueried { url } => format!("The AdminServer at {} was not queried.", url.text()),
             Self::QueryFailed { url, error } => format!("AdminServer at {}: {}.", url.text(), query_error(*error)),
             Self::OtherServer { url, port } => format!(
