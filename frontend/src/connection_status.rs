@@ -3,6 +3,7 @@
 use zooscope_protocol::files::Certainty;
 
 use crate::format::{format_duration, format_number};
+use crate::text;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionStatus {
@@ -109,12 +110,12 @@ impl ConnectionStatus {
             Self::Live(_) => {
                 "The console follows ZooKeeper. The number is the age of the data on this page."
             }
-            Self::Stale { cause, .. } => return format!("{cause} The data may be outdated."),
+            Self::Stale { cause, .. } => &format!("{cause} The data may be outdated."),
             Self::ReadOnly => "ZooKeeper has lost its quorum and is read-only.",
             Self::Failed(error) => error,
         };
 
-        text.to_owned()
+        text::plain(text)
     }
 }
 

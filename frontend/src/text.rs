@@ -298,6 +298,11 @@ pub fn needs_confirm(expected: &str, typed: &str) -> String {
     }
 }
 
+/// A sentence without the backticks around its code, for a tooltip or a cell of one line. Anywhere else, `prose` renders them.
+pub fn plain(sentence: &str) -> String {
+    sentence.replace('`', "")
+}
+
 pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
     let (lead, rest) = sentences.split_once(". ")?;
     // Ignore full stops in code.

@@ -30,6 +30,17 @@ const FIND_CLIPPED: &str = "
             && style.textOverflow !== 'ellipsis';
     }).map(element => element.outerHTML.slice(0, 200));";
 
+/// Texts and tooltips with the raw markup of a sentence, also in closed details. Data and code may contain backticks.
+const FIND_BACKTICKS: &str = "
+    const texts = element => [
+        ...[...element.childNodes].filter(node => node.nodeType === Node.TEXT_NODE).map(node => node.data),
+        ...['title', 'aria-description'].map(name => element.getAttribute(name) ?? ''),
+    ];
+    return [...document.querySelectorAll('body *')]
+        .filter(element => !element.closest('script, style, noscript, pre, code, textarea, .diff'))
+        .filter(element => texts(element).some(text => text.includes('`')))
+        .map(element => element.outerHTML.slice(0, 300));";
+
 #[tokio::test]
 async fn every_screen_fits_and_is_accessible() {
     // Not shared with other tests, so that the screenshots are always the same.
@@ -154,6 +165,7 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
         for (script, problem) in [
             (FIND_UNLABELLED, "controls without a label"),
             (FIND_CLIPPED, "text is cut off"),
+            (FIND_BACKTICKS, "raw backticks"),
         ] {
             assert_eq!(
                 browser.script(script).await,

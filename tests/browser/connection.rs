@@ -45,7 +45,7 @@ async fn lost_connection_is_shown_and_recovers() {
     // The tooltip has the cause that the banner names.
     let has_cause = format!(
         "const cause = document.querySelector({CONNECTION_STATE:?}).title.split(' The data may be outdated.')[0];
-        return document.querySelector('.banner-cause').textContent.startsWith(cause.replaceAll('`', ''))"
+        return document.querySelector('.banner-cause').textContent.startsWith(cause)"
     );
     browser.find_id("outage").await;
     browser.wait_for_script(&has_cause, true.into()).await;

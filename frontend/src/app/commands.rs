@@ -19,6 +19,7 @@ use crate::state::{
     ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle, capabilities,
     expected_member, shows_files, use_view,
 };
+use crate::text;
 
 const MAX_LOCKS: u32 = 6;
 const MAX_PROBLEMS: usize = 6;
@@ -264,7 +265,7 @@ impl Commands {
 }
 
 fn problem_offer(problem: &ProblemRow, query: &str) -> Option<Offer> {
-    let label = format!("{}: {}", problem.title, problem.sentence);
+    let label = format!("{}: {}", problem.title, text::plain(&problem.sentence));
     matches(&problem.title, query)
         .then(|| Offer::new(label, Command::Open(Page::Problem(problem.key.to_string()))))
 }

@@ -334,7 +334,7 @@ fn result_list(finder: Finder) -> impl IntoView {
     };
 
     let empty_text = move || match finder.znodes.error.get() {
-        Some(error) => error,
+        Some(error) => text::plain(&error),
         None if finder.znodes.is_running() => "Searching…".to_owned(),
         None if cluster.has_evidence.get() => "No results".to_owned(),
         None => text::NO_EVIDENCE_NOTE.to_owned(),

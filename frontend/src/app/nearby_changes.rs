@@ -8,7 +8,7 @@ use zooscope_protocol::request::NearbyChangesRequest;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::is_narrow;
-use crate::components::{dynamic, path_text, short_time, time_of_day, when};
+use crate::components::{dynamic, path_text, prose, short_time, time_of_day, when};
 use crate::router::{MOMENT, Page, Router};
 use crate::state::{Load, Stream, use_request};
 
@@ -56,7 +56,9 @@ fn panel() -> AnyView {
     let body = move || {
         changes.with(|load| match load {
             Load::Pending => ().into_any(),
-            Load::Failed(error) => view! { <p class="quiet">{error.message()}</p> }.into_any(),
+            Load::Failed(error) => {
+                view! { <p class="quiet">{prose(&error.message())}</p> }.into_any()
+            }
             Load::Ready(changes) => change_list(router, changes, at()),
         })
     };

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::files::{Opening, OpeningStage};
 
-use crate::components::{Icon, date_and_time, dynamic, icon, sized_icon, when};
+use crate::components::{Icon, date_and_time, dynamic, icon, prose, sized_icon, when};
 use crate::format::format_duration;
 use crate::router::Router;
 use crate::state::{ClusterState, Stream, shows_files};
@@ -63,7 +63,7 @@ fn progress() -> AnyView {
     dynamic(move || {
         let Opening { stage, percent, seconds_left, error } = *cluster.info.read().as_ref()?.opening.clone()?;
         if let Some(error) = error {
-            return Some(view! { <p class="strong" role="alert">"Stopped. " {text::as_sentence(&error)}</p> }.into_any());
+            return Some(view! { <p class="strong" role="alert">"Stopped. " {prose(&text::as_sentence(&error))}</p> }.into_any());
         }
 
         // The status of a past moment is sent only once.

@@ -100,7 +100,7 @@ fn FallbackButton() -> impl IntoView {
             <button
                 type="button"
                 class="chip fallback"
-                title=explanation
+                title=text::plain(explanation)
                 data-testid="fallback"
                 on:click=move |_| is_open.set(true)
             >

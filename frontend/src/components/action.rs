@@ -182,7 +182,8 @@ pub(crate) fn recipe_disabled_reason(
     confidence: Confidence,
 ) -> Option<String> {
     let uncertain = || (confidence == Confidence::Likely).then(|| text::UNCERTAIN_LOCK.to_owned());
-    protection.map(ToString::to_string).or_else(uncertain)
+    let protected = protection.map(|protection| text::plain(&protection.to_string()));
+    protected.or_else(uncertain)
 }
 
 fn release_button(
@@ -340,7 +341,9 @@ pub(crate) fn remedy_button(
 
     let disabled_reason = move || match remedy.read().as_ref() {
         None => Some(text::NOT_HOLDING.to_owned()),
-        Some(remedy) => (!remedy.offered).then(|| text::as_sentence(&remedy.why.to_string())),
+        Some(remedy) => {
+            (!remedy.offered).then(|| text::plain(&text::as_sentence(&remedy.why.to_string())))
+        }
     };
 
     let target = move || remedy.read().as_ref()?.target.clone();

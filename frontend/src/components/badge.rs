@@ -104,7 +104,7 @@ pub(crate) fn locked_chip() -> AnyView {
 }
 
 pub(crate) fn protection_note(reason: String) -> impl IntoView {
-    view! { <p class="aside" data-testid="protection"><span class="strong">"Protected:"</span> " " {reason}</p> }
+    view! { <p class="aside" data-testid="protection"><span class="strong">"Protected:"</span> " " {prose(&reason)}</p> }
 }
 
 pub(crate) fn detection_note(explanation: String) -> impl IntoView {

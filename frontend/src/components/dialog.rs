@@ -8,7 +8,7 @@ use crate::browser::{
 };
 use crate::components::{
     EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark,
-    path_text,
+    path_text, prose,
 };
 use crate::router::{Page, Router};
 use crate::state::{ToastAction, Toasts};
@@ -314,7 +314,7 @@ pub(crate) fn ToastList() -> impl IntoView {
 
         Some(view! {
             <div class=format!("toast {}", level_class(toast.level)) data-testid="toast">
-                {level_mark(toast.level)} <span>{toast.message}</span> {action} {audit}
+                {level_mark(toast.level)} <span>{prose(&toast.message)}</span> {action} {audit}
                 <button type="button" class="icon-button" aria-label="Dismiss" on:click=move |_| toasts.dismiss(id)>
                     {icon(Icon::CLOSE)}
                 </button>

@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::notice;
 
+use crate::api::ApiError;
 use crate::components::{Icon, button, dynamic, prose, sized_icon};
 use crate::connection_status::ConnectionStatus;
 use crate::router::{Page, Router};
@@ -167,6 +168,10 @@ pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static s
 
 pub(crate) fn footnote(text: impl Into<String>) -> AnyView {
     view! { <p class="quiet footnote">{text.into()}</p> }.into_any()
+}
+
+pub(crate) fn error_note(error: &ApiError) -> AnyView {
+    view! { <p class="quiet footnote">{prose(&error.message())}</p> }.into_any()
 }
 
 pub(crate) fn skeleton(rows: usize) -> AnyView {

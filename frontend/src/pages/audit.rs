@@ -11,7 +11,7 @@ use zooscope_protocol::request::{AuditFormat, AuditGranularity, AuditRequest};
 
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,
-    local_seconds, path_text, segmented_control, skeleton,
+    local_seconds, path_text, prose, segmented_control, skeleton,
 };
 use crate::format::escape_invisible;
 use crate::pages::audit_entry::{audit_entry_page, outcome_badge};
@@ -53,7 +53,7 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
             view! { <span class="ticket mono">{escape_invisible(ticket)}</span> " " }
         });
 
-        let detail = || entry.detail.as_ref().map(ToString::to_string);
+        let detail = || Some(text::plain(&entry.detail.as_ref()?.to_string()));
         let reason = entry.reason.clone().or_else(detail).unwrap_or_default();
         let reason = escape_invisible(reason.lines().next().unwrap_or_default());
 
@@ -238,7 +238,7 @@ pub(crate) fn Audit() -> impl IntoView {
         }
 
         Some(
-            view! { <p class="footnote warn" role="status">"Could not load the audit log. " {reason}</p> },
+            view! { <p class="footnote warn" role="status">"Could not load the audit log. " {prose(&reason)}</p> },
         )
     };
 

@@ -12,7 +12,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::sleep;
 use crate::components::{
-    BarLane, ChartData, ChartMark, Panel, Plot, Series, Unit, chart, dynamic, sparkline,
+    BarLane, ChartData, ChartMark, Panel, Plot, Series, Unit, chart, dynamic, prose, sparkline,
     time_shapes,
 };
 use crate::format::{format_number, or_unknown};
@@ -151,7 +151,7 @@ pub(super) fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView
         None => text::CHART_HINT.to_owned(),
     };
 
-    view! { <p class="chart-note quiet">{dynamic(note)}</p> }.into_any()
+    view! { <p class="chart-note quiet">{dynamic(move || prose(&note()))}</p> }.into_any()
 }
 
 fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<QueueHistory> {

@@ -10,7 +10,7 @@ use zooscope_protocol::{Lock, Timestamp, ZnodePath};
 
 use crate::components::{
     Dynamic, Plot, absence_note, dynamic, footnote, gap_legend, keyed_rows, latest, legend_entry,
-    level_mark, lock_level, mark_legend, option_control, path_text, time_axis, time_shapes,
+    level_mark, lock_level, mark_legend, option_control, path_text, prose, time_axis, time_shapes,
 };
 use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
 use crate::pages::list::Row;
@@ -123,7 +123,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
 
     let error = move || {
         rewind.error().map(|error| {
-            view! { <p class="quiet footnote" data-testid="history-error">"The history is not available. " {error}</p> }
+            view! { <p class="quiet footnote" data-testid="history-error">"The history is not available. " {prose(&error)}</p> }
         })
     };
 

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::{Deadlock, DeadlockMember};
 use zooscope_protocol::{SessionId, ZnodePath};
 
-use crate::components::{dynamic, level_mark, name_text, path_suffix, release_at, with_age};
+use crate::components::{dynamic, level_mark, name_text, path_suffix, prose, release_at, with_age};
 use crate::format::{Level, identity_name, short_session};
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::router::{Page, Router};
@@ -42,7 +42,7 @@ fn deadlock_card(deadlock: &Deadlock) -> impl IntoView + use<> {
         || "Details".to_owned(),
         |victim| format!("Suggested: release {}", victim.lock.name()),
     );
-    let advice = victim.map(|victim| view! { <p>{victim.advice.to_string()}</p> });
+    let advice = victim.map(|victim| view! { <p>{prose(&victim.advice.to_string())}</p> });
     let release = victim.map(|victim| release_at(victim.lock.clone(), victim.member.clone()));
 
     let elections = possible_elections(deadlock);

@@ -50,7 +50,9 @@ const COLUMNS: &[Column<Event>] = &[
 ];
 
 fn note_text(event: &Event) -> Option<String> {
-    Some(escape_invisible(&event.note.as_ref()?.to_string()))
+    Some(escape_invisible(&text::plain(
+        &event.note.as_ref()?.to_string(),
+    )))
 }
 
 #[component]

@@ -13,8 +13,8 @@ use zooscope_protocol::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::api;
 use crate::components::{
-    button, data_diff, date_and_time, dynamic, footnote, path_text, section, show_more, skeleton,
-    when,
+    button, data_diff, date_and_time, dynamic, error_note, footnote, path_text, section, show_more,
+    skeleton, when,
 };
 use crate::format::{format_size, truncated_text};
 use crate::router::{MOMENT, Page, Router};
@@ -29,7 +29,7 @@ fn files_summary() -> AnyView {
     let sentences = move || {
         summary.with(|load| match load {
             Load::Pending => vec![skeleton(1)],
-            Load::Failed(error) => vec![footnote(error.message())],
+            Load::Failed(error) => vec![error_note(error)],
             Load::Ready(FilesSentences(sentences)) => sentences
                 .iter()
                 .map(ToString::to_string)
@@ -98,7 +98,7 @@ pub(super) fn logged_changes(subject: ChangesOf<'_>) -> AnyView {
     let rows = move || {
         page.with(|load| match load {
             Load::Pending => vec![skeleton(3)],
-            Load::Failed(error) => vec![footnote(error.message())],
+            Load::Failed(error) => vec![error_note(error)],
             Load::Ready(page) if page.items.is_empty() && page.next.is_none() => {
                 vec![footnote("The logs have no changes to show.")]
             }

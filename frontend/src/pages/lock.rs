@@ -587,7 +587,7 @@ fn finding_word(finding: &Finding) -> impl IntoView + use<> {
     view! {
         <span
             class=class
-            title=finding.statement.to_string()
+            title=text::plain(&finding.statement.to_string())
             data-testid="member-finding"
             data-code=finding.code().to_string()
         >

@@ -331,7 +331,7 @@ fn step_line(step: &ProblemStep) -> AnyView {
     let note = step
         .note
         .clone()
-        .map(|note| view! { ": " <span class="soft">{note}</span> });
+        .map(|note| view! { ": " <span class="soft">{prose(&note)}</span> });
 
     view! {
         <li class="problem-step">

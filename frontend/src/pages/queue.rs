@@ -20,7 +20,7 @@ use crate::components::{
     REQUEUE, absence_state, age, application_chip, countdown, date_and_time, detection_note,
     dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest,
     level_class, level_mark, level_of, live_data_text, loading_state, local_and_utc,
-    lower_bound_sign, name_text, no_matches, path_links, path_suffix, problem_level,
+    lower_bound_sign, name_text, no_matches, path_links, path_suffix, problem_level, prose,
     protection_note, recipe_disabled_reason, recipe_facts, span_control, text_of, when,
     worst_level,
 };
@@ -481,7 +481,7 @@ fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
 
     dynamic(move || {
         worst.get().map(|(level, sentence)| {
-            view! { <span title=sentence data-testid="member-finding">{level_mark(level)}</span> }
+            view! { <span title=text::plain(&sentence) data-testid="member-finding">{level_mark(level)}</span> }
         })
     })
 }
@@ -591,7 +591,7 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
 
     let failed = move || {
         let error = full_data.error()?.message();
-        Some(view! { <p class="warn">{error}</p> })
+        Some(view! { <p class="warn">{prose(&error)}</p> })
     };
 
     let gone = Memo::new(move |_| item.with(Option::is_none));

@@ -9,7 +9,7 @@ use zooscope_protocol::{Declaration, Permission};
 
 use crate::browser::{set_focus, sleep};
 use crate::components::{
-    CopyButton, PathField, dynamic, footnote, level_mark, path_text, protection_note,
+    CopyButton, PathField, dynamic, footnote, level_mark, path_text, prose, protection_note,
 };
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
 use crate::router::{Page, Route, Router};
@@ -425,7 +425,7 @@ fn trial_result(trial: Fetch<RecipeTrial>) -> AnyView {
         },
         Load::Failed(error) => view! {
             <p class="finding warn" role="alert" data-testid="trial-refused">
-                {level_mark(Level::Warn)} <span class="grow">{error.message()}</span>
+                {level_mark(Level::Warn)} <span class="grow">{prose(&error.message())}</span>
             </p>
         }
         .into_any(),

@@ -74,7 +74,7 @@ fn load_error(error: &ApiError, recipes: Fetch<RecipesBody>) -> AnyView {
     view! {
         <div class="finding warn" role="alert">
             {level_mark(Level::Warn)}
-            <span class="grow">"Could not load the recipes. " {error.message()} " "
+            <span class="grow">"Could not load the recipes. " {prose(&error.message())} " "
                 <button type="button" class="link" on:click=move |_| recipes.refetch()>"Try again"</button>
             </span>
         </div>

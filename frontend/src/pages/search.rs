@@ -8,7 +8,7 @@ use zooscope_protocol::search::{Excerpt, SearchMatch};
 
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, absence_note, absence_state, age, button,
-    dynamic, focus_next_row, path_text, skeleton, slice_rows, virtual_rows, when,
+    dynamic, focus_next_row, path_text, prose, skeleton, slice_rows, virtual_rows, when,
 };
 use crate::format::format_size;
 use crate::pages::files::deletions::found_deletions;
@@ -140,7 +140,7 @@ pub(crate) fn Search() -> impl IntoView {
 
     let error = move || {
         search.error.get().map(
-            |error| view! { <p class="footnote warn" role="alert" data-testid="search-error">{error}</p> },
+            |error| view! { <p class="footnote warn" role="alert" data-testid="search-error">{prose(&error)}</p> },
         )
     };
 

@@ -10,6 +10,7 @@ use zooscope_protocol::{Permission, ZnodePath};
 use crate::api;
 use crate::router::Router;
 use crate::state::{CurrentUser, Load, use_fetch};
+use crate::text;
 
 /// The cache is cleared when it exceeds this size.
 const MAX_PATHS: usize = 512;
@@ -79,7 +80,8 @@ impl Permissions {
             return None;
         }
 
-        found.denial_reason.as_ref().map(ToString::to_string)
+        let reason = found.denial_reason.as_ref()?.to_string();
+        Some(text::plain(&reason))
     }
 
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {

@@ -70,7 +70,7 @@ pub(super) fn clients_panel() -> AnyView {
         clients.with(|load| match load {
             Load::Pending => skeleton(3),
             Load::Failed(error) => {
-                view! { <p class="panel-body soft">{error.message()}</p> }.into_any()
+                view! { <p class="panel-body soft">{prose(&error.message())}</p> }.into_any()
             }
             Load::Ready(clients) => clients.at.map(|_| host_table(&clients.hosts)).into_any(),
         })

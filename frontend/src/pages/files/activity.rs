@@ -9,8 +9,8 @@ use zooscope_protocol::{SessionId, Timestamp};
 use super::deletions::deletion_table;
 use super::{files_summary, panel, short_table};
 use crate::components::{
-    ChartData, ChartMark, Panel, Series, Unit, chart, dynamic, footnote, path_text, skeleton,
-    sparkline,
+    ChartData, ChartMark, Panel, Series, Unit, chart, dynamic, error_note, footnote, path_text,
+    skeleton, sparkline,
 };
 use crate::format::{format_duration, format_number, format_size};
 use crate::router::{Page, Router};
@@ -39,7 +39,7 @@ pub(crate) fn activity_panels() -> AnyView {
     let changes = move || {
         activity.with(|load| match load {
             Load::Pending => skeleton(6),
-            Load::Failed(error) => footnote(error.message()),
+            Load::Failed(error) => error_note(error),
             Load::Ready(activity) => untrack(|| changes_panel(activity)),
         })
     };

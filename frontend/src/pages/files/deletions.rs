@@ -6,7 +6,7 @@ use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::files::{Certainty, Deletion};
 
 use super::{export_link, moment_link, panel, session_link, short_table};
-use crate::components::{date_and_time, dynamic, footnote, path_text};
+use crate::components::{date_and_time, dynamic, error_note, path_text};
 use crate::format::format_number;
 use crate::router::{Page, Router};
 use crate::state::{Fetch, Load};
@@ -22,7 +22,7 @@ const HEADINGS: &[(&str, &str)] = &[
 pub(crate) fn found_deletions(found: Fetch<Vec<Deletion>>) -> AnyView {
     dynamic(move || {
         found.with(|load| match load {
-            Load::Failed(error) => Some(footnote(error.message())),
+            Load::Failed(error) => Some(error_note(error)),
             Load::Ready(found) if !found.is_empty() => Some(panel(
                 "Deleted znodes",
                 "deletions",

@@ -6,7 +6,7 @@ use zooscope_protocol::request::StartChecksRequest;
 use zooscope_protocol::startup::{StartCheck, StartObstacle, StartVerdict};
 
 use super::export_link;
-use crate::components::{Icon, dynamic, footnote, icon, prose};
+use crate::components::{Icon, dynamic, error_note, icon, prose};
 use crate::state::{Load, use_request};
 
 /// One panel for each server.
@@ -16,7 +16,7 @@ pub(crate) fn start_verdicts() -> AnyView {
     dynamic(move || {
         checks.with(|load| match load {
             Load::Pending => Vec::new(),
-            Load::Failed(error) => vec![footnote(error.message())],
+            Load::Failed(error) => vec![error_note(error)],
             Load::Ready(checks) => checks.iter().map(verdict_panel).collect(),
         })
     })

@@ -9,7 +9,7 @@ use zooscope_protocol::request::{AuditGranularity, AuditRequest, RecordedPeriodR
 use crate::components::{
     ChartMark, Icon, Lines, ListHandle, ListKind, PAN_SHARE, ZOOM_FACTOR, chart, cursor_lines,
     dynamic, empty_state, error_state, gap_legend, icon_button, latest, legend_entry, name_text,
-    option_control, reset_zoom_button, rows_box, short_time, skeleton, slice_rows, text_of,
+    option_control, prose, reset_zoom_button, rows_box, short_time, skeleton, slice_rows, text_of,
     time_shapes, virtual_rows, when,
 };
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
@@ -216,7 +216,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
     let outdated = move || {
         let error = state.with(|_, _| state.error())??;
         Some(
-            view! { <p class="footnote warn" role="status">"Could not load this time. " {error}</p> },
+            view! { <p class="footnote warn" role="status">"Could not load this time. " {prose(&error)}</p> },
         )
     };
 

@@ -8,8 +8,8 @@ use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    EDIT_ACL, InputLabels, action_button, dynamic, footnote, input_dialog, keyed_rows, section,
-    when,
+    EDIT_ACL, InputLabels, action_button, dynamic, footnote, input_dialog, keyed_rows, prose,
+    section, when,
 };
 use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
@@ -59,7 +59,7 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
                 } else {
                     "warn footnote"
                 };
-                view! { <p class=class>{error.message()}</p> }.into_any()
+                view! { <p class=class>{prose(&error.message())}</p> }.into_any()
             }
             Load::Ready(Node { acl: None, .. }) => footnote("Unknown."),
             Load::Ready(Node { acl: Some(acl), .. }) => access_list(acl).into_any(),

@@ -278,7 +278,7 @@ pub(super) fn edit_button(editor: Editor, load_rest: Callback<()>) -> AnyView {
     let disabled_reason = move || {
         editor.fetched.with(|load| match load {
             Load::Pending => Some("The data is not loaded yet.".to_owned()),
-            Load::Failed(error) => Some(error.message()),
+            Load::Failed(error) => Some(text::plain(&error.message())),
             Load::Ready(node) => reason_of(node),
         })
     };

@@ -7,7 +7,9 @@ use zooscope_protocol::request::EarlierValuesRequest;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};
-use crate::components::{RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, section};
+use crate::components::{
+    RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, prose, section,
+};
 use crate::format::truncated_text;
 use crate::pages::node::FetchedNode;
 use crate::router::Router;
@@ -129,7 +131,7 @@ fn change_list(
 
     let has_more = changes.len() > MAX_CHANGES;
     let content = view! {
-        {missing.map(|note| view! { <p class="footnote" role="status" data-testid="change-missing">{note}</p> })}
+        {missing.map(|note| view! { <p class="footnote" role="status" data-testid="change-missing">{prose(&note)}</p> })}
         {folds}
         {has_more.then(|| footnote("Older changes are not shown."))}
     };
