@@ -27,6 +27,7 @@ use zooscope_protocol::request::{
 use zooscope_protocol::{ClusterInfo, Declaration, RefusalCode, ZnodePath};
 
 use crate::router::{console_url, encode_segment, redirect_to_sign_in};
+use crate::text;
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
@@ -49,8 +50,8 @@ pub(crate) enum ApiError {
 impl ApiError {
     pub(crate) fn message(&self) -> String {
         match self {
-            Self::Refused(response) => response.detail.clone(),
-            Self::UnknownRefusal(detail) => detail.clone(),
+            Self::Refused(response) => text::as_sentence(&response.detail),
+            Self::UnknownRefusal(detail) => text::as_sentence(detail),
             Self::Unreachable(cause) => {
                 format!("The console did not answer ({cause}). Check that it runs and try again.")
             }

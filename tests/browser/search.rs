@@ -105,7 +105,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     wait_for_focus(&browser, ALL_DATA).await;
 
     browser.fill("filter", "size:many").await;
-    browser.wait_for_text(ERROR, "character 1").await;
+    browser.wait_for_text(ERROR, "Character 1").await;
 
     // The browser logs the refused request.
     browser.ignore_failed_requests("/search");

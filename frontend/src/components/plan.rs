@@ -183,7 +183,7 @@ pub(crate) fn result_panel(
     };
 
     let body = match (&result.refusal, result.outcome) {
-        (Some(refusal), _) => Some(refusal.to_string()),
+        (Some(refusal), _) => Some(text::as_sentence(&refusal.to_string())),
         (None, Outcome::Unknown) => Some(text::OUTCOME_UNKNOWN_BODY.to_owned()),
         (None, _) => None,
     };

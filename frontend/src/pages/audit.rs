@@ -207,9 +207,7 @@ pub(crate) fn Audit() -> impl IntoView {
     let content = Memo::new(move |_| log.read().content(error.get()));
     let list = move || match content.get() {
         Content::Loading => skeleton(12),
-        Content::Failed(reason) => {
-            error_state("Could not load the audit log", text::as_sentence(&reason))
-        }
+        Content::Failed(reason) => error_state("Could not load the audit log", reason),
         Content::Empty if *filters.read() == AuditRequest::default() => empty_state(
             Icon::AUDIT,
             "No actions yet",

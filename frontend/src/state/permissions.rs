@@ -81,7 +81,7 @@ impl Permissions {
         }
 
         let reason = found.denial_reason.as_ref()?.to_string();
-        Some(text::plain(&reason))
+        Some(text::plain(&text::as_sentence(&reason)))
     }
 
     fn path_permissions(self, path: &str) -> Option<ArcRwSignal<Option<PermissionsBody>>> {

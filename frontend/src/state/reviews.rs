@@ -612,7 +612,7 @@ fn failure_message(stage: Stage) -> Option<String> {
             Outcome::Done => None,
             Outcome::Refused => {
                 let reason = result.refusal.map(|refusal| refusal.to_string());
-                unchanged(&reason.unwrap_or_default())
+                unchanged(&text::as_sentence(&reason.unwrap_or_default()))
             }
             Outcome::Unknown => unknown(text::OUTCOME_UNKNOWN_BODY),
         },

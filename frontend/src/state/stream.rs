@@ -31,6 +31,7 @@ use crate::api;
 use crate::connection_status::reconnect_delay_ms;
 use crate::router::{Router, console_url};
 use crate::state::{Clock, browser_time_ms};
+use crate::text;
 
 const SUBPROTOCOL: &str = "zooscope.v1";
 /// The server sends a heartbeat every second. After this silence the connection is considered dead.
@@ -460,7 +461,7 @@ impl Stream {
                 ..
             }) => {
                 if let Some(signals) = self.signals(id) {
-                    signals.refusal.set(Some(detail));
+                    signals.refusal.set(Some(text::as_sentence(&detail)));
                 }
             }
             // After `Bye` the server closes the socket, which starts a reconnect.

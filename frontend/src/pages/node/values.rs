@@ -115,9 +115,7 @@ fn change_list(
     }
 
     let missing = is_missing.then(|| match error {
-        Some(error) if error.code() != Some(RefusalCode::NoNode) => {
-            text::as_sentence(&error.message())
-        }
+        Some(error) if error.code() != Some(RefusalCode::NoNode) => error.message(),
         _ => text::CHANGE_NOT_KEPT.to_owned(),
     });
 
