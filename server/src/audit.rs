@@ -94,16 +94,24 @@ pub fn user_name(entry: &AuditEntry) -> Option<&str> {
 }
 
 /// The note for the event of an entry. `outcome` is `None` while the action is running.
-pub fn event_note(entry: &AuditEntry, outcome: Option<AuditOutcome>) -> EventNote {
+///
+/// `detail` is that of the outcome. Unless the action succeeded, it replaces the user's reason, which would read like the cause.
+pub fn event_note(
+    entry: &AuditEntry,
+    outcome: Option<AuditOutcome>,
+    detail: Option<&Statement<AuditDetail>>,
+) -> EventNote {
+    let (reason, detail) = match (&entry.reason, outcome) {
+        (Some(reason), None | Some(AuditOutcome::Done)) => (Some(Verbatim::new(reason)), None),
+        _ => (None, detail.cloned()),
+    };
+
     EventNote::Action {
         kind: entry.kind,
         user: user_name(entry).map(Verbatim::new),
         outcome,
-        reason: entry.reason.as_ref().map(Verbatim::new),
-        detail: match entry.reason {
-            Some(_) => None,
-            None => entry.detail.clone(),
-        },
+        reason,
+        detail,
     }
 }
 

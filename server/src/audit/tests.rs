@@ -107,6 +107,21 @@ async fn intent(audit: &AuditLog, audit_id: &str) -> AuditEntry {
     action.unwrap().lines.remove(0)
 }
 
+#[test]
+fn event_of_a_failed_action_gives_the_cause() {
+    let entry = release("a", "/lock/holder");
+    let refusal = ExecutionRefusal::AclForbids.into();
+    let cause = Statement::from(AuditDetail::Refused { refusal });
+    let sentence =
+        |outcome| Statement::from(event_note(&entry, Some(outcome), Some(&cause))).to_string();
+
+    assert_eq!(
+        sentence(AuditOutcome::Refused),
+        format!("Release by ann failed: {cause}")
+    );
+    assert!(sentence(AuditOutcome::Done).ends_with("=stuck"));
+}
+
 #[tokio::test]
 async fn open_action_survives_restart_until_resolved() {
     let (folder, audit) = new_log();

@@ -70,8 +70,9 @@ fact!(
             user: Option<Verbatim>,
             /// `null` while it is running.
             outcome: Option<AuditOutcome>,
+            /// The user's reason. `null` if the action failed or its outcome is unknown.
             reason: Option<Verbatim>,
-            /// Only without a reason.
+            /// Only without a reason. For a failed action, it says why.
             detail: Option<Statement<AuditDetail>>,
         },
         /// A change of a lock's holders or waiters.

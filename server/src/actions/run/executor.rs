@@ -15,6 +15,7 @@ use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
 
 use super::acl::{AclChange, replace_acls, resolve_acls};
@@ -627,15 +628,20 @@ async fn record_result(
     let outcome = AuditOutcome::from(outcome);
     app.metrics.count_action(entry, outcome);
 
+    let detail = detail.map(Statement::from);
+    let note = match outcome {
+        AuditOutcome::Done => event_note(entry, Some(outcome), entry.detail.as_ref()),
+        _ => event_note(entry, Some(outcome), detail.as_ref()),
+    };
     let paths = event_paths(entry, plan);
     for path in &paths {
-        cluster.record_action(path.clone(), event_note(entry, Some(outcome)));
+        cluster.record_action(path.clone(), note.clone());
     }
 
     let skipped = result.iter().flat_map(|commit| &commit.skipped);
     let unchanged = skipped.map(|(path, _)| path.clone()).collect();
     app.audit
-        .conclude_action(entry, outcome, detail.map(Into::into), created, unchanged)
+        .conclude_action(entry, outcome, detail, created, unchanged)
         .await;
 
     if result.is_ok()

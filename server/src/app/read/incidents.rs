@@ -166,7 +166,8 @@ fn last_action_at(record: &IncidentRecord) -> Timestamp {
 }
 
 fn to_event(entry: &AuditEntry, path: Option<ZnodePath>) -> Event {
-    let note = Some(Box::new(event_note(entry, entry.outcome).into()));
+    let note = event_note(entry, entry.outcome, entry.detail.as_ref());
+    let note = Some(Box::new(note.into()));
 
     Event {
         seq: entry.seq,

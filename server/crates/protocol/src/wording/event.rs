@@ -124,7 +124,7 @@ pub(super) fn action(kind: AuditKind, user: &str, outcome: Option<AuditOutcome>)
 
     match outcome {
         Some(AuditOutcome::Done) => format!("{done} by {user}"),
-        Some(AuditOutcome::Refused) => format!("{noun} by {user} was refused"),
+        Some(AuditOutcome::Refused) => format!("{noun} by {user} failed"),
         Some(AuditOutcome::Denied) => format!("{noun} by {user} was denied"),
         Some(AuditOutcome::Unknown) => format!("{noun} by {user} has an unknown outcome"),
         None => format!("{noun} by {user} is running"),

@@ -1,6 +1,7 @@
 use strum::IntoEnumIterator as _;
 
 use super::assert_sentences;
+use crate::action::refusal::ExecutionRefusal;
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::cluster::MirrorError;
 use crate::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
@@ -41,12 +42,21 @@ fn gaps_and_statuses() -> Vec<EventNote> {
 }
 
 fn actions() -> Vec<EventNote> {
-    let action = |kind, outcome| EventNote::Action {
-        kind,
-        user: Some(Verbatim::new("ann")),
-        outcome,
-        reason: Some(Verbatim::new("the worker hangs")),
-        detail: None,
+    let action = |kind, outcome| {
+        let refusal = ExecutionRefusal::AclForbids.into();
+        let (reason, detail) = match outcome {
+            None | Some(AuditOutcome::Done) => (Some(Verbatim::new("the worker hangs")), None),
+            Some(AuditOutcome::Unknown) => (None, Some(AuditDetail::OutcomePending.into())),
+            Some(_) => (None, Some(AuditDetail::Refused { refusal }.into())),
+        };
+
+        EventNote::Action {
+            kind,
+            user: Some(Verbatim::new("ann")),
+            outcome,
+            reason,
+            detail,
+        }
     };
     let sign_out = |outcome| EventNote::Action {
         kind: AuditKind::SignOut,
