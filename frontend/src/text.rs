@@ -211,9 +211,9 @@ pub fn and_more(count: u32) -> String {
     format!("+{count}")
 }
 
-/// `19 clients wait`
+/// `19 clients are waiting`
 pub fn clients_wait(count: u32) -> String {
-    many(u64::from(count), "client waits", "clients wait")
+    many(u64::from(count), "client is waiting", "clients are waiting")
 }
 
 /// Like [`clients_wait`], but `2 standbys` in an election.
@@ -514,7 +514,7 @@ mod tests {
     fn counts_agree_with_their_noun() {
         assert_eq!(many(1, "child", "children"), "1 child");
         assert_eq!(many(0, "child", "children"), "0 children");
-        assert_eq!(clients_wait(1), "1 client waits");
-        assert_eq!(clients_wait(3), "3 clients wait");
+        assert_eq!(clients_wait(1), "1 client is waiting");
+        assert_eq!(clients_wait(3), "3 clients are waiting");
     }
 }

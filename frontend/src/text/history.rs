@@ -114,9 +114,9 @@ pub fn lock_moment(moment: Option<&LockMoment>) -> String {
 
     match moment.waiters {
         0 => held,
-        1 => format!("{held} 1 client has been waiting for {longest}."),
+        1 => format!("{held} Waiting: 1 client, for {longest}."),
         count => format!(
-            "{held} {} clients wait, the longest for {longest}.",
+            "{held} Waiting: {} clients, the longest for {longest}.",
             format_number(count as u64)
         ),
     }
@@ -169,7 +169,7 @@ mod tests {
 
         assert_eq!(
             lock_moment(Some(&moment)),
-            "ann has held the lock for 3m 30s. 19 clients wait, the longest for 3m 26s."
+            "ann has held the lock for 3m 30s. Waiting: 19 clients, the longest for 3m 26s."
         );
     }
 }

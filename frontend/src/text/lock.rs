@@ -16,16 +16,24 @@ pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> St
         (LockKind::Group, _) => return format!("{}.", holders(lock.kind, lock.held_by, None)),
         (LockKind::Barrier, _) => holders(lock.kind, lock.held_by, lock.capacity),
         (LockKind::Election, None) => "This election has no leader".to_owned(),
-        (_, None) => match usual_hold(lock) {
-            Some(usual) => format!("This lock has no holder. A hold usually takes {usual}"),
-            None => "This lock has no holder".to_owned(),
-        },
+        (_, None) => "This lock has no holder".to_owned(),
         (_, Some(holder)) => tenure(lock, holder, now),
     };
 
-    match lock.waiter_count {
-        0 => format!("{held}."),
-        count => format!("{held}. {}.", waiters(lock.kind, count)),
+    let waiting = waiters(lock.kind, lock.waiter_count);
+    let sentence = match (lock.kind, holder) {
+        _ if lock.waiter_count == 0 => format!("{held}."),
+        (LockKind::Election, None) => format!("{held}, but has {waiting}."),
+        (LockKind::Election, Some(_)) => format!("{held}, with {waiting}."),
+        _ => format!("{held}, and {waiting}."),
+    };
+
+    let is_lock = !matches!(lock.kind, LockKind::Barrier | LockKind::Election);
+    match usual_hold(lock) {
+        Some(usual) if is_lock && holder.is_none() => {
+            format!("{sentence} A hold typically takes {usual}.")
+        }
+        _ => sentence,
     }
 }
 
@@ -64,7 +72,7 @@ fn hold_duration(lock: &Lock, holder: &Member, now: Timestamp) -> Option<String>
     };
 
     Some(match usual_hold(lock) {
-        Some(usual) => format!("{duration}, usually {usual}"),
+        Some(usual) => format!("{duration} (typically {usual})"),
         None => duration,
     })
 }
@@ -135,7 +143,7 @@ mod tests {
         };
         assert_eq!(
             lock_headline(&lock(), Some(&ann), NOW),
-            "ann on 10.2.0.7 has held this lock for 16m 43s. 19 clients wait."
+            "ann on 10.2.0.7 has held this lock for 16m 43s, and 19 clients are waiting."
         );
 
         let shared = Lock {
@@ -163,7 +171,7 @@ mod tests {
 
         assert_eq!(
             lock_headline(&found, Some(&private), NOW),
-            "An unknown client holds this lock. 19 clients wait."
+            "An unknown client holds this lock, and 19 clients are waiting."
         );
     }
 }

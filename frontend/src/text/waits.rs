@@ -249,10 +249,10 @@ mod tests {
 
     #[test]
     fn total_is_shown_only_if_higher() {
-        assert_eq!(waiting_and_blocked(3, 3), "3 clients wait");
+        assert_eq!(waiting_and_blocked(3, 3), "3 clients are waiting");
         assert_eq!(
             waiting_and_blocked(3, 9),
-            "3 clients wait, 9 blocked in total"
+            "3 clients are waiting, 9 blocked in total"
         );
     }
 
