@@ -272,7 +272,7 @@ impl FindingType for ReleasedHolderAlive {
 
     fn summary(&self) -> String {
         format!(
-            "{} was force-released but may still be running.",
+            "{} was force-released but may still be acting as the holder.",
             self.holder.label()
         )
     }
@@ -280,7 +280,7 @@ impl FindingType for ReleasedHolderAlive {
     fn past(&self) -> Past {
         let released = self.released;
         Past::brief(format!(
-            "{} may have kept running after it was force-released at {released:#}.",
+            "{} may have kept acting as the holder after it was force-released at {released:#}.",
             self.holder.label()
         ))
     }
@@ -334,7 +334,7 @@ impl FindingType for LeaderFlapping {
     };
     const MEANING: &str = "\
         An election has had 10 or more leaders in a row (by default), and none of them lasted a \
-        minute. The candidates may be crashing when they take over, or losing their sessions. To \
+        minute. The candidates may be failing when they take over, or losing their sessions. To \
         change the limit, set `thresholds.leader_changes`.";
     const FIX: &str = "\
         Check the candidates' logs, and look for long pauses and ZooKeeper outages. If the \
@@ -344,8 +344,8 @@ impl FindingType for LeaderFlapping {
         let Self { min_terms, since } = *self;
         format!(
             "The leader has changed at least {min_terms} times since {since:#}, and no leader has \
-             lasted a minute. Check the candidates' logs: they may be crashing when they take \
-             over, or losing their sessions. If they take turns on purpose, mark this as a mutex."
+             lasted a minute. Check the candidates' logs: they may be failing when they take over, \
+             or losing their sessions. If they take turns on purpose, mark this as a mutex."
         )
     }
 
@@ -413,19 +413,21 @@ impl FindingType for TwoLibraries {
         (`extra_lock_patterns` in kazoo).";
 
     fn sentence(&self) -> String {
+        let first = self.first.label_in_sentence(&[&self.second]);
+        let second = self.second.label_in_sentence(&[&self.first]);
         let state = match self.exclusion {
-            Exclusion::Waits => {
-                "The second is waiting for the first, but in the opposite order both might hold \
-                 the lock."
-            }
-            Exclusion::BothHold => {
-                "Both hold it: ZooKeeper's watches show that the second is not waiting for \
-                 anyone. Stop one of the two applications."
-            }
-            Exclusion::Unknown => {
-                "Both may hold it: no watch shows that the second is waiting. Check both \
-                 applications, and do not delete either znode."
-            }
+            Exclusion::Waits => format!(
+                "Currently {second} is waiting for {first}, but in the opposite order both might \
+                 hold the lock."
+            ),
+            Exclusion::BothHold => format!(
+                "Both hold it: {first} queued first, but ZooKeeper's watches show that {second} \
+                 is not waiting for anyone. Stop one of the two applications."
+            ),
+            Exclusion::Unknown => format!(
+                "Both may hold it: {first} queued first, and no watch shows that {second} is \
+                 waiting. Check both applications, and do not delete either znode."
+            ),
         };
 
         format!(
