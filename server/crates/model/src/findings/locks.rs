@@ -83,6 +83,7 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let hold = LongHold {
             lock: path.into(),
             holder: Client::of(&holder),
+            other_holders: lock.counts.held_by.saturating_sub(1),
             since: tenure.since,
             is_exact: tenure.seen,
             held_s: round_down(held_s),

@@ -105,6 +105,19 @@ fn long_held_lock_is_reported_by_thresholds() {
 }
 
 #[test]
+fn long_hold_of_a_semaphore_names_all_its_holders() {
+    let mut zk = TestTree::default();
+    zk.semaphore("/s", &[1, 2, 3], &[4]);
+
+    let later = tick_after(&zk.revision(), 100);
+    let finding = expect_finding(&later, FindingCode::HeldLong);
+    assert_contains(
+        &finding.statement.to_string(),
+        "and 2 other holders are blocking 1 client on /s.",
+    );
+}
+
+#[test]
 fn long_wait_is_reported_except_in_elections() {
     let mut zk = TestTree::default();
     zk.go("/l", &[1, 2]);

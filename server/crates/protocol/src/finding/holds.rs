@@ -41,9 +41,8 @@ impl FindingType for HeldLong {
     fn sentence(&self) -> String {
         let hold = &self.hold;
         format!(
-            "{} is blocking {} on {}. Held for {}.",
-            hold.holder.label(),
-            hold.waiters(),
+            "{} on {}. Held for {}.",
+            hold.blocking_clause(),
             hold.lock.text(),
             hold.duration()
         )
@@ -51,18 +50,13 @@ impl FindingType for HeldLong {
 
     fn summary(&self) -> String {
         let hold = &self.hold;
-        format!(
-            "{} is blocking {}. Held for {}.",
-            hold.holder.label(),
-            hold.waiters(),
-            hold.duration()
-        )
+        format!("{}. Held for {}.", hold.blocking_clause(), hold.duration())
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
             "{} held this lock and blocked {}.",
-            self.hold.holder.label(),
+            self.hold.holders(),
             self.hold.waiters()
         ))
     }
@@ -82,6 +76,10 @@ impl FindingType for HeldLong {
             LongHold::example(true, 30, None, 1),
             LongHold::example(false, 10_800, None, 2),
             LongHold::example(false, 259_200, None, 2),
+            LongHold {
+                other_holders: 2,
+                ..LongHold::example(true, 720, None, 19)
+            },
         ];
 
         holds.map(|hold| Self { hold }).into()
@@ -162,6 +160,9 @@ fact!(
     pub struct LongHold {
         pub lock: FactPath,
         pub holder: Client,
+        /// How many clients hold the lock besides `holder`, such as other readers.
+        #[serde(default)]
+        pub other_holders: u32,
         /// When the holder acquired the lock, or when it queued.
         pub since: Timestamp,
         /// Whether the console saw the acquisition. Otherwise `since` is when the holder queued, which is all that ZooKeeper stores.
@@ -194,6 +195,20 @@ impl LongHold {
         }
     }
 
+    /// Such as `api-1 and 2 other holders are blocking 19 clients`.
+    fn blocking_clause(&self) -> String {
+        let verb = if self.other_holders == 0 { "is" } else { "are" };
+        format!("{} {verb} blocking {}", self.holders(), self.waiters())
+    }
+
+    fn holders(&self) -> String {
+        let first = self.holder.label();
+        match self.other_holders {
+            0 => first,
+            count => format!("{first} and {}", counted(count, "other holder")),
+        }
+    }
+
     fn waiters(&self) -> String {
         counted(self.waiter_count, "client")
     }
@@ -203,6 +218,7 @@ impl LongHold {
         Self {
             lock: path("locks/pay"),
             holder: client(),
+            other_holders: 0,
             since: SINCE,
             is_exact,
             held_s,
