@@ -354,15 +354,15 @@ impl FindingType for SequenceEnd {
     };
     const MEANING: &str = "\
         A directory's sequence numbers have passed 2,000,000,000, and they stop increasing at \
-        2,147,483,647. After that, clients that share a name prefix cannot create their znodes, \
-        and all clients of a kazoo lock hold it at once.";
+        2,147,483,647. After that, clients that use the same znode name cannot create their \
+        znodes, and all clients of a kazoo lock hold it at once.";
     const FIX: &str = "\
         Stop the clients that use the directory. If it is a queue, let it drain. Then delete and \
         recreate the directory, which resets its counter.";
 
     fn sentence(&self) -> String {
-        const EFFECT: &str = "Clients that share a name prefix then cannot create their znodes, \
-            and all clients of a kazoo lock hold it at once.";
+        const EFFECT: &str = "Clients that use the same znode name then cannot create their \
+            znodes, and all clients of a kazoo lock hold it at once.";
 
         let Self {
             next,
@@ -452,7 +452,7 @@ impl FindingType for QuotaNearlyFull {
         beyond a soft quota are only logged.";
     const FIX: &str = "\
         Delete znodes that are no longer needed, or raise the quota with the setquota command in \
-        zkCli.";
+        zkCli. Hard quotas apply only if `enforceQuota` is set on the servers.";
 
     fn sentence(&self) -> String {
         let percent = self.percent;

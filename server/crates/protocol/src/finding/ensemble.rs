@@ -108,8 +108,8 @@ impl FindingType for QuorumAtRisk {
         label: "quorum at risk",
     };
     const MEANING: &str = "\
-        A voting server is down, and the remaining servers are just enough for a quorum. If one \
-        more fails, ZooKeeper stops serving.";
+        A voting server is unavailable, and the remaining servers are just enough for a quorum. If \
+        one more fails, ZooKeeper stops serving.";
     const FIX: &str = "\
         Bring the missing servers back. Until then, do not restart any other server.";
 

@@ -544,10 +544,10 @@ impl FindingType for SessionsLost {
         label: "many sessions lost",
     };
     const MEANING: &str = "\
-        Many sessions expired within 30 seconds: either 100 or more, or at least 10 and a fifth \
-        of all sessions. That is at least three times the usual number. Their locks went to other \
-        clients. Sessions that clients close themselves are not counted. The problem resolves \
-        after a minute.";
+        Many sessions expired within 30 seconds: either 100 or more, or at least 10 and a fifth of \
+        all sessions, and in either case at least three times the usual number. Their locks went \
+        to other clients. Sessions that clients close themselves are not counted. The problem \
+        resolves after a minute.";
     const FIX: &str = "\
         Look for a slow period or an election on the Ensemble page, and for a host or network \
         failure. Check that the previous lock holders have stopped working.";

@@ -181,9 +181,9 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         };
 
         let fix = if backlog.is_running {
-            "Find the query in `system.processes` or `system.mutations` on that host, and wait for it or kill it. Do not delete the znode."
+            "Find the query in system.processes or system.mutations on that host, and wait for it or kill it. Do not delete the znode."
         } else {
-            "Start that host, or check that its name is listed in the `remote_servers` setting. Do not delete the znode."
+            "Start that host, or check that it recognises itself in remote_servers (is_local in system.clusters). Do not delete the znode."
         };
         let kind = SymptomKind::BlockedQueue {
             host: host.to_owned(),

@@ -183,8 +183,8 @@ fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom
         return;
     };
 
-    let fix = "All nodes that host their replicas are down, so they cannot serve updates or queries. Start those nodes, which \
-               CLUSTERSTATUS lists.";
+    let fix = "None of their replicas is registered in ZooKeeper, so they cannot serve updates or queries. Start or reconnect the nodes \
+               that CLUSTERSTATUS lists.";
     let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
     found.push(Symptom {
         count,
