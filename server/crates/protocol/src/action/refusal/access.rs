@@ -11,7 +11,7 @@ reasons! {
         #[refusal(Forbidden, "you need the {needed} role to {}, but your role is {role}", activity(*permission))]
         RoleTooLow { permission: Permission, role: Role, needed: Role },
 
-        #[refusal(Forbidden, "the rule for `{rule}` forbids the {role} role to {}", activity(*permission))]
+        #[refusal(Forbidden, "the rule for `{rule}` denies the {role} role permission to {}", activity(*permission))]
         RuleDenies { rule: Verbatim, permission: Permission, role: Role },
 
         #[refusal(Forbidden, "the rule for `{rule}` does not allow the {role} role to {}", activity(*permission))]
@@ -39,7 +39,7 @@ reasons! {
         DeadLetterExposed { directory: FactPath },
 
         /// A new ACL could let any ZooKeeper client read the data.
-        #[refusal(Forbidden, "you cannot change the ACL of `{path}`, because you are not allowed to see its data; ask a user who is")]
+        #[refusal(Forbidden, "you cannot change the ACL of `{path}`, because you are not allowed to see its data; ask a user who has access")]
         AclOfMaskedZnode { path: FactPath },
 
         /// The new path of a masked znode would not be masked.

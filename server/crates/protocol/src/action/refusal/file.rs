@@ -14,7 +14,7 @@ reasons! {
 
         #[refusal(
             TooLarge,
-            "the console ran out of memory for uploads at line {line} of the file; try again later, export a smaller subtree, or raise \
+            "the upload memory limit was reached at line {line} of the file; try again later, export a smaller subtree, or raise \
              `limits.upload_mib` in the configuration"
         )]
         UploadMemoryFull { line: u64 },

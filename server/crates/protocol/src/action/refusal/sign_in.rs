@@ -30,11 +30,11 @@ reasons! {
 
         #[refusal(
             Forbidden,
-            "you have no role in this console; ask an administrator to add you to `auth.proxy.roles` in the configuration"
+            "you have no role in this console; ask an administrator to add you to a group listed in `auth.proxy.roles`"
         )]
         NoProxyRole,
 
-        #[refusal(BadRequest, "password sign-in is disabled; to enable it, change `auth.mode` from {mode} to static in the configuration")]
+        #[refusal(BadRequest, "this console does not use passwords{}", sign_in_advice(*mode))]
         PasswordsDisabled { mode: AuthMode },
 
         #[refusal(BadLogin, "wrong user name or password")]
@@ -85,7 +85,7 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "invitations need password sign-in; to enable it, change `auth.mode` from {mode} to static in the configuration"
+            "invitations are only available with password sign-in, but `auth.mode` is {mode}"
         )]
         InvitationsDisabled { mode: AuthMode },
 
@@ -100,5 +100,14 @@ reasons! {
 
         #[refusal(BadLogin, "this invitation has already been used, was revoked, or has expired; ask for a new one")]
         InvitationKeyUnknown,
+    }
+}
+
+fn sign_in_advice(mode: AuthMode) -> &'static str {
+    match mode {
+        AuthMode::Proxy => "; sign in through the proxy",
+        AuthMode::Oidc => "; sign in through the identity provider",
+        AuthMode::Key => "; sign in with the key that the console prints",
+        _ => "",
     }
 }
