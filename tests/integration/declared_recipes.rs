@@ -380,7 +380,7 @@ async fn annotations_mark_a_lock_and_switch_actions_off() {
     let problem = console.plan(&release).await.unwrap_err();
     assert_eq!(problem.code, RefusalCode::NotAllowed);
     assert!(
-        problem.detail.contains("switches actions off"),
+        problem.detail.contains("disables actions on"),
         "{}",
         problem.detail
     );

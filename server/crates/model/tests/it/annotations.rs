@@ -69,7 +69,7 @@ fn plans_say_that_the_application_is_unknown() {
 
     let eviction = try_plan(&now, &evict(1)).unwrap();
     let last = eviction.warnings.last().unwrap().to_string();
-    assert_contains(&last, "No client waits for `/a` or for 1 other lock.");
+    assert_contains(&last, "No client is waiting for `/a` or for 1 other lock.");
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn declaration_switches_actions_off() {
     let queue = views::queue(&now, &at("/app/billing/q")).unwrap();
     assert_contains(
         &queue.protection.unwrap().to_string(),
-        "switches actions off",
+        "disables actions on",
     );
     assert!(lock_at(&now, "/app/billing/lock").protection.is_some());
     assert_eq!(lock_at(&now, "/other").protection, None);

@@ -48,8 +48,7 @@ fn stop_client(session: SessionId, address: Option<&Verbatim>, timeout_ms: Optio
     };
 
     format!(
-        "{client} The lock is only certain to be free after the process has ended: at once if it exits normally, {} if it is \
-         killed.",
+        "{client} The lock is guaranteed to be free only after the process exits: immediately on a clean exit, or {} if it is killed.",
         within_timeout(timeout_ms)
     )
 }

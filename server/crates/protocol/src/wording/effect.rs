@@ -132,7 +132,7 @@ fn item_moved_to_tail(position: &TailPosition) -> String {
             format!("The item gets priority {priority} and becomes the last one with it.")
         }
         TailPosition::NewTime { time } => {
-            format!("Consumers take the item from {time} on, after others with the same time.")
+            format!("The item becomes available at {time}, after others due at the same time.")
         }
         TailPosition::GivenBack => {
             "The item becomes available at the tail, with a new number.".into()

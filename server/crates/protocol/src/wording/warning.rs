@@ -74,12 +74,12 @@ impl Wording for Warning {
                 counted(*count, "znode")
             ),
             Self::EqualItemsMerge { count } => format!(
-                "Items may be lost. For {}, the target already has one with the same name and data, so the move only deletes them. That is right if an earlier run has copied them.",
+                "Items may be lost. For {}, the target already has one with the same name and data, so the move only deletes them. This is expected if an earlier run already copied them.",
                 counted(*count, "sequential znode")
             ),
             Self::MovesRecipes { named, more, is_in_use } => moves_recipes(named, *more, *is_in_use),
-            Self::CopiesSecrets { path } => format!("Keys or passwords may become visible. The source keeps them masked, but every user can read `{}` \
-                 unless the console recognises their application at the target, too.", path.text()),
+            Self::CopiesSecrets { path } => format!("Keys or passwords may become visible. They are masked at the source, but every user \
+                 will be able to read `{}` unless the console also detects the application at the target.", path.text()),
             Self::MoveBetweenClusters => "Znodes can end up in both clusters. ZooKeeper has no transaction for two clusters, so each \
                  batch is first copied, and then deleted at the source. If the console stops in between, repeat the move. If a client \
                  changes or consumes a znode in between, its copy stays, and the result names it.".into(),
@@ -92,7 +92,7 @@ impl Wording for Warning {
             Self::AboveHardQuota { path, unit, limit, needed } => above_hard_quota(path, *unit, *limit, *needed),
             Self::EphemeralsBecomePersistent => "Ephemeral znodes become persistent. This format does not say which znodes were ephemeral, so \
                  the console leaves out only the members of locks that it knows.".into(),
-            Self::UncertainMoment { certainty } => format!("The file is from a moment that is not exact. {}", certainty.explanation()),
+            Self::UncertainMoment { certainty } => format!("This export may not be an exact snapshot. {}", certainty.explanation()),
             Self::FileWithoutAcls => "The file has no ACLs. New znodes get the ACL of their parent, which may protect them less.".into(),
             Self::AclsNotCompared => "The ACLs of existing znodes were not compared, because there are too many. They stay as they are.".into(),
             Self::ConsoleMayLoseAccess => "The console may lose access. Its own user needs an entry with the permissions READ and ADMIN.".into(),
@@ -158,7 +158,7 @@ impl Wording for Protection {
             Self::ActionsOff { path, recipe, note } => {
                 let note = note.as_ref().map(|note| format!(" {}", note.text()));
                 format!(
-                    "The declared recipe `{}` switches actions off for `{}`.{}",
+                    "The declared recipe `{}` disables actions on `{}`.{}",
                     recipe.text(),
                     path.text(),
                     note.unwrap_or_default()
@@ -176,8 +176,8 @@ fn no_waiters(lock: &FactPath, more: u32) -> String {
     };
 
     format!(
-        "No client waits for `{}`{others}. Such a lock often marks that its owner is alive, and a release then starts the application's \
-         clean-up while the owner still works.",
+        "No client is waiting for `{}`{others}. A lock like this often signals that its owner is alive, so releasing it may trigger the \
+         application's cleanup while the owner is still working.",
         lock.text()
     )
 }
@@ -206,7 +206,7 @@ fn old_holder(kind: LockKind, reaction: &RecipeText) -> String {
     };
 
     let reaction = reaction.text();
-    format!("{risk} {reaction} If that can do harm, stop the holder's process first.")
+    format!("{risk} {reaction} If that is unsafe, stop the holder's process first.")
 }
 
 fn no_undo(change: &IrreversibleChange) -> String {
@@ -292,7 +292,7 @@ fn counters_restart(
 
 fn holder_unchecked(is_pending: bool) -> &'static str {
     if is_pending {
-        "The console could not check yet that this client really holds the lock. Plan again to repeat the check."
+        "The console has not yet verified that this client holds the lock. Start the action again to recheck."
     } else {
         "The console could not check that this client really holds the lock. It is disconnected, or a ZooKeeper server does not \
          report its watches; the Sessions page shows which. If in doubt, look at the client's log."
