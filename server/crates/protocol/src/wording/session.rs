@@ -65,8 +65,8 @@ impl Wording for AdminProblem {
             Self::NotQueried { url } => format!("The AdminServer at {} was not queried.", url.text()),
             Self::QueryFailed { url, error } => format!("AdminServer at {}: {}.", url.text(), query_error(*error)),
             Self::OtherServer { url, port } => format!(
-                "The AdminServer at {} belongs to the server on port {port}. Set `admin` in the console's configuration to the address \
-                 of this server's.",
+                "The AdminServer at {} belongs to the server on port {port}. Set `admin` in the console's configuration to this server's \
+                 AdminServer address.",
                 url.text()
             ),
         }
@@ -122,7 +122,7 @@ fn address_advice(address: AddressOrigin) -> &'static str {
              the server under another address, allow `conf` there."
         }
         AddressOrigin::GuessedPort => {
-            "/zookeeper/config has no client port for this server, so the console tried that of the connect string. If the port is \
+            "/zookeeper/config has no client port for this server, so the console tried the port from the connect string. If the port is \
              wrong, add the server to the connect string."
         }
     }
