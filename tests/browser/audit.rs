@@ -97,7 +97,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         "Release",
         "Recipes",
         "loopback",
-        "refused",
+        "failed",
     ];
     browser.wait_for_texts("main", &texts).await;
     check_appearance(&browser, "audit").await;

@@ -251,7 +251,10 @@ impl Commands {
             .fix
             .as_ref()
             .filter(|fix| fix.kind == FixKind::DeadLetter)?;
-        let label = format!("Move the poison item of {} to dead letters…", fix.path);
+        let label = format!(
+            "Move the poison item of {} to the dead-letter queue…",
+            fix.path
+        );
         if !matches(&label, query) || !self.is_allowed(&fix.path, Permission::DeadLetter) {
             return None;
         }

@@ -90,7 +90,7 @@ const FIX_BY_RELEASE: ActionButton = ActionButton {
     ..RELEASE_LOCK
 };
 pub(crate) const DEAD_LETTER: ActionButton = ActionButton {
-    label: "Move to dead letters…",
+    label: "Move to dead-letter queue…",
     working: "Moving…",
     testid: "dead-letter-button",
     permission: Permission::DeadLetter,

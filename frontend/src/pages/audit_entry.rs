@@ -349,5 +349,10 @@ pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
         Some(AuditOutcome::Denied) | None => ("pill info", Icon::INFO),
     };
 
-    view! { <span class=class>{icon(symbol)} {text::outcome_word(entry)}</span> }
+    let label = match entry.outcome {
+        Some(AuditOutcome::Refused) if entry.kind != AuditKind::Loss => "failed",
+        _ => text::outcome_word(entry),
+    };
+
+    view! { <span class=class>{icon(symbol)} {label}</span> }
 }

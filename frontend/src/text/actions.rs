@@ -44,7 +44,7 @@ pub fn execute_button(kind: ActionKind) -> &'static str {
         ActionKind::Evict => "Release all",
         ActionKind::Fix => "Delete znode",
         ActionKind::GiveBack => "Return item",
-        ActionKind::DeadLetter => "Move to dead letters",
+        ActionKind::DeadLetter => "Move to dead-letter queue",
         ActionKind::Replay => "Put item back",
         ActionKind::Delete => "Delete",
         ActionKind::DeleteTree => "Delete subtree",
@@ -68,7 +68,7 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
         ActionKind::Evict => "Released all locks of {}",
         ActionKind::Fix => "Deleted {}",
         ActionKind::GiveBack => "Returned {}",
-        ActionKind::DeadLetter => "Moved {} to dead letters",
+        ActionKind::DeadLetter => "Moved {} to the dead-letter queue",
         ActionKind::Replay => "Put back {}",
         ActionKind::Delete => "Deleted {}",
         ActionKind::DeleteTree => "Deleted {} and everything below it",
@@ -254,7 +254,7 @@ pub fn job_button(action: &JobAction, count: u32) -> String {
     match action {
         JobAction::Requeue { .. } => format!("Requeue {items}"),
         JobAction::GiveBack { .. } => format!("Return {items}"),
-        JobAction::DeadLetter {} => format!("Move {items} to dead letters"),
+        JobAction::DeadLetter {} => format!("Move {items} to dead-letter queue"),
         JobAction::Replay {} => format!("Put {items} back"),
         JobAction::Delete {} => format!("Delete {}", many(count.into(), "znode", "znodes")),
         JobAction::SetAcl { .. } => format!("Replace {}", many(count.into(), "ACL", "ACLs")),
@@ -303,7 +303,7 @@ pub const DATA_MASKED: &str =
 pub fn audit_outcome(outcome: AuditOutcome) -> &'static str {
     match outcome {
         AuditOutcome::Done => "Done",
-        AuditOutcome::Refused => "Refused",
+        AuditOutcome::Refused => "Failed",
         AuditOutcome::Unknown => "Unknown",
         AuditOutcome::Denied => "Denied",
     }

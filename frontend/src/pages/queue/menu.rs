@@ -46,7 +46,7 @@ const GIVE_BACK_TO_END: ItemControl = ItemControl {
     permission: Permission::GiveBack,
 };
 const DEAD_LETTER: ItemControl = ItemControl {
-    label: "Move to dead letters…",
+    label: "Move to dead-letter queue…",
     testid: "item-dead_letter",
     permission: Permission::DeadLetter,
 };

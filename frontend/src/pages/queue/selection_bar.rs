@@ -29,7 +29,7 @@ const GIVE_BACK: ItemControl = ItemControl {
     permission: Permission::GiveBack,
 };
 const DEAD_LETTER: ItemControl = ItemControl {
-    label: "Move to dead letters…",
+    label: "Move to dead-letter queue…",
     testid: "job-dead_letter",
     permission: Permission::DeadLetter,
 };

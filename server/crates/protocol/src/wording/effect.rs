@@ -66,7 +66,7 @@ impl Wording for Effect {
             Self::ItemsRequeued => "The items move to the tail of the queue, in their current order.".into(),
             Self::ItemsGivenBack { position: ReturnPosition::Same } => "The items become available again at their current positions.".into(),
             Self::ItemsGivenBack { position: ReturnPosition::Tail } => "The items become available again at the tail of the queue.".into(),
-            Self::ItemsDeadLettered => "The items move to the dead letters, with their origin, your name and your reason. You can \
+            Self::ItemsDeadLettered => "The items move to the dead-letter queue, with their origin, your name and your reason. You can \
                  replay them later.".into(),
             Self::ItemsReplayed => "The items return to the tail of their original queue, and consumers process them again.".into(),
             Self::ItemsDeleted => "The items are deleted, and no consumer takes them.".into(),
