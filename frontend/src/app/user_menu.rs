@@ -309,7 +309,7 @@ impl UserSessions {
 
 fn session_row(session: &SignInSession, user_sessions: UserSessions) -> impl IntoView + use<> {
     let agent = if session.agent.trim().is_empty() {
-        "Unknown program".to_owned()
+        "Unknown client".to_owned()
     } else {
         session.agent.clone()
     };

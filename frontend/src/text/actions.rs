@@ -13,14 +13,14 @@ use crate::text::many;
 /// The path or the session follows it.
 pub fn review_title(kind: ActionKind) -> &'static str {
     match kind {
-        ActionKind::Requeue => "Requeue an item of",
+        ActionKind::Requeue => "Requeue an item in",
         ActionKind::Release => "Release",
         ActionKind::Revoke => "Ask the holder to release",
         ActionKind::Evict => "Release all locks of",
         ActionKind::Fix => "Fix",
         ActionKind::GiveBack => "Return an item to",
         ActionKind::DeadLetter => "Move item to the dead-letter queue of",
-        ActionKind::Replay => "Put back an item of",
+        ActionKind::Replay => "Put back an item from",
         ActionKind::Delete => "Delete",
         ActionKind::DeleteTree => "Delete subtree",
         ActionKind::Create => "Create",
@@ -31,7 +31,7 @@ pub fn review_title(kind: ActionKind) -> &'static str {
         ActionKind::Import => "Import to",
         ActionKind::Copy => "Copy to",
         ActionKind::Move => "Move to",
-        ActionKind::Batch => "Change several items of",
+        ActionKind::Batch => "Change several items in",
     }
 }
 
@@ -80,7 +80,7 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
         ActionKind::Import => "Imported to {}",
         ActionKind::Copy => "Copied to {}",
         ActionKind::Move => "Moved to {}",
-        ActionKind::Batch => "Changed all items of {}",
+        ActionKind::Batch => "Changed all items in {}",
     };
     template.replace("{}", path)
 }
@@ -189,7 +189,7 @@ pub const PUT_BODY: &str =
     "Consumers process it like any other item. You can review the plan before it is added.";
 
 // Editing an ACL.
-pub const ACL_UNKNOWN: &str = "The console may not read this ACL.";
+pub const ACL_UNKNOWN: &str = "The console is not allowed to read this ACL.";
 pub const ACL_WITHOUT_ADMIN: &str = "At least one entry needs the ADMIN permission.";
 
 pub fn znode_and_below(below: u64) -> String {
@@ -227,10 +227,10 @@ pub fn job_action_title(action: &JobAction) -> &'static str {
 /// The path of the queue or subtree follows it.
 pub fn job_title(kind: ActionKind) -> &'static str {
     match kind {
-        ActionKind::Requeue => "Requeue items of",
+        ActionKind::Requeue => "Requeue items in",
         ActionKind::GiveBack => "Return items to",
         ActionKind::DeadLetter => "Move items to the dead-letter queue of",
-        ActionKind::Replay => "Put back items of",
+        ActionKind::Replay => "Put back items from",
         ActionKind::Delete => "Delete znodes in",
         ActionKind::SetAcl => "Replace the ACLs in",
         ActionKind::Restore => "Restore znodes in",

@@ -17,7 +17,7 @@ pub const CLIENTS_RECORDED: &str = "Client addresses are recorded once a minute.
 pub const CHART_KEYS: &str =
     "Arrow keys move, plus and minus zoom, 0 ends the zoom, and Enter opens that time.";
 pub const CHART_HINT: &str = "Drag to zoom, click to rewind";
-pub const NO_CONTENDERS_BODY: &str = "No client held or awaited this lock in this time.";
+pub const NO_CONTENDERS_BODY: &str = "No client held or waited for this lock in this period.";
 
 pub fn no_further_change(direction: Direction) -> &'static str {
     match direction {

@@ -81,22 +81,20 @@ fn usual_hold(lock: &Lock) -> Option<String> {
     Some(format_duration(lock.usual_hold_ms?.into()))
 }
 
-/// Why it is taken for a lock or an election. `None` if an operator cannot know better.
+/// Why it was detected as a lock or an election. `None` if an operator cannot know better.
 pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
     Some(match (lock.kind, lock.kind_evidence) {
-        (LockKind::Mutex, KindEvidence::Layout) => "Taken for a lock, because of its znodes.",
-        (LockKind::Election, KindEvidence::Layout) => {
-            "Taken for an election, because of its znodes."
-        }
+        (LockKind::Mutex, KindEvidence::Layout) => "Detected as a lock from its znodes.",
+        (LockKind::Election, KindEvidence::Layout) => "Detected as an election from its znodes.",
         (_, KindEvidence::Declaration | KindEvidence::Application | KindEvidence::Layout) => {
             return None;
         }
-        (_, KindEvidence::Name) => "Taken for an election, because of its path.",
+        (_, KindEvidence::Name) => "Detected as an election from its path.",
         (_, KindEvidence::ShortHolds) => {
-            "Taken for a lock, because most of its last holds were short."
+            "Detected as a lock because most of its recent holds were short."
         }
         (_, KindEvidence::HolderWrites) => {
-            "Taken for an election, because its holder has written to the directory."
+            "Detected as an election because its holder has written to the directory."
         }
         (_, KindEvidence::Missing) => {
             "Locks and elections create the same znodes, and nothing shows which this is."

@@ -17,13 +17,13 @@ pub fn queue_state(queue: &Queue) -> String {
         _ if queue.stalled_since.is_some() => "Nothing leaves".to_owned(),
         (Some(added), Some(removed)) if added + removed > 0.0 => {
             format!(
-                "{} in, {} out a minute",
+                "{} in, {} out per minute",
                 per_minute(added * 60.0),
                 per_minute(removed * 60.0)
             )
         }
         _ if queue.depth == 0 => "Empty".to_owned(),
-        (Some(_), Some(_)) => "No change in a minute".to_owned(),
+        (Some(_), Some(_)) => "No change in the last minute".to_owned(),
         _ => "Measuring its rates".to_owned(),
     }
 }

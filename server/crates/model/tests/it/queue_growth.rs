@@ -75,7 +75,7 @@ fn steady_growth_is_reported_with_its_rate() {
     assert_eq!(finding.severity, Severity::Warn);
     assert_contains(
         &finding.statement.to_string(),
-        "is growing by 6 a minute: 60 in, 54 out,",
+        "is growing by 6 items per minute: 60 in, 54 out,",
     );
 
     queue.run(60, slow_consumer);

@@ -5,7 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{ITEM, SINCE, path, protection};
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
-use crate::fact::{FactPath, Wording, fact};
+use crate::fact::{FactPath, Wording, counted, fact};
 use crate::protection::Protection;
 
 fact!(
@@ -166,10 +166,10 @@ impl FindingType for QueueGrows {
 }
 
 impl QueueGrows {
-    /// `6 a minute: 60 in, 54 out`, with a longer unit if the growth is slow.
+    /// `6 items per minute: 60 in, 54 out`, with a longer unit if the growth is slow.
     fn rate(&self) -> String {
-        const DAY: (&str, u64) = ("a day", 86_400_000);
-        const UNITS: [(&str, u64); 2] = [("a minute", 60_000), ("an hour", 3_600_000)];
+        const DAY: (&str, u64) = ("day", 86_400_000);
+        const UNITS: [(&str, u64); 2] = [("minute", 60_000), ("hour", 3_600_000)];
 
         let millis = self.since.millis_until(self.until).max(1);
         let rate = |count: u32, unit_ms: u64| (u64::from(count) * unit_ms + millis / 2) / millis;
@@ -181,7 +181,8 @@ impl QueueGrows {
         // Rounding all three numbers would make them disagree.
         let growth = rate(surplus, unit_ms);
         let out = rate(self.removed, unit_ms);
-        format!("{growth} {unit}: {} in, {out} out", out + growth)
+        let items = counted(growth, "item");
+        format!("{items} per {unit}: {} in, {out} out", out + growth)
     }
 }
 

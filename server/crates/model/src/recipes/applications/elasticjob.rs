@@ -24,7 +24,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     children: &["config", "instances", "leader", "servers", "sharding"],
     extent: Extent::Siblings,
-    fix: "It belongs to a job of ElasticJob: a change here can run a shard twice or not at all. Use ElasticJob's console or its \
+    fix: "It belongs to an ElasticJob job: a change here can make a shard run twice or not at all. Use the ElasticJob console or its \
            operation API.",
     recipes: &[
         ("leader/election/instance", &LEADER),

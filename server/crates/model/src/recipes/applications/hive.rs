@@ -19,7 +19,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     children: &["LOCK-*"],
     shares_root: true,
     extent: Extent::Tree,
-    fix: "It is a lock of Hive. Use UNLOCK TABLE, or end the query.",
+    fix: "It is a Hive lock. Use UNLOCK TABLE, or end the query.",
     recipes: &[("", &HIVE_LOCK)],
     ..KnownApplication::DEFAULT
 };
