@@ -1,6 +1,6 @@
 //! Reads the content of a view from its source, as one user may see it, now or in the past.
 
-use std::cell::Cell;
+use std::cell::{Cell, LazyCell};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,7 +38,9 @@ impl ViewSource for UserViews<'_> {
     fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)> {
         let mirrored = self.app.cluster(cluster)?;
         let visible = self.app.visible(&mirrored, self.principal);
-        let revision = visible.revision();
+
+        // Restricting a revision takes time, and the journal and the operations do without it.
+        let revision = LazyCell::new(|| visible.revision());
 
         let cached = |newest: RevisionId, content: &dyn Fn() -> Content| {
             let key = (
