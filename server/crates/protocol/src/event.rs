@@ -156,28 +156,50 @@ impl Redact for Vec<Event> {
 
             #[cfg(feature = "facts")]
             if !reader.is_unrestricted()
-                && let Some(EventNote::Gap {
-                    duration_ms,
-                    rollback,
-                    ..
-                }) = note.fact()
+                && let Some(reduced) = note.fact().and_then(without_hints)
             {
-                let gap = EventNote::Gap {
-                    duration_ms: *duration_ms,
-                    changed_znodes: None,
-                    rollback: rollback.clone(),
-                };
-                **note = gap.into();
+                **note = reduced.into();
             }
         }
     }
+}
+
+/// The note without the parts that may tell of hidden znodes, although they name none. `None` if it has no such part.
+#[cfg(feature = "facts")]
+fn without_hints(note: &EventNote) -> Option<EventNote> {
+    let mut note = note.clone();
+    match &mut note {
+        EventNote::Gap { changed_znodes, .. } => *changed_znodes = None,
+        // The cause of a failure can be a hidden znode, or the size of masked data.
+        EventNote::Action {
+            outcome: Some(AuditOutcome::Refused | AuditOutcome::Denied),
+            detail,
+            ..
+        } => *detail = None,
+        _ => return None,
+    }
+
+    Some(note)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::PathPattern;
+    use crate::action::refusal::ExecutionRefusal;
     use crate::redact::Masks;
+
+    fn events_with(kind: EventKind, note: EventNote) -> Vec<Event> {
+        vec![Event {
+            seq: 1,
+            at: Timestamp(0),
+            kind,
+            path: None,
+            zxid: None,
+            previous_zxid: None,
+            note: Some(Box::new(note.into())),
+        }]
+    }
 
     #[test]
     fn restricted_reader_gets_no_count_for_a_gap() {
@@ -187,15 +209,7 @@ mod tests {
                 changed_znodes,
                 rollback: None,
             };
-            vec![Event {
-                seq: 1,
-                at: Timestamp(0),
-                kind: EventKind::Gap,
-                path: None,
-                zxid: None,
-                previous_zxid: None,
-                note: Some(Box::new(note.into())),
-            }]
+            events_with(EventKind::Gap, note)
         };
 
         let mut events = gap(Some(4));
@@ -204,5 +218,28 @@ mod tests {
 
         events.redact(&Masks(vec![PathPattern::parse("/a/**").unwrap()]));
         assert_eq!(events, gap(None));
+    }
+
+    #[test]
+    fn restricted_reader_gets_no_cause_of_a_failure() {
+        let failure = |detail| {
+            let note = EventNote::Action {
+                kind: AuditKind::DeleteTree,
+                user: Some(Verbatim::new("ann")),
+                outcome: Some(AuditOutcome::Refused),
+                reason: None,
+                detail,
+            };
+            events_with(EventKind::Action, note)
+        };
+        let refusal = ExecutionRefusal::AclForbids.into();
+        let with_cause = failure(Some(AuditDetail::Refused { refusal }.into()));
+
+        let mut events = with_cause.clone();
+        events.redact(&Masks::default());
+        assert_eq!(events, with_cause);
+
+        events.redact(&Masks(vec![PathPattern::parse("/a/**").unwrap()]));
+        assert_eq!(events, failure(None));
     }
 }
