@@ -134,7 +134,7 @@ async fn fixed_problem_keeps_its_blocker() {
     let fixture = Fixture::start_with_rules(&format!("{thresholds}{mask}")).await;
     let [vic, ann, bob] = fixture.console.sign_in_each(["vic", "ann", "bob"]).await;
     let kazoo = fixture.kazoo().await;
-    let names = [["hung"].as_slice(), &VICTIMS].concat();
+    let names = [["payer"].as_slice(), &VICTIMS].concat();
     let sessions = kazoo
         .queue_for_lock(&fixture.client().await, LOCK, &names)
         .await;
@@ -166,14 +166,14 @@ async fn fixed_problem_keeps_its_blocker() {
     let held = format_duration(blocker.held_ms());
     assert!(blocker.held_ms() >= 13_000, "{blocker:?}");
     let sentence =
-        format!("hung on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it.");
+        format!("payer on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it.");
     assert!(row.sentence.ends_with(&sentence), "{row:?}");
     assert_eq!(row.finding.members, [holder.path]);
     assert_eq!(row.summary, sentence);
-    assert_eq!(row.blocker.as_deref(), Some("hung"));
+    assert_eq!(row.blocker.as_deref(), Some("payer"));
 
     let report = wait_for_report(&ann, KEY, &sentence).await;
-    assert_roles(&report, "hung", &VICTIMS);
+    assert_roles(&report, "payer", &VICTIMS);
     assert_eq!(
         report.matches(" requested /locks/pay").count(),
         1,
@@ -188,14 +188,14 @@ async fn fixed_problem_keeps_its_blocker() {
     )
     .await;
     assert!(
-        !masked.contains("hung") && !masked.contains("ok-"),
+        !masked.contains("payer") && !masked.contains("ok-"),
         "{masked}"
     );
 
-    let audit: AuditPage = bob.get_json("/audit?q=hung").await;
+    let audit: AuditPage = bob.get_json("/audit?q=payer").await;
     let details = audit.items.iter().filter_map(|entry| entry.detail.as_ref());
     let details: Vec<String> = details.map(ToString::to_string).collect();
-    assert_eq!(details, ["released /locks/pay from hung"]);
+    assert_eq!(details, ["released /locks/pay from payer"]);
 }
 
 fn assert_roles(report: &str, holder: &str, victims: &[&str]) {
