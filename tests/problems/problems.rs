@@ -165,8 +165,9 @@ async fn fixed_problem_keeps_its_blocker() {
     let blocker = &row.blockers[0];
     let held = format_duration(blocker.held_ms());
     assert!(blocker.held_ms() >= 13_000, "{blocker:?}");
-    let sentence =
-        format!("payer on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it.");
+    let sentence = format!(
+        "payer on 127.0.0.1 held {LOCK} for {held} and blocked 3 clients. ann released it."
+    );
     assert!(row.sentence.ends_with(&sentence), "{row:?}");
     assert_eq!(row.finding.members, [holder.path]);
     assert_eq!(row.summary, sentence);

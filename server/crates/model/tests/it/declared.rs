@@ -173,7 +173,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         .find(|finding| finding.code() == FindingCode::ForeignChild)
         .unwrap();
     assert_contains(&foreign.statement.to_string(), "w-99999999999");
-    assert_contains(&foreign.statement.to_string(), "`members`");
+    assert_contains(&foreign.statement.to_string(), "the member pattern");
 
     let because = views::lock_detection_reason(&revision, &locks[0])
         .unwrap()
