@@ -23,7 +23,7 @@ pub struct TreeDraft {
     pub effects: Vec<Effect>,
 }
 
-/// What a plan does about one znode. The plan goes on after either, unlike after an error.
+/// The outcome for one znode. Planning continues in both cases; only an error ends it.
 #[derive(Debug)]
 pub(crate) enum Decision<T = Change> {
     Write(T),

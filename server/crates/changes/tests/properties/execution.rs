@@ -22,7 +22,7 @@ pub(crate) struct Execution {
     pub(crate) saved: Vec<SavedTransaction>,
     /// The write that stopped the job.
     pub(crate) refused: Option<(Write, Error)>,
-    /// Whether a quota had no room for the child that raises a counter. The job goes on then, as in the server.
+    /// Whether a quota had no room for the child that raises a counter. The job then continues, as it does in the server.
     pub(crate) skipped_counters: bool,
 }
 
