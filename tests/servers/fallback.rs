@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use harness::lock_fixture::LockFixture;
-use harness::operation::assert_copies_see_writes;
-use harness::zookeeper::{self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Options};
+use harness::operation::{assert_copies_see_writes, transfer};
+use harness::zookeeper::{self, EPHEMERAL, EPHEMERAL_SEQUENTIAL, Options, PERSISTENT};
 use harness::{Console, Fixture, TIMEOUT, eventually, private};
+use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use zookeeper_client::{Client, CreateMode};
@@ -31,6 +32,42 @@ async fn optimized_watch_manager_is_mirrored_and_released() {
         ..zookeeper::options()
     };
     assert_works_with_actions(options, FallbackCause::WatchRefused).await;
+}
+
+/// The parent of a lock has a child watch, so the mirror reads its stat at once, and lists it a moment later. In between, the stat
+/// and the number of children are both right.
+#[tokio::test]
+async fn copy_sees_a_child_that_has_replaced_another() {
+    const ROUNDS: usize = 20;
+
+    let server = zookeeper::start(zookeeper::version("3.5.10")).await;
+    let client = private::client(&server.connect()).await;
+    for round in 0..ROUNDS {
+        zookeeper::put(&client, &format!("/app/old-{round}"), b"").await;
+    }
+    zookeeper::put(&client, "/app/lock", b"").await;
+
+    let console = Console::start_live(&server.connect()).await;
+    private::assert_hand_overs_follow(&console, &client, "/app/lock", &EPHEMERAL_SEQUENTIAL).await;
+
+    for round in 0..ROUNDS {
+        let new = format!("new-{round}");
+        let mut replacement = client.new_multi_writer();
+        replacement
+            .add_delete(&format!("/app/old-{round}"), None)
+            .unwrap();
+        replacement
+            .add_create(&format!("/app/{new}"), b"", &PERSISTENT)
+            .unwrap();
+        replacement.commit().await.unwrap();
+
+        let to = format!("/copies/{round}");
+        console
+            .perform(&transfer("copy", "/app", &to, json!({})))
+            .await;
+        let copied = client.list_children(&to).await.unwrap();
+        assert!(copied.contains(&new), "{new} is missing: {copied:?}");
+    }
 }
 
 #[tokio::test]

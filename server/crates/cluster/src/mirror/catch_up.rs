@@ -99,7 +99,7 @@ impl Mirror {
             Reread::Znode(path) => {
                 self.read_if_missing(&poller.reader, path).await?;
                 let paths = path.parent().into_iter().chain([path.clone()]);
-                self.verify(&poller, paths.collect()).await?;
+                self.verify(&poller, &Vec::from_iter(paths)).await?;
             }
             Reread::Subtrees(tops) => {
                 let mut pending = Vec::new();
@@ -109,8 +109,8 @@ impl Mirror {
                 }
 
                 while !pending.is_empty() {
-                    let verified = pending.clone();
-                    pending = self.verify(&poller, pending).await?;
+                    let verified = pending;
+                    pending = self.verify(&poller, &verified).await?;
 
                     // The poller may have found a new child in the meantime, but not yet the children of that one.
                     if !poller.has_recursive_watch {
@@ -137,23 +137,51 @@ impl Mirror {
     }
 
     /// Compares the stats of znodes with the mirror, and applies the differences. Returns the children that were created or deleted.
-    async fn verify(
-        &self,
-        poller: &Poller,
-        paths: Vec<ZnodePath>,
-    ) -> Result<Vec<ZnodePath>, Error> {
+    async fn verify(&self, poller: &Poller, paths: &[ZnodePath]) -> Result<Vec<ZnodePath>, Error> {
         let outdated = poller.find_outdated(paths).await?;
-        if outdated.is_empty() {
-            return Ok(outdated);
+        let mut children = self.read_with_children(&poller.reader, &outdated).await?;
+
+        // The mirror applies a directory's stat before its listing. If one child has replaced another, the directory looks right
+        // in between, and only the deleted child gives it away.
+        let mut incomplete = self.parents_of_deleted(paths);
+        for listed in &outdated {
+            incomplete.remove(listed);
+        }
+        children.extend(
+            self.read_with_children(&poller.reader, &Vec::from_iter(incomplete))
+                .await?,
+        );
+
+        Ok(children)
+    }
+
+    /// Reads znodes and lists their children. Returns the children that were created or deleted, once the mirror shows that.
+    async fn read_with_children(
+        &self,
+        reader: &Reader,
+        paths: &[ZnodePath],
+    ) -> Result<Vec<ZnodePath>, Error> {
+        if paths.is_empty() {
+            return Ok(Vec::new());
         }
 
         let mut children = Vec::new();
-        for paths in outdated.chunks(MAX_LISTINGS_AT_ONCE) {
-            children.extend(self.mark_with_children(&poller.reader, paths).await?);
+        for paths in paths.chunks(MAX_LISTINGS_AT_ONCE) {
+            children.extend(self.mark_with_children(reader, paths).await?);
         }
 
-        wait_until_applied(&poller.reader).await?;
+        wait_until_applied(reader).await?;
         Ok(children)
+    }
+
+    /// Those of `paths` with a child that is among them, but no longer in the mirror.
+    fn parents_of_deleted(&self, paths: &[ZnodePath]) -> HashSet<ZnodePath> {
+        let tree = &self.current().tree;
+        let deleted = paths.iter().filter(|path| tree.get(path).is_none());
+        let parents: HashSet<ZnodePath> = deleted.filter_map(ZnodePath::parent).collect();
+
+        let remaining = |path: &&ZnodePath| parents.contains(*path) && tree.get(path).is_some();
+        paths.iter().filter(remaining).cloned().collect()
     }
 
     fn paths_to_verify(&self, top: &ZnodePath, poller: &Poller) -> Vec<ZnodePath> {

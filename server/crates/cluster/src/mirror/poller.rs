@@ -101,16 +101,13 @@ impl Poller {
     }
 
     /// Checks the paths without pauses. Returns those whose stat or number of children differs in the mirror.
-    pub(super) async fn find_outdated(
-        &self,
-        paths: Vec<ZnodePath>,
-    ) -> Result<Vec<ZnodePath>, Error> {
+    pub(super) async fn find_outdated(&self, paths: &[ZnodePath]) -> Result<Vec<ZnodePath>, Error> {
         let lacks_children = |znode: &Znode| {
             let count = usize::try_from(znode.stat().num_children);
             znode.readable() && count != Ok(znode.child_count())
         };
 
-        let mut paths = paths.into_iter();
+        let mut paths = paths.iter().cloned();
         let mut left_over = None;
         let mut outdated = Vec::new();
         loop {
