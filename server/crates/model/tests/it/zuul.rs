@@ -1,7 +1,8 @@
 //! Zuul and Nodepool while their znodes change, below roots with unrelated names.
 
 use serde_json::json;
-use zooscope_model::{Revision, views};
+use zooscope_model::{Revision, check_change, views};
+use zooscope_protocol::action::Warning;
 use zooscope_protocol::{Action, Confidence, LockKind, RefusalCode, Severity, Target};
 
 use crate::support::{
@@ -174,6 +175,24 @@ fn semaphore_lists_its_jobs() {
         assert_eq!(large.confidence, Confidence::Likely);
         assert!((50..200).contains(&large.held_by), "{}", large.held_by);
     }
+}
+
+/// Zuul 14.3 keeps its tenant configuration in `system` (`zuul/zk/config_cache.py`).
+#[test]
+fn only_its_own_children_are_protected_in_its_chroot() {
+    let mut zk = TestTree::default();
+    zk.dir("/components/fingergw");
+    zk.dir("/components/scheduler");
+    zk.dir("/system/conf");
+    zk.dir("/billing");
+
+    let revision = zk.revision();
+    let is_protected = |path: &str| {
+        let warnings = check_change(&revision, &at(path)).unwrap();
+        matches!(warnings[..], [Warning::Protection { .. }])
+    };
+    assert!(is_protected("/system/conf"));
+    assert!(!is_protected("/billing"));
 }
 
 #[test]
