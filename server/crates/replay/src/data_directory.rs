@@ -1,4 +1,7 @@
 //! The result of a replay: a timeline of steps, their changes, and the tree after each.
+//!
+//! A *step* is a transaction, a snapshot or a hole in the logs, and its *position* is its number in the timeline. A *version* is a znode
+//! as one step has left it. Changes and versions are stored in two tables, where each is a numbered *row*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::{io, iter};
@@ -51,9 +54,11 @@ pub struct Playback<'a> {
     step: Step,
     steps: StepReader<'a>,
     changes: Cursor<'a>,
-    next_change: usize,
+    /// The next one to read.
+    change_row: usize,
     versions: Cursor<'a>,
-    next_version: usize,
+    /// The next one to read.
+    version_row: usize,
 }
 
 impl DataDirectory {
@@ -103,8 +108,8 @@ impl DataDirectory {
         let first_row = changes
             .rows_until(until)
             .checked_sub(count.saturating_mul(CHANGES_PER_STEP));
-        let first_step = first_row.and_then(|row| changes.position(row));
-        let by_changes = first_step.map_or(0, |step| step.0.saturating_sub(1));
+        let first_position = first_row.and_then(|row| changes.position(row));
+        let by_changes = first_position.map_or(0, |position| position.0.saturating_sub(1));
 
         Position(until.0.saturating_sub(count).max(by_changes)).min(until)
     }
@@ -141,8 +146,8 @@ impl DataDirectory {
             position,
             step: self.step(position),
             steps: self.steps.reader(),
-            next_change: changes.rows_until(position),
-            next_version: versions.rows_until(position),
+            change_row: changes.rows_until(position),
+            version_row: versions.rows_until(position),
             changes,
             versions,
         }
@@ -288,11 +293,11 @@ impl DataReader<'_> {
 impl Playback<'_> {
     /// Skips the changes and versions that were not read.
     pub fn next_step(&mut self) -> Step {
-        if self.changes.position(self.next_change) == Some(self.position) {
-            self.next_change = self.changes.rows_until(self.position);
+        if self.changes.position(self.change_row) == Some(self.position) {
+            self.change_row = self.changes.rows_until(self.position);
         }
-        if self.versions.position(self.next_version) == Some(self.position) {
-            self.next_version = self.versions.rows_until(self.position);
+        if self.versions.position(self.version_row) == Some(self.position) {
+            self.version_row = self.versions.rows_until(self.position);
         }
 
         self.position.0 += 1;
@@ -302,23 +307,23 @@ impl Playback<'_> {
 
     /// Those of the current step, in their order. Where the tree is not reliable, it can lack a znode that was changed.
     pub fn next_change(&mut self) -> Option<Change> {
-        if self.changes.position(self.next_change)? != self.position {
+        if self.changes.position(self.change_row)? != self.position {
             return None;
         }
 
-        let (_, row) = self.changes.get(self.next_change)?;
-        self.next_change += 1;
+        let (_, row) = self.changes.get(self.change_row)?;
+        self.change_row += 1;
         self.directory.change(self.position, &self.step, &row)
     }
 
     /// The znodes that the current step has changed, including parents. A deleted one has no version.
     pub fn next_version(&mut self) -> Option<(ZnodePath, Option<Version>)> {
-        if self.versions.position(self.next_version)? != self.position {
+        if self.versions.position(self.version_row)? != self.position {
             return None;
         }
 
-        self.next_version += 1;
-        read_version(&mut self.versions, self.next_version - 1)
+        self.version_row += 1;
+        read_version(&mut self.versions, self.version_row - 1)
     }
 }
 
