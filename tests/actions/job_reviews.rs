@@ -316,6 +316,12 @@ async fn plan_knows_hard_quotas_and_schemes_of_the_server() {
             ))
             .await;
         assert_eq!(review.has_warning(WarningCode::AboveHardQuota), !fits);
+
+        let (from, to) = (format!("{top}/old"), format!("{top}/moved"));
+        let review = console
+            .review(&transfer("move", &from, &to, json!({})))
+            .await;
+        assert_eq!(review.has_warning(WarningCode::AboveHardQuota), !fits);
     }
 
     let znode = |scheme: &str, id: &str| {

@@ -248,7 +248,7 @@ pub(crate) async fn quota_changes<'a>(
 }
 
 /// How much a change adds to the usage of a quota.
-fn growth(change: &Change, quota: &HardQuota) -> i64 {
+pub(crate) fn growth(change: &Change, quota: &HardQuota) -> i64 {
     if !change.path.is_within(&quota.path) {
         return 0;
     }

@@ -33,7 +33,7 @@ use crate::draft::{Decision, TreeDraft};
 use crate::job::Part;
 use crate::moves::interleave;
 use crate::probe::{Answer, Probe};
-use crate::promise::{Promise, check_znodes, is_within_limit, quota_changes};
+use crate::promise::{Promise, check_znodes, growth, is_within_limit, quota_changes};
 use crate::side::Side;
 use crate::to_u32;
 
@@ -719,7 +719,9 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             .await?;
 
         let quotas = quota_changes(&mut target.probe, changes.iter().copied()).await?;
-        self.draft.warn(quotas.iter().filter_map(quota_warning));
+        let warning = |(quota, total): &_| quota_warning(quota, *total, &changes);
+        let warnings: Vec<Warning> = quotas.iter().filter_map(warning).collect();
+        self.draft.warn(warnings);
         Ok(())
     }
 
@@ -768,10 +770,18 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
     }
 }
 
-fn quota_warning((quota, growth): &(HardQuota, i64)) -> Option<Warning> {
-    let needed = quota.used.saturating_add_signed(*growth);
+/// A move within a quota adds nothing in total, but it needs room for its first copy.
+fn quota_warning(quota: &HardQuota, total_growth: i64, changes: &[&Change]) -> Option<Warning> {
+    let mut growths = changes.iter().map(|change| growth(change, quota));
+    let first_growth = growths.find(|growth| *growth != 0).unwrap_or(0);
 
-    (*growth > 0 && needed > quota.limit).then(|| Warning::AboveHardQuota {
+    let needed = [total_growth, first_growth]
+        .into_iter()
+        .filter(|growth| *growth > 0)
+        .map(|growth| quota.used.saturating_add_signed(growth))
+        .find(|needed| *needed > quota.limit)?;
+
+    Some(Warning::AboveHardQuota {
         path: (&quota.path).into(),
         unit: quota.unit,
         limit: quota.limit,

@@ -340,8 +340,12 @@ impl Trial {
         }
 
         let needed = execution.end()[TARGET].quota_usage();
-        let exceeds = needed > quota.limit && needed > before.quota_usage();
-        assert_eq!(self.announced_usage(), exceeds.then_some(needed));
+        if needed > quota.limit && needed > before.quota_usage() {
+            assert_eq!(self.announced_usage(), Some(needed));
+        } else if self.announced_usage().is_some() {
+            let strict = Execution::run(&self.draft.job, self.start(), self.scenario.batch_size);
+            assert!(strict.refused.is_some(), "the job fits despite its warning");
+        }
     }
 
     /// After each transaction, the data of each source is at its old path or at its new one.
