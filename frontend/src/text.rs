@@ -300,7 +300,28 @@ pub fn needs_confirm(expected: &str, typed: &str) -> String {
 
 /// A sentence without the backticks around its code, for a tooltip or a cell of one line. Anywhere else, `prose` renders them.
 pub fn plain(sentence: &str) -> String {
-    sentence.replace('`', "")
+    split_code(sentence).concat()
+}
+
+/// Text and code in turns, beginning with text. A backtick within a word, or without a partner, belongs to a name and stays.
+pub fn split_code(sentence: &str) -> Vec<&str> {
+    let opens = |at: usize| !sentence[..at].ends_with(char::is_alphanumeric);
+    let closes = |at: usize| {
+        !sentence[at + 1..].starts_with(|next: char| next.is_alphanumeric() || next == '`')
+    };
+
+    let mut backticks = sentence.match_indices('`').map(|(at, _)| at);
+    let mut parts = Vec::new();
+    let mut start = 0;
+    while let Some(open) = backticks.find(|at| opens(*at))
+        && let Some(close) = backticks.find(|at| closes(*at))
+    {
+        parts.extend([&sentence[start..open], &sentence[open + 1..close]]);
+        start = close + 1;
+    }
+
+    parts.push(&sentence[start..]);
+    parts
 }
 
 pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
@@ -470,6 +491,23 @@ mod tests {
         assert_eq!(grantee("digest", "ana:Zm9v="), "digest:ana");
         assert_eq!(grantee("world", "anyone"), "world:anyone");
         assert_eq!(grantee("ip", "::1"), "ip:::1");
+    }
+
+    #[test]
+    fn backticks_of_names_are_no_markup() {
+        assert_eq!(
+            split_code("Set `a` or `b`."),
+            ["Set ", "a", " or ", "b", "."]
+        );
+        assert_eq!(
+            split_code("The lock `/a`b` is held"),
+            ["The lock ", "/a`b", " is held"]
+        );
+        assert_eq!(
+            split_code("host`1 holds `/a``"),
+            ["host`1 holds ", "/a`", ""]
+        );
+        assert_eq!(plain("`host holds it"), "`host holds it");
     }
 
     #[test]

@@ -150,7 +150,8 @@ pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
         with_local_times(part)
     };
 
-    sentence.split('`').enumerate().map(part).collect_view()
+    let parts = text::split_code(sentence).into_iter();
+    parts.enumerate().map(part).collect_view()
 }
 
 fn with_local_times(text: &str) -> AnyView {
