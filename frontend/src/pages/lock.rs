@@ -543,7 +543,7 @@ fn member_session(member: &Member) -> Option<impl IntoView + use<>> {
 
 /// Only a watch that the servers report. Shows only the sequence number.
 fn watched_znode(member: &Member) -> Option<impl IntoView + use<>> {
-    const SHOWN_CHARS: usize = 10;
+    const SHOWN_CHARS: usize = 6;
 
     if !member.is_watch_reported {
         return None;
