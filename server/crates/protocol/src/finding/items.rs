@@ -255,8 +255,8 @@ impl FindingType for OrphanedClaim {
         };
 
         format!(
-            "{problem}. Either the item was deleted while it was being processed, or the consumer \
-             did not delete its claim. The claim will disappear when the consumer's session ends."
+            "{problem}. This happens if an item is deleted while it is being processed, or if a consumer \
+             does not delete its claim. A claim disappears when its consumer's session ends."
         )
     }
 
@@ -353,11 +353,11 @@ impl FindingType for PoisonLoop {
     fn summary(&self) -> String {
         let min_retries = self.min_retries;
         match self.evidence {
-            RetryEvidence::Claims | RetryEvidence::SameDataAtOnce => format!(
+            RetryEvidence::Claims => format!(
                 "{} has been retried at least {min_retries} times.",
                 self.item.name()
             ),
-            RetryEvidence::SameDataLater => {
+            RetryEvidence::SameDataAtOnce | RetryEvidence::SameDataLater => {
                 format!("An item with the same data has come back at least {min_retries} times.")
             }
         }

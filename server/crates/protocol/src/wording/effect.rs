@@ -4,6 +4,7 @@ use super::{Wording, counted};
 use crate::action::{
     AclGrant, CreateMode, Effect, JobUnit, NamedLock, ReturnPosition, SavedContent, TailPosition,
 };
+use crate::duration::format_duration;
 use crate::fact::{Client, FactPath};
 
 impl Wording for Effect {
@@ -48,7 +49,7 @@ impl Wording for Effect {
             Self::NewAcl { entries } => new_acl(entries),
             Self::ZnodesRestored { count } => format!("{} created again, with the same name, data and ACL.", znodes_are(*count)),
             Self::NewStat => "A restored znode has a new czxid, new times and new versions.".into(),
-            Self::RestoredAsPersistent => "Containers and znodes with a TTL come back as persistent znodes, because ZooKeeper does not show their type.".into(),
+            Self::RestoredAsPersistent => "Containers and znodes with a TTL are created as persistent znodes, because ZooKeeper does not show their type.".into(),
             Self::CountersRaised { count } => counters_raised(*count),
             Self::OldDataRestored { count: 1 } => "The old data is written back.".into(),
             Self::OldDataRestored { count } => format!("The old data of {count} znodes is written back."),
@@ -224,14 +225,14 @@ fn target_written(created: u32, edited: u32, acls: u32, deleted: u32) -> String 
 
 fn source_deleted(cluster: &str, path: &FactPath, count: u32, kept: u32) -> String {
     let deleted = format!(
-        "This deletes {} of `{}` in the cluster {cluster}, each only if the target has an equal copy.",
+        "This deletes {} of `{}` in the cluster {cluster}. A znode is deleted only if the target has an equal copy.",
         counted(count, "znode"),
         path.text()
     );
     match kept {
         0 => deleted,
         kept => format!(
-            "{deleted} It keeps {} without an equal copy, or with children that stay.",
+            "{deleted} The source keeps {} without an equal copy, or with children that stay.",
             counted(kept, "znode")
         ),
     }
@@ -245,7 +246,8 @@ fn lifetime(mode: CreateMode) -> String {
             "ZooKeeper deletes it some time after its last child was deleted.".into()
         }
         CreateMode::Ttl(millis) => format!(
-            "ZooKeeper deletes it if it has no children and its data has not changed for {millis} ms."
+            "ZooKeeper deletes it if it has no children and its data has not changed for {}.",
+            format_duration(millis)
         ),
     }
 }

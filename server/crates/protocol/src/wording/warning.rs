@@ -46,7 +46,7 @@ impl Wording for Warning {
                  the same name.".into(),
             Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),
             Self::LockPathUnknown => "If this queue was built with a lock path that the console does not see, a consumer may be \
-                 processing the item, and it is processed twice.".into(),
+                 processing the item. It would then be processed twice.".into(),
             Self::UnknownConsumers => "The application may depend on the item's name or position. The console knows only the layout of \
                  this queue, not its producers and consumers.".into(),
             Self::LockMayBeReused => "A running kazoo client that takes one of these locks again fails until it restarts.".into(),
@@ -210,6 +210,8 @@ fn old_holder(kind: LockKind, reaction: &RecipeText) -> String {
 }
 
 fn no_undo(change: &IrreversibleChange) -> String {
+    const DOWNLOAD: &str = "An administrator can still download what the audit log saves.";
+
     let cause = match change {
         IrreversibleChange::Fix => return "This cannot be undone.".into(),
         IrreversibleChange::Release => {
@@ -257,9 +259,11 @@ fn no_undo(change: &IrreversibleChange) -> String {
         IrreversibleChange::GiveBack
         | IrreversibleChange::DeleteInsideLock
         | IrreversibleChange::OnlyEphemerals => format!("This cannot be undone: {cause}."),
-        _ => format!(
-            "This cannot be undone. {cause} An administrator can still download what the audit log saves."
-        ),
+        IrreversibleChange::AboveHardQuota { .. }
+        | IrreversibleChange::PermissionUnknown { .. } => {
+            format!("Do not count on an undo. {cause} {DOWNLOAD}")
+        }
+        _ => format!("This cannot be undone. {cause} {DOWNLOAD}"),
     }
 }
 
@@ -385,7 +389,13 @@ fn above_hard_quota(path: &FactPath, unit: QuotaUnit, limit: u64, needed: u64) -
 }
 
 fn ephemerals(count: u32, owners: &[EphemeralOwner], more_owners: u32) -> String {
-    let share = |owner: &EphemeralOwner| format!("session {} ({})", owner.session, owner.count);
+    let share = |owner: &EphemeralOwner| {
+        format!(
+            "session {} ({})",
+            owner.session,
+            counted(owner.count, "znode")
+        )
+    };
     let owners = list(owners.iter().map(share), more_owners);
     let znodes = counted(count, "ephemeral znode");
     format!("{znodes} cannot be restored. Running clients may be affected: {owners}.")
