@@ -232,7 +232,7 @@ async fn timeline_and_map_show_who_blocked() {
     let chart = format!("{row} [data-testid=map-row]");
     browser.find(&format!("{chart} path")).await;
     browser
-        .wait_for_text("[data-testid=contention]", "History starts")
+        .wait_for_text("[data-testid=contention]", "Recording ")
         .await;
     check_appearance(&browser, "contention").await;
     browser

@@ -44,7 +44,7 @@ async fn released_lock_passes_to_next_waiter() {
         plan.contains(&holder) && plan.contains(&sessions[0]),
         "the deleted znode: {plan}"
     );
-    assert!(plan.contains("Gets it nextbob"), "the next holder: {plan}");
+    assert!(plan.contains("Next in linebob"), "the next holder: {plan}");
     assert!(
         !browser.is_enabled(EXECUTE).await,
         "reason and confirmation are missing"
@@ -169,7 +169,7 @@ async fn holder_releases_during_review(browser: &Browser, kazoo: &Peer) {
     kazoo.wait_for_state("cid", ObjectState::Holding).await;
 
     browser.click("plan-look-again").await;
-    browser.wait_for_text(PLAN_DIALOG, "Holds now\ncid").await;
+    browser.wait_for_text(PLAN_DIALOG, "Holder\ncid").await;
     browser.wait_until_gone(CHANGED).await;
     assert!(!browser.is_enabled(EXECUTE).await);
 

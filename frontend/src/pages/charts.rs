@@ -192,7 +192,7 @@ fn queue_panels(history: &QueueHistory) -> Vec<Panel> {
             series("In", "series-2", &history.in_rate, 60.0),
             series("Out", "series-3", &history.out_rate, 60.0),
         ],
-        note: Some("a minute".to_owned()),
+        note: Some("per minute".to_owned()),
     };
 
     let mut panels = vec![

@@ -175,7 +175,7 @@ fn row_names(summary: Memo<Summary>, rewind: Rewind) -> Vec<(ContentionBy, Strin
 
 fn legend(rewind: Rewind) -> Option<AnyView> {
     let column_ms = rewind.with_map(|map| map.column_ms)?;
-    let title = format!("Waiters, average of {}", text::round_duration(column_ms));
+    let title = format!("Waiters, averaged over {}", text::round_duration(column_ms));
 
     let levels = HEAT_LEVELS
         .iter()

@@ -132,7 +132,7 @@ fn totals(summary: Memo<Summary>) -> AnyView {
             {total(
                 "Locks",
                 |summary| summary.locks.into(),
-                |summary| format!("{} with waiters", format_number(summary.contended.into())),
+                |summary| format!("({} with waiters)", format_number(summary.contended.into())),
                 ().into_any(),
             )}
             {total(

@@ -40,8 +40,8 @@ pub fn day_and_age(at: Timestamp, now: Timestamp, offset_minutes: i64) -> String
 /// `start` is the beginning of the recording.
 pub fn history_start(start: Timestamp, now: Timestamp) -> String {
     match start.millis_until(now) {
-        ..60_000 => "History starts now.".to_owned(),
-        age => format!("History starts {} ago.", format_duration(age)),
+        ..60_000 => "Recording has just started.".to_owned(),
+        age => format!("Recording started {} ago.", format_duration(age)),
     }
 }
 
@@ -140,8 +140,8 @@ mod tests {
     #[test]
     fn history_starts_now_for_a_minute() {
         let text = |age: i64| history_start(Timestamp(NOW.0 - age), NOW);
-        assert_eq!(text(59_000), "History starts now.");
-        assert_eq!(text(2 * HOUR_MS), "History starts 2h 00m ago.");
+        assert_eq!(text(59_000), "Recording has just started.");
+        assert_eq!(text(2 * HOUR_MS), "Recording started 2h 00m ago.");
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub fn queue_state(queue: &Queue) -> String {
     }
 
     match (queue.in_rate, queue.out_rate) {
-        _ if queue.stalled_since.is_some() => "Nothing leaves".to_owned(),
+        _ if queue.stalled_since.is_some() => "Not draining".to_owned(),
         (Some(added), Some(removed)) if added + removed > 0.0 => {
             format!(
                 "{} in, {} out per minute",

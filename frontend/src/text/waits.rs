@@ -128,7 +128,7 @@ pub fn finding_count(code: FindingCode, count: u32) -> String {
 pub fn state_word(state: MemberState) -> &'static str {
     match state {
         MemberState::Holding => "holds",
-        MemberState::Waiting => "waits",
+        MemberState::Waiting => "waiting",
         MemberState::Pending => "pending",
         MemberState::Present => "present for",
     }

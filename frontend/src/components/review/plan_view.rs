@@ -122,9 +122,9 @@ fn holder(seen: ExpectedZnode, members: Memo<Members>, gone: Memo<bool>) -> AnyV
 
     let label = move || {
         if gone.get() {
-            "Held before"
+            "Former holder"
         } else {
-            "Holds now"
+            "Holder"
         }
     };
 
@@ -157,7 +157,7 @@ fn next_holder(index: usize, effect: Statement<action::Effect>, members: Memo<Me
     let member = Memo::new(move |_| members.read().waiters.get(index).cloned());
     let row = move || match member.get() {
         Some(member) => view! {
-            <span class="plan-label soft">"Gets it next"</span>
+            <span class="plan-label soft">"Next in line"</span>
             <span class="plan-who"><span class="strong">{member_name(&member)}</span></span>
         }
         .into_any(),

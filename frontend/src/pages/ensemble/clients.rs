@@ -144,7 +144,7 @@ fn host_row(host: &ClientHost) -> AnyView {
     };
     let own = host
         .has_console
-        .then(|| view! { <span class="quiet">" with this console"</span> });
+        .then(|| view! { <span class="quiet">" (includes this console)"</span> });
 
     let refusal = host
         .is_at_limit()

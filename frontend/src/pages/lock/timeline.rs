@@ -85,7 +85,7 @@ fn end_reason(contender: &RecordedContender) -> String {
 fn wait_duration(contender: &RecordedContender) -> String {
     match contender.acquired.or(contender.ended) {
         Some(end) => format_latency(contender.joined.millis_until(end)),
-        None => "waits".to_owned(),
+        None => "waiting".to_owned(),
     }
 }
 

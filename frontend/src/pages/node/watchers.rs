@@ -12,7 +12,7 @@ use crate::state::use_view;
 use crate::text;
 
 const UNLISTED_WATCHES: &str =
-    "ZooKeeper does not list child watches, nor recursive watches from above.";
+    "ZooKeeper does not list child watches, or recursive watches set on an ancestor.";
 const UNKNOWN_SERVERS: &str = "The ensemble may have servers that the console does not know. Watchers on those servers are not listed.";
 
 pub(super) fn watchers_section(path: ZnodePath) -> AnyView {
