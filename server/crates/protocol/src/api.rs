@@ -69,7 +69,7 @@ pub struct ErrorResponse {
     pub title: String,
     /// The error message, with advice.
     pub detail: String,
-    /// The reason, for programs.
+    /// The reason, for scripts.
     pub code: RefusalCode,
     /// The exact reason, for debugging. Unstable: its names and fields may change with any version. Use `code` instead.
     #[cfg(feature = "facts")]

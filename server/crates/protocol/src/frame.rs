@@ -76,7 +76,7 @@ pub enum ServerFrame {
     Refused {
         /// The subscription that the frame was about, if it could be decoded.
         id: Option<SubscriptionId>,
-        /// The reason, for programs.
+        /// The reason, for scripts.
         code: RefusalCode,
         /// The reason, for people.
         detail: String,

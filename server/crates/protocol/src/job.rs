@@ -129,7 +129,7 @@ pub struct JobResult {
     /// The item.
     pub path: ZnodePath,
     pub outcome: JobOutcome,
-    /// The reason, for programs.
+    /// The reason, for scripts.
     pub code: Option<RefusalCode>,
     /// Why it was not done, or what is uncertain about it.
     pub detail: Option<Statement<AuditDetail>>,

@@ -25,7 +25,7 @@ pub struct Remedy {
     pub offered: bool,
     /// Its effect and requirements, or the reason why it is unavailable.
     pub why: Statement<Advice>,
-    /// Why it cannot be done, for programs.
+    /// Why it cannot be done, for scripts.
     pub code: Option<RefusalCode>,
     /// The znode for the action.
     pub target: Option<Target>,

@@ -243,7 +243,7 @@ impl std::error::Error for Refusal {}
     schemars(rename = "Refusal")
 )]
 struct RefusalBody {
-    /// The reason, for programs.
+    /// The reason, for scripts.
     code: RefusalCode,
     /// The reason and what to do, for people.
     detail: String,

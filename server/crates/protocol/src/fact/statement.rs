@@ -170,7 +170,7 @@ impl<'de, F: Fact> Deserialize<'de> for Statement<F> {
     schemars(rename = "{F}Statement")
 )]
 struct Full<C, F> {
-    /// The stable code, for programs.
+    /// The stable code, for scripts.
     code: C,
     /// The English sentence, for people. It may change with any version.
     sentence: String,
