@@ -14,7 +14,6 @@ mod connection_limits;
 mod cookies;
 mod deadlocks;
 mod declared_recipes;
-mod demo;
 mod deployment;
 mod documents;
 mod files_commands;

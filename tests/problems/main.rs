@@ -1,6 +1,7 @@
-//! `make test-problems`: findings, incidents, alerts and the recording, with one ZooKeeper server and kazoo. These tests wait for thresholds.
+//! `make test-problems`: findings, incidents, alerts, the recording and the demo, with ZooKeeper and kazoo. These tests wait for thresholds.
 
 mod damaged_files;
+mod demo;
 mod files;
 mod findings;
 mod history;
