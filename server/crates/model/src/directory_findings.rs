@@ -118,7 +118,10 @@ pub(crate) fn foreign_item(
     let (severity, effect) = match kind {
         MemberKind::KazooEntry => (Severity::Warn, ForeignChildEffect::TakenAsItem),
         kind if kind.is_declared() => (Severity::Info, ForeignChildEffect::NotDeclared),
-        _ => (Severity::Info, ForeignChildEffect::IgnoredByConsumers),
+        MemberKind::CuratorItem | MemberKind::SimpleItem => {
+            (Severity::Info, ForeignChildEffect::IgnoredByConsumers)
+        }
+        _ => (Severity::Info, ForeignChildEffect::Unknown),
     };
     let fact = ForeignChild {
         example: child.as_ref().map(Into::into),

@@ -42,8 +42,8 @@ impl FindingType for Backlog {
         and becomes a warning when nothing has been processed for 5 minutes (by default). To \
         change the limit, set `thresholds.queue_s`.";
     const FIX: &str = "\
-        Follow the advice for this application in the problem's description. Do not delete the \
-        znodes, or the work will be lost.";
+        The problem's description says what is known about this application. Do not delete the \
+        znodes, because the work may be lost.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -226,7 +226,7 @@ impl FindingType for DeadMemberHasWork {
         A job's shard is assigned to an instance that is gone, and no reassignment is pending. \
         The shard is not running.";
     const FIX: &str = "\
-        Restart a live instance, or start a new one. Either makes the leader reassign the shards.";
+        Start another instance. That makes the leader reassign the shards.";
 
     fn sentence(&self) -> String {
         let since = self.since;

@@ -274,8 +274,8 @@ impl FindingType for ListSize {
         default. Above that limit, getChildren fails and the client loses its connection, so \
         consumers can no longer drain a queue.";
     const FIX: &str = "\
-        Let the consumers catch up, or delete some children. If the list is already over the \
-        limit, raise `-Djute.maxbuffer` on every client that lists the directory.";
+        Let the consumers catch up. If the list is already over the limit, raise `-Djute.maxbuffer` \
+        on every client that lists the directory.";
 
     fn sentence(&self) -> String {
         let size = match self.percent {
@@ -357,8 +357,9 @@ impl FindingType for SequenceEnd {
         2,147,483,647. After that, clients that use the same znode name cannot create their \
         znodes, and all clients of a kazoo lock hold it at once.";
     const FIX: &str = "\
-        Stop the clients that use the directory. If it is a queue, let it drain. Then delete and \
-        recreate the directory, which resets its counter.";
+        If it is a lock or a queue of a library, stop its clients, and let a queue drain. Then \
+        delete and recreate the directory, which resets its counter. Do not reset the directory of \
+        an application such as ClickHouse, which may rely on the numbers.";
 
     fn sentence(&self) -> String {
         const EFFECT: &str = "Clients that use the same znode name then cannot create their \
@@ -383,7 +384,10 @@ impl FindingType for SequenceEnd {
             format!("This directory has run out of sequence numbers: they stay at {last}. {EFFECT}")
         };
 
-        format!("{problem} Delete and recreate the directory while it is not in use.")
+        format!(
+            "{problem} If it is a lock or a queue of a library, delete and recreate it while it is not in \
+             use."
+        )
     }
 
     fn summary(&self) -> String {

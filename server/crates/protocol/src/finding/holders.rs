@@ -112,9 +112,10 @@ impl FindingType for HolderWithoutSession {
     fn sentence(&self) -> String {
         let session = self.session;
         format!(
-            "{} is the holder or leader, but two server reports show that its session {session} \
-             no longer exists. ZooKeeper failed to delete the znode when the session ended, so it \
-             will never expire and no other client can take over. Delete it.",
+            "{} is the holder or leader, but two server reports show that its session {session} no longer \
+             exists. ZooKeeper failed to delete the znode when the session ended, so it will never expire \
+             and no other client can take over. Delete it, unless it belongs to an application such as \
+             Solr.",
             self.znode.name()
         )
     }

@@ -432,29 +432,29 @@ impl FindingType for GrowingName {
         label: "name keeps growing",
     };
     const MEANING: &str = "\
-        An item's name ends with several sequence numbers, because Curator appended one when a \
-        consumer returned the item (CURATOR-56). Consumers now ignore it.";
-    const FIX: &str = "Add its data as a new item, and delete the old one.";
+        An item's name ends with several sequence numbers. Old versions of Curator append one each \
+        time a consumer returns the item (CURATOR-56). The console does not count it as an item, but \
+        Curator 5.9 still consumes it.";
+    const FIX: &str = "Check the consumer's log to see why it returns the item, and check its version of Curator.";
 
     fn sentence(&self) -> String {
         format!(
-            "{} ends with several sequence numbers, because Curator appended one when a consumer \
-             returned the item (CURATOR-56). Consumers now ignore it. Add its data as a new item, \
-             and delete this one.",
+            "{} ends with several sequence numbers, so an old version of Curator may keep returning it \
+             (CURATOR-56). Check the consumer's log.",
             self.item.name()
         )
     }
 
     fn summary(&self) -> String {
         format!(
-            "Consumers are ignoring {} because its name has several sequence numbers.",
+            "The name of {} has several sequence numbers.",
             self.item.name()
         )
     }
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "Consumers ignored {} because its name had several sequence numbers.",
+            "The name of {} had several sequence numbers.",
             self.item.name()
         ))
     }
