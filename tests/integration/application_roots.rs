@@ -74,7 +74,7 @@ async fn check_protection(console: &Console, client: &Client) {
         let problem = console.try_review(&request).await.unwrap_err();
         assert_eq!(problem.code, RefusalCode::NotAllowed, "{request}");
         assert!(
-            problem.detail.contains("SYSTEM RESTORE REPLICA"),
+            problem.detail.contains("It belongs to ClickHouse"),
             "{problem:?}"
         );
     }

@@ -1,18 +1,20 @@
-//! The table of known libraries and applications.
+//! The tables of known libraries and applications.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, DirEntry};
 use std::io;
 
 use harness::requirements::package_file;
 use serde_json::Value;
-use zooscope_model::{RecipeAction, Software, known_software};
+use zooscope_model::{Capability, Evidence, RecipeAction, Software, Subject, known_software};
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
-const HEADER: &str = "| name | type | version | evidence | shown | reported if missing | actions |\n|---|---|---|---|---|---|---|\n";
+const LIBRARIES: &str = "## Libraries\n\n| library | version | recipe | evidence | advice | actions |\n|---|---|---|---|---|---|\n";
+const APPLICATIONS: &str = "## Applications\n\n| application | version | shown or reported | evidence | advice |\n|---|---|---|---|---|\n";
 
-fn kind_name((kind, confidence): &(RecipeKind, Confidence)) -> String {
+fn kind_name(kind: RecipeKind, confidence: Confidence) -> String {
     let name = match kind {
         RecipeKind::Lock(LockKind::ReadWrite) => "read/write lock".to_owned(),
         RecipeKind::Lock(kind) => kind.to_string(),
@@ -44,43 +46,108 @@ fn key(name: &str) -> String {
     name.to_lowercase().replace(' ', "-")
 }
 
-fn row(software: &Software, recorded: Option<&String>) -> String {
+fn subject_name(subject: &Subject) -> String {
+    match subject {
+        Subject::Subtree => "its subtree".to_owned(),
+        Subject::Recipe {
+            names,
+            kind,
+            confidence,
+        } => {
+            let kind = kind_name(*kind, *confidence);
+            match names.as_slice() {
+                [""] => kind,
+                _ => format!("{kind}: `{}`", names.join("`, `")),
+            }
+        }
+        Subject::MissingLeader { role } => format!("problem: no {role}"),
+        Subject::OtherLeader { role, election } => {
+            format!("problem: the {role} is not the first in `{election}`")
+        }
+        Subject::Fault { name } => format!("problem: {name}"),
+    }
+}
+
+fn evidence_name(evidence: Evidence) -> &'static str {
+    match evidence {
+        Evidence::Run => "run",
+        Evidence::Read => "not run",
+    }
+}
+
+fn advice_name(capability: &Capability) -> &'static str {
+    let has = |test: fn(&Guidance) -> bool| capability.guidance.iter().any(test);
+    // A library that never ran may share its layout, and so its advice, with one that did.
+    let has_run = capability.evidence == Evidence::Run;
+    let has_tried = has(|guidance| matches!(guidance, Guidance::Tried(_)));
+    let has_untried = has(|guidance| {
+        matches!(
+            guidance,
+            Guidance::Untried { .. } | Guidance::UnknownMode { .. }
+        )
+    });
+
+    match (has_tried, has_untried) {
+        (true, _) if !has_run => "not run",
+        (true, false) => "run",
+        (true, true) => "partly run",
+        (false, true) => "not run",
+        (false, false) => "",
+    }
+}
+
+fn action_name(&(action, evidence): &(RecipeAction, Evidence)) -> String {
+    let name = match action {
+        RecipeAction::Release => "release",
+        RecipeAction::Revoke => "ask to release",
+        RecipeAction::ChangeItems => "change items",
+    };
+    format!("{name} ({})", evidence_name(evidence))
+}
+
+fn rows(software: &Software, recorded: Option<&String>) -> Vec<String> {
     // A library also has the versions of its trees in the model's fixtures.
     let uses_recording = software.is_application || software.version.is_empty();
     let recorded = if uses_recording { recorded } else { None };
     let version = recorded.map_or(software.version, String::as_str);
-    let was_run = recorded.is_some() || software.was_run;
 
-    let kinds: BTreeSet<String> = software.kinds.iter().map(kind_name).collect();
-    let actions = software.actions.iter().map(|action| match action {
-        RecipeAction::Release => "release",
-        RecipeAction::Revoke => "ask to release",
-        RecipeAction::ChangeItems => "change items",
-    });
+    let row = |capability: &Capability| {
+        let subject = subject_name(&capability.subject);
+        let actions = Vec::from_iter(capability.actions.iter().map(action_name)).join(", ");
 
-    let cells = [
-        software.name,
-        if software.is_application {
-            "application"
-        } else {
-            "library"
-        },
-        version,
-        if was_run { "run" } else { "read" },
-        &Vec::from_iter(kinds).join(", "),
-        &software.roles.join(", "),
-        &Vec::from_iter(actions).join(", "),
-    ]
-    .map(|cell| if cell.is_empty() { "-" } else { cell }.to_owned());
-    format!("| {} |\n", cells.join(" | "))
+        let evidence = evidence_name(capability.evidence);
+        let mut cells = vec![
+            software.name,
+            version,
+            &subject,
+            evidence,
+            advice_name(capability),
+        ];
+        cells.extend((!software.is_application).then_some(actions.as_str()));
+
+        let cells = cells
+            .into_iter()
+            .map(|cell| if cell.is_empty() { "-" } else { cell });
+        format!("| {} |\n", Vec::from_iter(cells).join(" | "))
+    };
+
+    // Variants of a recipe look the same.
+    let mut rows: Vec<String> = software.capabilities.iter().map(row).collect();
+    rows.dedup();
+    rows
 }
 
 pub(super) fn generate() -> String {
     let versions = recorded_versions();
     let all = known_software();
-    let rows: String = all
-        .iter()
-        .map(|software| row(software, versions.get(&key(software.name))))
-        .collect();
-    format!("{HEADER}{rows}")
+
+    let table = |is_application: bool| -> String {
+        let listed = all
+            .iter()
+            .filter(|software| software.is_application == is_application);
+        listed
+            .flat_map(|software| rows(software, versions.get(&key(software.name))))
+            .collect()
+    };
+    format!("{LIBRARIES}{}\n{APPLICATIONS}{}", table(false), table(true))
 }

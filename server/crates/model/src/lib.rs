@@ -39,7 +39,8 @@ pub use plan::{
 };
 pub use private_znodes::has_unique_name;
 pub use recipes::{
-    RecipeAction, Software, built_in_recipes, known_software, may_mark_secrets, secrets_marked_by,
+    Capability, Evidence, RecipeAction, Software, Subject, built_in_recipes, known_software,
+    may_mark_secrets, secrets_marked_by,
 };
 pub use released_holders::ReleasedHolder;
 pub use revision::{

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, ZnodePath};
@@ -41,7 +42,7 @@ pub(crate) use detected::{
 };
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use shapes::{is_lease_directory, is_lease_name, is_presence_name, may_be_watched_lock};
-pub use software::{RecipeAction, Software, known_software};
+pub use software::{Capability, Evidence, RecipeAction, Software, Subject, known_software};
 
 /// The recipes that may be anywhere, in the order in which they are tried.
 /// Recipes that check subdirectories or siblings come before those that only check the
@@ -123,6 +124,8 @@ static SHAPES: &[&Recipe] = &[
 struct Recipe {
     /// The libraries and classes that create this layout.
     names: &'static [&'static str],
+    /// How the layout is known.
+    evidence: Evidence,
     /// The application that it reveals, for one that has no [`KnownApplication`] of its own.
     used_by: Option<&'static str>,
     structure: Structure,
@@ -130,8 +133,8 @@ struct Recipe {
     confidence: Confidence,
     /// The layout, as a sentence.
     layout: &'static str,
-    /// Why the console never acts on it, as a sentence.
-    protection: Option<&'static str>,
+    /// Why the console never acts on it.
+    protection: Option<Guidance>,
     release: ReleaseRule,
     /// Whether its application tries the held lock on a timer, to see if the holder is alive. Failed attempts are then no fault.
     is_probed: bool,
@@ -172,10 +175,10 @@ enum QueueLayout {
 
 /// The defaults of double barriers.
 const DOUBLE_BARRIER: Recipe = Recipe {
-    protection: Some(
-        "A participant of a double barrier holds nothing that could be released, and its application still needs its znode. End its process \
-         instead, which frees the others.",
-    ),
+    protection: Some(Guidance::Tried(
+        "A participant of a double barrier holds nothing that could be released. If it keeps the others from leaving, end its \
+         process.",
+    )),
     is_certain: |directory| {
         ["ready", "sentinel"]
             .iter()
@@ -208,6 +211,7 @@ const REGISTRY: Recipe = Recipe {
 /// stays unchanged.
 const DEAD_LETTERS: Recipe = Recipe {
     names: &["zooscope.DeadLetters"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(
         QueueKind::DeadLetter,
         QueueLayout::Children(MemberKind::DeadLetter),
@@ -219,6 +223,7 @@ const DEAD_LETTERS: Recipe = Recipe {
 impl Recipe {
     const DEFAULT: Self = Self {
         names: &[],
+        evidence: Evidence::Read,
         used_by: None,
         structure: Structure::Lock(LockKind::Mutex, HolderRule::KazooSemaphore),
         confidence: Confidence::Certain,

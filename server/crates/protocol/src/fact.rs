@@ -8,9 +8,11 @@ use serde::de::DeserializeOwned;
 
 use crate::redact::Redact;
 
+mod guidance;
 mod statement;
 mod values;
 
+pub use guidance::Guidance;
 pub use statement::Statement;
 pub use values::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 

@@ -35,8 +35,8 @@ pub(super) fn lock_effects(
         .any(|holder| holder.member.session.is_some());
     // The holder of a lease has no session, but may still run.
     let may_release_later = has_session || lock.kind == LockKind::Lease;
-    if may_release_later && !lock.release.late_release.is_empty() {
-        let description = RecipeText::new(lock.release.late_release);
+    if may_release_later && let Some(late_release) = lock.release.late_release {
+        let description = RecipeText::new(late_release);
         effects.push(Effect::LateRelease {
             lock: named_lock,
             description,

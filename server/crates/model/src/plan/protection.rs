@@ -12,9 +12,7 @@ use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 use super::checks::check_actions_on;
 use super::holder::is_in_inner_lock;
 use crate::members::LOCK_PATH_SUFFIXES;
-use crate::recipes::{
-    DetectedLock, DetectedQueue, DetectedRecipe, KnownApplication, outer_directory,
-};
+use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
 use crate::state::ClusterState;
 
 #[derive(Clone, Copy)]
@@ -142,11 +140,7 @@ pub(super) fn other_application(state: &ClusterState, znode: &ZnodePath) -> Opti
 /// The warning for a path in the subtree of a known application, with the application's fix, or in one whose actions are switched off. The
 /// znode need not exist.
 pub fn application_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
-    let of_application = state
-        .catalog
-        .applications
-        .owner(path)
-        .map(KnownApplication::protection);
+    let of_application = state.catalog.applications.protection(&state.tree, path);
     let protection = of_application.or_else(|| state.declarations().actions_off(path))?;
 
     Some(Warning::Protection { protection })

@@ -1,22 +1,30 @@
 //! aiozk (Python), 0.32. All names are `<label>-<32 hex>-<seq>`, ephemeral.
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind};
 
 use super::release::ReleaseRule;
-use super::{Recipe, Structure};
+use super::{Evidence, Recipe, Structure};
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
 
 /// A waiter asks whether its predecessor exists. If its own znode is deleted, it queues again at the tail.
 const RELEASE: ReleaseRule = ReleaseRule {
-    reaction: "The old holder is not notified: aiozk still acts as if it held the lock.",
-    late_release: "If the old holder leaves the lock later, that succeeds and the new holder keeps the lock.",
-    waiter_deleted: "aiozk notices this only when its predecessor leaves, and then queues again at the tail.",
+    reaction: Guidance::Tried(
+        "The old holder is not notified: aiozk still acts as if it held the lock.",
+    ),
+    late_release: Some(Guidance::Tried(
+        "If the old holder leaves the lock later, that succeeds and the new holder keeps the lock.",
+    )),
+    waiter_deleted: Guidance::Tried(
+        "aiozk notices this only when its predecessor leaves, and then queues again at the tail.",
+    ),
     ..ReleaseRule::COMMON
 };
 
 pub(super) const LOCK: Recipe = Recipe {
     names: &["aiozk.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::AiozkLock),
     layout: "`lock-<32 hex>-<seq>` ephemeral: the lowest number holds.",
     release: RELEASE,
@@ -25,6 +33,7 @@ pub(super) const LOCK: Recipe = Recipe {
 
 pub(super) const SHARED_LOCK: Recipe = Recipe {
     names: &["aiozk.SharedLock"],
+    evidence: Evidence::Run,
     structure: Structure::read_write(MemberKind::AiozkReadWrite),
     layout: "`read-<32 hex>-<seq>` and `write-<32 hex>-<seq>` ephemeral, in one queue.",
     release: RELEASE,
@@ -33,6 +42,7 @@ pub(super) const SHARED_LOCK: Recipe = Recipe {
 
 pub(super) const ELECTION: Recipe = Recipe {
     names: &["aiozk.LeaderElection"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::AiozkCandidate),
     layout: "`candidate-<32 hex>-<seq>` ephemeral: the lowest number leads.",
     release: RELEASE,
@@ -43,11 +53,12 @@ pub(super) const ELECTION: Recipe = Recipe {
 /// are held. Their maximum number is not stored.
 pub(super) const LEASE: Recipe = Recipe {
     names: &["aiozk.Lease"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(LockKind::Lease, HolderRule::All(MemberKind::AiozkLease)),
     layout: "`lease-<32 hex>-<seq>` ephemeral, with its end as data: each one holds.",
-    protection: Some(
+    protection: Some(Guidance::Tried(
         "An aiozk lease ends by itself at the time in its data, and nobody waits for it.",
-    ),
+    )),
     release: RELEASE,
     ..Recipe::DEFAULT
 };
@@ -55,6 +66,7 @@ pub(super) const LEASE: Recipe = Recipe {
 /// Any application may choose such names.
 pub(super) const PARTY: Recipe = Recipe {
     names: &["aiozk.Party"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::AiozkMember),
     confidence: Confidence::Likely,
     layout: "`<name>-<32 hex>-<seq>` ephemeral.",
@@ -64,6 +76,7 @@ pub(super) const PARTY: Recipe = Recipe {
 /// `sentinel` is created as soon as there are enough participants.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["aiozk.DoubleBarrier"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(
         LockKind::Barrier,
         HolderRule::Barrier(MemberKind::AiozkWorker),

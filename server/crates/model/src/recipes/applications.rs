@@ -3,10 +3,10 @@
 //!
 //! All paths in a description are [patterns](pattern) relative to the root. The README explains how to add an application.
 
-use super::Recipe;
+use super::{Evidence, Recipe};
 use crate::tree::{Tree, Znode};
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::fact::{RecipeText, Verbatim};
+use zooscope_protocol::fact::{Guidance, RecipeText, Verbatim};
 use zooscope_protocol::protection::Protection;
 
 mod pattern;
@@ -77,10 +77,9 @@ pub(super) static APPLICATIONS: &[&KnownApplication] = &[
 /// The description of one application.
 pub(crate) struct KnownApplication {
     pub(crate) name: &'static str,
-    /// The versions in which the layout was found. Empty if that is not known. An application with a recording in `tests/applications` sets
-    /// neither this nor `evidence`.
+    /// The versions in which the layout was found. Empty if that is not known. An application with a recording in `tests/applications`
+    /// leaves it empty.
     pub(super) version: &'static str,
-    pub(super) evidence: Evidence,
     /// A znode is a root if it has all marks of one signature. Put the rarest mark first: the first scan looks for it.
     signatures: &'static [&'static [Mark]],
     /// The children of the root that it creates. At `/` it owns only these.
@@ -97,17 +96,19 @@ pub(crate) struct KnownApplication {
     pub(crate) extent: Extent,
     /// The other applications that it uses in its own znodes.
     embedded: &'static [&'static str],
-    /// Why its znodes must not be changed and what to do instead, as sentences.
-    pub(crate) fix: &'static str,
+    /// Why its znodes must not be changed and what to do instead.
+    pub(crate) fix: Guidance,
     /// Its locks and queues with their directories, in the order in which they are tried.
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
     /// The main role first.
     pub(super) leaderships: &'static [Leadership],
-    publications: &'static [Publication],
+    pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
     /// Further checks. They run once a second for each root.
     checks: &'static [fn(&ApplicationRoot<'_>, &mut Vec<Symptom>)],
+    /// All faults that `checks` report.
+    pub(super) faults: &'static [&'static Fault],
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,15 +121,6 @@ pub(crate) enum Extent {
     Tree,
 }
 
-/// How a layout is known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Evidence {
-    /// The real application ran against ZooKeeper.
-    Run,
-    /// From its source or its documentation.
-    Read,
-}
-
 /// A znode that shows an application. The first segment of its pattern must not be `*` alone.
 struct Mark {
     pattern: &'static str,
@@ -139,6 +131,8 @@ struct Mark {
 /// A role that one member has while any member is alive.
 pub(super) struct Leadership {
     pub(super) role: &'static str,
+    /// Whether a run had members, but none with this role.
+    pub(super) evidence: Evidence,
     /// The directories that each have their own leader. Empty for the root.
     groups: &'static str,
     /// The ephemeral znodes of the members, relative to the group.
@@ -151,25 +145,37 @@ pub(super) struct Leadership {
     grace_seconds: u64,
     /// Whether an operator has switched the election off.
     is_suspended: fn(&ApplicationRoot<'_>) -> bool,
-    /// The consequence of having no leader and what to do, as sentences.
-    fix: &'static str,
+    /// The consequence of having no leader and what to do.
+    pub(super) fix: Guidance,
 }
 
 /// An election whose winner publishes itself in other ephemeral znodes. Clients follow these, not the order of the candidates.
-struct Publication {
-    role: &'static str,
-    election: &'static str,
+pub(super) struct Publication {
+    pub(super) role: &'static str,
+    /// Whether a run had another leader than the first candidate.
+    pub(super) evidence: Evidence,
+    pub(super) election: &'static str,
     /// `$1` and `$2` are the names at the wildcards of `election`.
     published: &'static str,
-    /// The consequence if another session owns them than the first candidate, and what to do, as sentences.
-    fix: &'static str,
+    /// The consequence if another session owns them than the first candidate, and what to do.
+    pub(super) fix: Guidance,
+}
+
+/// A fault that a check reports.
+#[derive(PartialEq)]
+pub(super) struct Fault {
+    /// For the table of software.
+    pub(super) name: &'static str,
+    /// Whether a run had this fault.
+    pub(super) evidence: Evidence,
+    /// Its consequence and what to do.
+    pub(super) fix: Guidance,
 }
 
 impl KnownApplication {
     const DEFAULT: Self = Self {
         name: "",
         version: "",
-        evidence: Evidence::Read,
         signatures: &[],
         children: &[],
         shares_root: false,
@@ -178,12 +184,13 @@ impl KnownApplication {
         secret_signatures: &[],
         extent: Extent::Root,
         embedded: &[],
-        fix: "",
+        fix: Guidance::Description(""),
         recipes: &[],
         leaderships: &[],
         publications: &[],
         registries: &[],
         checks: &[],
+        faults: &[],
     };
 
     fn is_root(&self, znode: &Znode) -> bool {
@@ -244,10 +251,23 @@ impl KnownApplication {
     }
 
     pub(crate) fn protection(&self) -> Protection {
+        self.protection_with(self.fix)
+    }
+
+    fn protection_with(&self, fix: Guidance) -> Protection {
         Protection::OtherApplication {
             application: Verbatim::new(self.name),
-            fix: RecipeText::new(self.fix),
+            fix: RecipeText::new(fix),
         }
+    }
+
+    /// For znodes that contradict its description. Of its `fix`, only the tool to check with remains.
+    fn unknown_mode(&self, known: &'static str) -> Guidance {
+        let check = match self.fix {
+            Guidance::Untried { check, .. } | Guidance::UnknownMode { check, .. } => check,
+            Guidance::Tried(_) | Guidance::Description(_) => "its log",
+        };
+        Guidance::UnknownMode { known, check }
     }
 }
 
@@ -273,12 +293,13 @@ impl Mark {
 impl Leadership {
     const DEFAULT: Self = Self {
         role: "",
+        evidence: Evidence::Read,
         groups: "",
         members: &[],
         leader: &[],
         queues: &[],
         grace_seconds: 0,
         is_suspended: |_| false,
-        fix: "",
+        fix: Guidance::Description(""),
     };
 }

@@ -1,10 +1,11 @@
 //! Other client libraries: go-zookeeper, crates for Rust, and libraries for Ruby, PHP, Python and JavaScript.
 
 use serde_json::{Map, Value};
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
 use super::release::{IdentityPin, OldHolder, ReleaseRule};
-use super::{LEADER_ZNODE, QueueLayout, Recipe, Structure};
+use super::{Evidence, LEADER_ZNODE, QueueLayout, Recipe, Structure};
 use crate::holders::{HolderRule, lease_end};
 use crate::members::{MemberKind, is_symfony_token};
 use crate::tree::Znode;
@@ -13,15 +14,22 @@ use crate::tree::Znode;
 /// holds; a child whose name does not end in a number makes every `Lock()` fail and leave its znode behind.
 pub(super) const GO_LOCK: Recipe = Recipe {
     names: &["go-zookeeper.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::GoLock),
     layout: "`_c_<32 hex>-lock-<seq>` ephemeral: the lowest number of all children holds.",
     release: ReleaseRule {
         pin: IdentityPin::UniqueName,
-        reaction: "The old holder is not notified: go-zookeeper still acts as if it held the lock.",
-        late_release: "If the old holder calls Unlock() later, it fails with ErrNoNode and its lock object stays locked: Lock() of that object \
-                       returns ErrDeadlock from then on.",
-        waiter_deleted: "go-zookeeper becomes a phantom holder: when its predecessor leaves, Lock() succeeds without a znode, although \
-                         another client may hold the lock.",
+        reaction: Guidance::Tried(
+            "The old holder is not notified: go-zookeeper still acts as if it held the lock.",
+        ),
+        late_release: Some(Guidance::Tried(
+            "If the old holder calls Unlock() later, it fails with ErrNoNode and its lock object stays locked: Lock() of that \
+             object returns ErrDeadlock from then on.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "go-zookeeper becomes a phantom holder: when its predecessor leaves, Lock() succeeds without a znode, although \
+             another client may hold the lock.",
+        ),
         ..ReleaseRule::COMMON
     },
     ..Recipe::DEFAULT
@@ -32,14 +40,22 @@ pub(super) const GO_LOCK: Recipe = Recipe {
 /// waiter watches its predecessor.
 pub(super) const RUST_LOCK: Recipe = Recipe {
     names: &["zookeeper-client.Lock", "php-zookeeper-recipes.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::ClientLock),
     confidence: Confidence::Likely,
     layout: "`n-<seq>`, `lock-<seq>` or `<anything>-lock-<seq>` ephemeral: the lowest number holds.",
     release: ReleaseRule {
-        reaction: "The old holder is not notified. With zookeeper-client its guarded writes fail from now on; everything else it does continues.",
+        reaction: Guidance::Tried(
+            "The old holder is not notified. With zookeeper-client its guarded writes fail from now on; everything else it does \
+             continues.",
+        ),
         old_holder: OldHolder::Fenced,
-        late_release: "If the old holder drops its lock later, that succeeds.",
-        waiter_deleted: "With zookeeper-client its lock() fails with RuntimeInconsistent when it wakes.",
+        late_release: Some(Guidance::Tried(
+            "If the old holder drops its lock later, that succeeds.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "With zookeeper-client its lock() fails with RuntimeInconsistent when it wakes.",
+        ),
         ..ReleaseRule::COMMON
     },
     ..Recipe::DEFAULT
@@ -146,6 +162,7 @@ pub(super) const SYMFONY_LOCK: Recipe = Recipe {
 /// when it is deleted.
 pub(super) const K3ZKUTIL_LOCK: Recipe = Recipe {
     names: &["k3zkutil.ZKLock"],
+    evidence: Evidence::Run,
     layout: "One ephemeral znode with `id` and `val` as JSON: the client with this `id` holds.",
     matches: |directory| is_k3zkutil_lock(directory.znode),
     ..SYMFONY_LOCK
@@ -179,14 +196,19 @@ pub(super) const NODE_MASTER: Recipe = Recipe {
 /// ShedLock 4.42.0, with its default path. The znode has no owner, so it outlives a crash of the holder.
 pub(super) const SHEDLOCK: Recipe = Recipe {
     names: &["shedlock.ZookeeperCuratorLockProvider"],
+    evidence: Evidence::Run,
     used_by: Some("ShedLock"),
     structure: Structure::single(LockKind::Lease, LockMode::Lease),
     layout: "`shedlock/<task>` persistent, with a time as data: the task is locked until then.",
     release: ReleaseRule {
         pin: IdentityPin::Touch,
-        reaction: "The old holder is not notified: if its task still runs, it may run twice at the same time.",
-        late_release: "If the old holder unlocks later, it frees the lock of the next holder, or throws an exception if there is none.",
-        waiter_deleted: "Clients do not wait for ShedLock: they skip the task.",
+        reaction: Guidance::Tried(
+            "The old holder is not notified: if its task still runs, it may run twice at the same time.",
+        ),
+        late_release: Some(Guidance::Tried(
+            "If the old holder unlocks later, it frees the lock of the next holder, or throws an exception if there is none.",
+        )),
+        waiter_deleted: Guidance::Tried("Clients do not wait for ShedLock: they skip the task."),
         ..ReleaseRule::COMMON
     },
     matches: |directory| {

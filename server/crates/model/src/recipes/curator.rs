@@ -1,9 +1,10 @@
 //! Apache Curator, 2.13 to 5.7. The guid in the names of its contenders is new for each znode, so a name is never used twice.
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, QueueKind};
 
 use super::release::{IdentityPin, ReleaseRule};
-use super::{QueueLayout, Recipe, Structure, is_single_lock};
+use super::{Evidence, QueueLayout, Recipe, Structure, is_single_lock};
 use crate::holders::{HolderRule, ReaderRule, library_kinds};
 use crate::members::{Directory, ItemNameShape, MemberKind, Members, is_uuid};
 use crate::tree::Znode;
@@ -11,11 +12,17 @@ use crate::tree::Znode;
 pub(super) const LOCK_RELEASE: ReleaseRule = ReleaseRule {
     pin: IdentityPin::UniqueName,
     revoke: Ok(()),
-    reaction: "The old holder is not notified: Curator still reports that it holds the lock (`isAcquiredInThisProcess`).",
-    late_release: "If the old holder calls release() later, the call succeeds and the new holder keeps the lock. Until then the \
-                   `takeLeadership` of a LeaderSelector keeps running, and guarded writes of zookeeper-client (Rust) fail.",
-    waiter_deleted: "Curator does not notice that a waiter's znode is gone: the waiter stays blocked until its predecessor leaves. Then \
-                     it queues again at the tail, or throws NoNodeException if its retry policy is exhausted.",
+    reaction: Guidance::Tried(
+        "The old holder is not notified: Curator still reports that it holds the lock (`isAcquiredInThisProcess`).",
+    ),
+    late_release: Some(Guidance::Tried(
+        "If the old holder calls release() later, the call succeeds and the new holder keeps the lock. Until then the \
+         `takeLeadership` of a LeaderSelector keeps running, and guarded writes of zookeeper-client (Rust) fail.",
+    )),
+    waiter_deleted: Guidance::Tried(
+        "Curator does not notice that a waiter's znode is gone: the waiter stays blocked until its predecessor leaves. Then it \
+         queues again at the tail, or throws NoNodeException if its retry policy is exhausted.",
+    ),
     ..ReleaseRule::COMMON
 };
 
@@ -29,6 +36,7 @@ pub(super) const MUTEX: Recipe = Recipe {
         "curator.LeaderSelector",
         "zookeeper-client.Lock",
     ],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`_c_<uuid>-lock-<seq>` ephemeral: the lowest number holds.",
     release: LOCK_RELEASE,
@@ -69,6 +77,7 @@ pub(super) const MIXED_LOCK: Recipe = Recipe {
 /// reader of another thread, which waits. The two look the same, so all readers of the writer's session count as holders.
 pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["curator.InterProcessReadWriteLock"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(
         LockKind::ReadWrite,
         HolderRule::ReadWrite {
@@ -87,18 +96,25 @@ pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
 /// written, the watch is gone, and the candidate never leads.
 pub(super) const LEADER_LATCH: Recipe = Recipe {
     names: &["curator.LeaderLatch", "zookeeper-client.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
     release: ReleaseRule {
         pin: IdentityPin::UniqueName,
-        revoke: Err(
-            "A LeaderLatch does not listen for requests, and writing to its znode would trigger the watch of the next candidate, which \
-             would then never lead.",
+        revoke: Err(Guidance::Tried(
+            "A LeaderLatch does not listen for requests, and writing to its znode would trigger the watch of the next candidate, \
+             which would then never lead.",
+        )),
+        reaction: Guidance::Tried(
+            "The old leader is not notified: Curator still reports that it is the leader (`hasLeadership`).",
         ),
-        reaction: "The old leader is not notified: Curator still reports that it is the leader (`hasLeadership`).",
-        late_release: "If the old leader calls close() later, the call succeeds and the new leader keeps leading.",
-        waiter_deleted: "Curator does not notice that a candidate's znode is gone. When its predecessor leaves, it logs an error and \
-                         joins again at the tail.",
+        late_release: Some(Guidance::Tried(
+            "If the old leader calls close() later, the call succeeds and the new leader keeps leading.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "Curator does not notice that a candidate's znode is gone. When its predecessor leaves, it logs an error and joins \
+             again at the tail.",
+        ),
         ..ReleaseRule::COMMON
     },
     ..Recipe::DEFAULT
@@ -115,17 +131,24 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
         "curator.InterProcessSemaphoreV2",
         "curator.InterProcessSemaphoreMutex",
     ],
+    evidence: Evidence::Run,
     structure: Structure::Lock(LockKind::Semaphore, HolderRule::CuratorSemaphore),
     layout: "`leases/_c_<uuid>-lease-<seq>` for each holder; waiters in `locks/_c_<uuid>-lock-<seq>`.",
     release: ReleaseRule {
         pin: IdentityPin::UniqueName,
-        revoke: Err(
+        revoke: Err(Guidance::Description(
             "A lease of a semaphore does not listen for requests: Curator can revoke only its mutexes.",
+        )),
+        reaction: Guidance::Tried(
+            "The old holder is not notified: Curator still treats its lease as valid.",
         ),
-        reaction: "The old holder is not notified: Curator still treats its lease as valid.",
-        late_release: "If the old holder returns its lease later, the call succeeds and no other lease is affected (Curator logs that it was \
-                       released already); `Lease.getData` fails from now on.",
-        waiter_deleted: "If a pending lease is deleted, its contender notices it and tries again at the tail.",
+        late_release: Some(Guidance::Tried(
+            "If the old holder returns its lease later, the call succeeds and no other lease is affected (Curator logs that it \
+             was released already); `Lease.getData` fails from now on.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "If a pending lease is deleted, its contender notices it and tries again at the tail.",
+        ),
         ..ReleaseRule::COMMON
     },
     matches: is_semaphore,
@@ -155,6 +178,7 @@ pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
 /// they are in a directory `locks` there (`ZooKeeperStateHandleStore`).
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["curator.DistributedDoubleBarrier"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(
         LockKind::Barrier,
         HolderRule::Barrier(MemberKind::CuratorParticipant),
@@ -182,11 +206,12 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
 /// the group of the registry.
 pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
     names: &["dubbo.ServiceDiscovery", "curator.ServiceDiscovery"],
+    evidence: Evidence::Run,
     used_by: Some("Dubbo"),
     layout: "`<application>/<host>:<port>` ephemeral, with JSON that names a class of Dubbo.",
-    protection: Some(
+    protection: Some(Guidance::Tried(
         "A Dubbo provider whose znode is deleted gets no more calls. Stop its process instead.",
-    ),
+    )),
     matches: |directory| {
         has_payload(
             directory,
@@ -199,11 +224,13 @@ pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
 /// Spring Cloud Zookeeper 5.0.1.
 pub(super) const SPRING_CLOUD_INSTANCES: Recipe = Recipe {
     names: &["spring-cloud.ServiceRegistry", "curator.ServiceDiscovery"],
+    evidence: Evidence::Run,
     used_by: Some("Spring Cloud"),
     layout: "`<application>/<id>` ephemeral, with JSON that names a class of Spring Cloud.",
-    protection: Some(
-        "An instance of Spring Cloud whose znode is deleted is no longer discovered, and does not register again. Stop its process instead.",
-    ),
+    protection: Some(Guidance::Tried(
+        "An instance of Spring Cloud whose znode is deleted is no longer discovered, and does not register again. Stop its \
+         process instead.",
+    )),
     matches: |directory| {
         has_payload(
             directory,
@@ -225,6 +252,7 @@ fn has_payload(directory: &Directory<'_>, class: &str) -> bool {
 /// is deleted is created again at once.
 pub(super) const GROUP_MEMBER: Recipe = Recipe {
     names: &["curator.GroupMember", "zookeeper-docs.GroupMembership"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::Ephemeral),
     confidence: Confidence::Likely,
     layout: "Only ephemeral children without a number, from at least two sessions.",
@@ -252,6 +280,7 @@ pub(super) const GROUP_MEMBER: Recipe = Recipe {
 /// Without a lock path a consumer deletes an item before it processes it. The lock path is not stored.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &["curator.DistributedQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Fifo, QueueLayout::Curator),
     layout: "`queue-<seq>` persistent, data framed by ItemSerializer; with a lock path, `<lock path>/<same name>` while a consumer \
              processes the item.",
@@ -261,6 +290,7 @@ pub(super) const QUEUE: Recipe = Recipe {
 /// A shard of a `QueueSharder`, which is a queue by itself. A leader creates new shards if the others are too long.
 pub(super) const QUEUE_SHARD: Recipe = Recipe {
     names: &["curator.QueueSharder", "curator.DistributedQueue"],
+    evidence: Evidence::Read,
     layout: "`queue-<uuid>/queue-<seq>` persistent, data framed: each directory is a shard.",
     matches: |directory| {
         let is_plain = |items: &Members| items.count_of_shape(ItemNameShape::Plain) == items.len();
@@ -280,6 +310,7 @@ pub(super) const QUEUE_SHARD: Recipe = Recipe {
 /// time of another century, shows that they are ids.
 pub(super) const ID_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedIdQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Id, QueueLayout::Curator),
     layout: "`queue-|<id>|<seq>` persistent, data framed.",
     matches: |directory| {
@@ -293,6 +324,7 @@ pub(super) const ID_QUEUE: Recipe = Recipe {
 /// put back by the library after a failure.
 pub(super) const PRIORITY_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedPriorityQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Priority, QueueLayout::Curator),
     layout: "`queue-<sign><8 hex digits><seq>` persistent, data framed.",
     matches: |directory| count_of_shape(directory, ItemNameShape::Priority) > 0,
@@ -302,6 +334,7 @@ pub(super) const PRIORITY_QUEUE: Recipe = Recipe {
 /// `DistributedDelayQueue`. The time is in milliseconds since 1970. An item without one, or with one that has passed, is taken at once.
 pub(super) const DELAY_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedDelayQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Delay, QueueLayout::Curator),
     layout: "`queue-|<time, hex>|<seq>` persistent, data framed.",
     matches: |directory| count_of_shape(directory, ItemNameShape::Delay) > 0,

@@ -3,6 +3,7 @@
 //! The members are the children whose whole name matches; the rest follows from the declared kind. A declared directory without
 //! children is a lock or a queue, too. One that has children but no member is recognised like any other directory.
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
@@ -12,19 +13,25 @@ use crate::holders::{HolderRule, lease_end};
 use crate::members::{DeclaredRecipe, Directory, MemberKind};
 use crate::tree::Znode;
 
-pub(super) const NO_UNIQUE_NAMES: &str = "The next holder's znode could have the same name and be mistaken for this one. If names are never used \
-                               twice, set `unique_names` in the declared recipe. If they contain a sequence number, add the group \
-                               `sequence` to `members`.";
+pub(super) const NO_UNIQUE_NAMES: Guidance = Guidance::Description(
+    "The next holder's znode could have the same name and be mistaken for this one. If names are never used twice, set \
+     `unique_names` in the declared recipe. If they contain a sequence number, add the group `sequence` to `members`.",
+);
 
-pub(super) const NO_SEQUENCE: &str = "The console cannot give an item a new number, because the declared recipe does not say where the number is. If \
-                           ZooKeeper numbers the items, add the group `sequence` to `members`.";
+pub(super) const NO_SEQUENCE: Guidance = Guidance::Description(
+    "The console cannot give an item a new number, because the declared recipe does not say where the number is. If ZooKeeper \
+     numbers the items, add the group `sequence` to `members`.",
+);
 
-pub(super) const HAS_CLAIMS: &str = "Its consumers claim items with znodes beside them. The console cannot make an action wait for such a claim, so use \
-                              the application to change this queue.";
+pub(super) const HAS_CLAIMS: Guidance = Guidance::Description(
+    "Its consumers claim items with znodes beside them. The console cannot make an action wait for such a claim, so use the \
+     application to change this queue.",
+);
 
 pub(super) const RELEASE: ReleaseRule = ReleaseRule {
-    revoke: Err("A declared recipe does not describe how to ask its application to release."),
-    waiter_deleted: "It is not known how the application reacts if its znode is deleted while it waits.",
+    revoke: Err(Guidance::Description(
+        "A declared recipe does not describe how to ask its application to release.",
+    )),
     ..ReleaseRule::UNKNOWN
 };
 

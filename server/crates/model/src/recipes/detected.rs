@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zooscope_protocol::fact::{RecipeText, Verbatim};
+use zooscope_protocol::fact::{Guidance, RecipeText, Verbatim};
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::protection::Protection;
 use zooscope_protocol::recipe::DetectionReason;
@@ -31,8 +31,8 @@ pub(crate) struct DetectedRecipe {
     pub(crate) names: &'static [&'static str],
     pub(crate) declared: Option<Arc<DeclaredRecipe>>,
     pub(crate) confidence: Confidence,
-    /// Why the console never acts on it, as a sentence.
-    protection: Option<&'static str>,
+    /// Why the console never acts on it.
+    protection: Option<Guidance>,
     /// The name of the application that owns it.
     pub(crate) application: Option<&'static str>,
     /// See [`Recipe::used_by`].
@@ -160,7 +160,7 @@ impl DetectedRecipe {
         match self.declared.as_deref().map(DeclaredRecipe::declaration) {
             None => DetectionReason::Layout {
                 libraries: self.names.iter().copied().map(Verbatim::new).collect(),
-                layout: RecipeText::new(self.layout),
+                layout: RecipeText::new(Guidance::Description(self.layout)),
             },
             Some(declaration) => DetectionReason::Declared {
                 recipe: Verbatim::new(&declaration.name),
@@ -307,7 +307,7 @@ impl QueueLayout {
         let has = |kind| directory.members(kind).is_some();
         match self {
             Self::Children(kind) | Self::WithClaims(kind) | Self::Locked(kind) => has(kind),
-            // Consumers ignore items whose names have grown, but the directory is still a queue.
+            // Items whose names have grown are not counted, but the directory is still a queue.
             Self::Curator => has(MemberKind::CuratorItem) || has(MemberKind::CuratorGrown),
             Self::Kazoo => super::kazoo::is_locking_queue(directory),
             Self::TaskFlow => has(MemberKind::TaskflowJob),

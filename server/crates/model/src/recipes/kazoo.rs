@@ -2,19 +2,26 @@
 //!
 //! kazoo's `Barrier`, like Curator's, is one persistent znode without a mark of its own, so it cannot be recognised.
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{LockKind, LockMode, QueueKind};
 
 use super::release::{IdentityPin, ReleaseRule};
-use super::{QueueLayout, Recipe, Structure};
+use super::{Evidence, QueueLayout, Recipe, Structure};
 use crate::holders::{HolderRule, kazoo_limit, lease_end};
 use crate::members::{Directory, MemberKind, inner_lock_path};
 
 const LOCK_RELEASE: ReleaseRule = ReleaseRule {
-    reaction: "The old holder is not notified: kazoo still reports that it holds the lock (`is_acquired`).",
-    late_release: "If the old holder calls release() later, the call succeeds and the new holder keeps the lock. Until then the leader's \
-                   function of an Election keeps running.",
-    waiter_deleted: "kazoo does not notice that a waiter's znode is gone: the waiter stays blocked until its predecessor leaves, and then \
-                     queues again at the tail.",
+    reaction: Guidance::Tried(
+        "The old holder is not notified: kazoo still reports that it holds the lock (`is_acquired`).",
+    ),
+    late_release: Some(Guidance::Tried(
+        "If the old holder calls release() later, the call succeeds and the new holder keeps the lock. Until then the leader's \
+         function of an Election keeps running.",
+    )),
+    waiter_deleted: Guidance::Tried(
+        "kazoo does not notice that a waiter's znode is gone: the waiter stays blocked until its predecessor leaves, and then \
+         queues again at the tail.",
+    ),
     ..ReleaseRule::COMMON
 };
 
@@ -24,6 +31,7 @@ const LOCK_RELEASE: ReleaseRule = ReleaseRule {
 /// predecessor. A `Lock` object reuses its uuid, so names can repeat if the directory is recreated.
 pub(super) const LOCK: Recipe = Recipe {
     names: &["kazoo.Lock", "kazoo.Election", "kazoo.WriteLock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::KazooLock),
     layout: "`<32 hex>__lock__<seq>`: the lowest number holds.",
     release: LOCK_RELEASE,
@@ -39,6 +47,7 @@ pub(super) const LOCK: Recipe = Recipe {
 /// the reader holds, but in fact nobody does. Only the watches show it.
 pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
     names: &["kazoo.ReadLock", "kazoo.WriteLock"],
+    evidence: Evidence::Run,
     structure: Structure::read_write(MemberKind::KazooLock),
     layout: "Writers `<32 hex>__lock__<seq>` and readers `<32 hex>__rlock__<seq>` in one queue.",
     release: LOCK_RELEASE,
@@ -54,13 +63,20 @@ pub(super) const READ_WRITE_LOCK: Recipe = Recipe {
 /// deleted, too many clients hold.
 pub(super) const SEMAPHORE: Recipe = Recipe {
     names: &["kazoo.Semaphore"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(LockKind::Semaphore, HolderRule::KazooSemaphore),
     layout: "`<32 hex>` ephemeral for each holder, with their maximum number as the directory's data; waiters in `<directory>-__lock__`.",
     release: ReleaseRule {
         pin: IdentityPin::Touch,
-        reaction: "The old holder is not notified: kazoo still reports that it has its lease (`is_acquired`).",
-        late_release: "If the old holder calls release() later, it returns True and no other lease is affected.",
-        waiter_deleted: "If a znode of the inner lock is deleted, more clients than allowed can hold the semaphore.",
+        reaction: Guidance::Tried(
+            "The old holder is not notified: kazoo still reports that it has its lease (`is_acquired`).",
+        ),
+        late_release: Some(Guidance::Tried(
+            "If the old holder calls release() later, it returns True and no other lease is affected.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "If a znode of the inner lock is deleted, more clients than allowed can hold the semaphore.",
+        ),
         ..ReleaseRule::COMMON
     },
     matches: |directory| !has_persistent_leases(directory) && is_semaphore(directory),
@@ -77,6 +93,15 @@ pub(super) const SALT_SEMAPHORE: Recipe = Recipe {
     names: &["salt.zk_concurrency", "kazoo.Semaphore"],
     layout: "`<32 hex>` persistent for each holder, with its identifier as data: it remains if its client dies; waiters in \
              `<directory>-__lock__`.",
+    release: ReleaseRule {
+        reaction: Guidance::Untried {
+            known: "The old holder may continue as if it had its lease.",
+            untried: "a release with Salt",
+            check: "the minion's running jobs with `saltutil.running`",
+        },
+        late_release: None,
+        ..SEMAPHORE.release
+    },
     matches: |directory| has_persistent_leases(directory) && is_semaphore(directory),
     ..SEMAPHORE
 };
@@ -100,6 +125,7 @@ const LEASE_HOLDER: &str = "lease_holder";
 /// do not wait. To take it, a client briefly takes a kazoo lock in the same directory.
 pub(super) const LEASE: Recipe = Recipe {
     names: &["kazoo.NonBlockingLease"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(
         LockKind::Lease,
         HolderRule::Child {
@@ -110,8 +136,10 @@ pub(super) const LEASE: Recipe = Recipe {
     layout: "`lease_holder` persistent, with the holder and the end as JSON: that client holds until then.",
     release: ReleaseRule {
         pin: IdentityPin::Touch,
-        reaction: "The old holder is not notified: its lease object stays valid until the end that it wrote.",
-        waiter_deleted: "Clients do not wait for a lease: they try again.",
+        reaction: Guidance::Tried(
+            "The old holder is not notified: its lease object stays valid until the end that it wrote.",
+        ),
+        waiter_deleted: Guidance::Tried("Clients do not wait for a lease: they try again."),
         ..ReleaseRule::COMMON
     },
     matches: |directory| is_lease(directory) && !has_numeric_name(directory),
@@ -141,6 +169,7 @@ fn has_numeric_name(directory: &Directory<'_>) -> bool {
 /// leaving looks like entering.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["kazoo.DoubleBarrier"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(
         LockKind::Barrier,
         HolderRule::Barrier(MemberKind::KazooLease),
@@ -156,6 +185,7 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
 
 pub(super) const PARTY: Recipe = Recipe {
     names: &["kazoo.Party"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::KazooParty),
     layout: "`<32 hex>__party__` ephemeral.",
     ..Recipe::DEFAULT
@@ -163,6 +193,7 @@ pub(super) const PARTY: Recipe = Recipe {
 
 pub(super) const SHALLOW_PARTY: Recipe = Recipe {
     names: &["kazoo.ShallowParty"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::KazooShallow),
     layout: "`<32 hex>-<identifier>` ephemeral, data the same identifier.",
     ..Recipe::DEFAULT
@@ -182,6 +213,7 @@ pub(super) const SET_PARTITIONER: Recipe = Recipe {
 /// child, whatever its name.
 pub(super) const QUEUE: Recipe = Recipe {
     names: &["kazoo.Queue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(
         QueueKind::Priority,
         QueueLayout::Children(MemberKind::KazooEntry),
@@ -193,6 +225,7 @@ pub(super) const QUEUE: Recipe = Recipe {
 /// `LockingQueue`. The data of a claim is the consumer's uuid. If a consumer dies, its entry is free again.
 pub(super) const LOCKING_QUEUE: Recipe = Recipe {
     names: &["kazoo.LockingQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Locking, QueueLayout::Kazoo),
     layout: "`entries/entry-<priority>-<seq>` persistent, and `taken/<same name>` ephemeral while a consumer processes it.",
     ..Recipe::DEFAULT
@@ -211,12 +244,14 @@ pub(super) fn is_locking_queue(directory: &Directory<'_>) -> bool {
 /// job stays on the board until its owner consumes it or moves it to `.trash`.
 pub(super) const TASKFLOW_JOB_BOARD: Recipe = Recipe {
     names: &["taskflow.JobBoard"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Locking, QueueLayout::TaskFlow),
     layout: "`job<seq>` persistent, data JSON with a `uuid`, and `job<seq>.lock` ephemeral while a worker has claimed the job.",
-    protection: Some(
-        "It is a TaskFlow job board: workers refer to a job by its znode, and keep its state elsewhere under its `uuid`. Post or trash \
-         jobs with TaskFlow.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is a TaskFlow job board.",
+        untried: "moving or deleting a job",
+        check: "the jobs with TaskFlow's job board API",
+    }),
     matches: |directory| directory.path.name() != ".trash",
     ..Recipe::DEFAULT
 };

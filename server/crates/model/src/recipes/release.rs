@@ -1,18 +1,20 @@
-//! How a library reacts when one of its znodes is deleted. Most reactions were observed with the real library.
+//! How a library reacts when one of its znodes is deleted.
+
+use zooscope_protocol::fact::Guidance;
 
 /// How a holder can be released, and how its library reacts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReleaseRule {
     pub(crate) pin: IdentityPin,
-    /// Whether the holder can be asked to release, by writing `__REVOKE__` as its data. If not, the reason as a sentence.
-    pub(crate) revoke: Result<(), &'static str>,
-    /// How the old holder reacts to the release, as a sentence.
-    pub(crate) reaction: &'static str,
+    /// Whether the holder can be asked to release, by writing `__REVOKE__` as its data. If not, the reason.
+    pub(crate) revoke: Result<(), Guidance>,
+    /// How the old holder reacts to the release.
+    pub(crate) reaction: Guidance,
     pub(crate) old_holder: OldHolder,
-    /// The effect of a late release by the old holder, as a sentence. Empty if it never releases.
-    pub(crate) late_release: &'static str,
-    /// How a waiter reacts if its znode is deleted, as a sentence. It explains why waiters are never deleted.
-    pub(crate) waiter_deleted: &'static str,
+    /// The effect of a late release by the old holder. `None` if it never releases, or if that was not tried.
+    pub(crate) late_release: Option<Guidance>,
+    /// How a waiter reacts if its znode is deleted. It explains why waiters are never deleted.
+    pub(crate) waiter_deleted: Guidance,
 }
 
 /// The consequence of a release for the old holder.
@@ -41,26 +43,36 @@ impl ReleaseRule {
     /// The defaults: the old holder doesn't notice the release, and a name is unique in its directory.
     pub(super) const COMMON: Self = Self {
         pin: IdentityPin::Parent,
-        revoke: Err("This library does not listen for requests to release."),
-        reaction: "",
         old_holder: OldHolder::NotTold,
-        late_release: "",
-        waiter_deleted: "",
+        ..Self::UNKNOWN
     };
 
     pub(super) const UNKNOWN: Self = Self {
         pin: IdentityPin::Never,
-        revoke: Err("There is no known way to ask a holder of this recipe to release."),
-        reaction: "The old holder is not notified: it may continue as if it held the lock.",
+        revoke: Err(Guidance::Description(
+            "There is no known way to ask a holder of this recipe to release.",
+        )),
+        reaction: Guidance::Untried {
+            known: "The old holder may continue as if it held the lock.",
+            untried: "a release with this application",
+            check: "its log afterwards",
+        },
         old_holder: OldHolder::Unknown,
-        late_release: "",
-        waiter_deleted: "It is not known what its application does when its znode is deleted.",
+        late_release: None,
+        waiter_deleted: Guidance::Untried {
+            known: "",
+            untried: "deleting such a znode",
+            check: "that client's log",
+        },
     };
 
     pub(super) const GROUP_MEMBER: Self = Self {
-        revoke: Err("It is a member of a group and holds nothing that it could release."),
-        waiter_deleted: "Its client may create it again within a second, as Curator's GroupMember does, or leave the group without \
-                         noticing.",
+        revoke: Err(Guidance::Description(
+            "It is a member of a group and holds nothing that it could release.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "Its client may create it again within a second, as Curator's GroupMember does, or leave the group without noticing.",
+        ),
         ..Self::UNKNOWN
     };
 }

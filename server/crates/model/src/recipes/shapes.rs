@@ -3,7 +3,7 @@
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, ZnodePath};
 
 use super::zookeeper::{is_membership, kind_of_name, words};
-use super::{QueueLayout, Recipe, Structure};
+use super::{Evidence, QueueLayout, Recipe, Structure};
 use crate::holders::{HolderRule, lease_end};
 use crate::members::{Directory, MemberKind, sequence};
 use crate::tree::Znode;
@@ -33,6 +33,7 @@ const PRESENCE_WORDS: [&str; 6] = ["active", "alive", "heartbeat", "id", "live",
 /// txzookeeper 0.9.8, `ReliableQueue`. Its items are ephemeral by default. Other applications use the same names.
 pub(super) const TXZOOKEEPER_QUEUE: Recipe = Recipe {
     names: &["txzookeeper.ReliableQueue", "unknown.Queue"],
+    evidence: Evidence::Run,
     layout: "`entry-<seq>` ephemeral or persistent, and `entry-<seq>-processing` ephemeral while a consumer has the item.",
     matches: |directory| {
         sequential_label(directory, MemberKind::NumberedItem) == Some("entry-")

@@ -1,22 +1,26 @@
-//! The libraries and applications that the console knows, for the table in the documentation.
+//! The libraries and applications that the console knows, and how well it knows them, for the tables in the documentation.
 
 use std::collections::BTreeSet;
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
-use super::applications::{APPLICATIONS, Evidence, KnownApplication};
+use super::applications::{APPLICATIONS, KnownApplication};
 use super::{IdentityPin, RECIPES, Recipe, Structure, shapes};
 
-/// The prefixes of recipe names, each with the versions in which the layouts were found.
+/// The prefixes of recipe names, each with the versions in which the layouts were found. Libraries that are missing here never ran.
 const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("aiozk", "0.32", Evidence::Run),
     ("curator", "2.13, 5.7, 5.9", Evidence::Run),
     ("go-zookeeper", "1.0.4", Evidence::Run),
+    ("k3zkutil", "0.1", Evidence::Run),
     ("kazoo", "2.8, 2.11", Evidence::Run),
-    ("salt", "3008", Evidence::Read),
+    ("salt", "3008", Evidence::Run),
+    ("shedlock", "", Evidence::Run),
+    ("spring-cloud", "", Evidence::Run),
     ("symfony", "6", Evidence::Read),
-    ("taskflow", "6.5", Evidence::Read),
+    ("taskflow", "6.5", Evidence::Run),
     ("txzookeeper", "0.9.8", Evidence::Run),
     ("zk-ruby", "1.9", Evidence::Read),
     ("zookeeper", "3.8", Evidence::Run),
@@ -24,24 +28,61 @@ const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("zookeeper-c", "3.8", Evidence::Run),
     ("zookeeper-client", "0.11", Evidence::Run),
     ("zookeeper-crate", "0.8", Evidence::Read),
+    ("zooscope", "", Evidence::Run),
 ];
 
+/// How a layout, a fault or the effect of an action is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    /// A run of the real software against ZooKeeper showed it.
+    Run,
+    /// From the source or the documentation.
+    Read,
+}
+
 /// A library or an application.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Software {
     /// For a library, the prefix of its recipe names.
     pub name: &'static str,
     pub is_application: bool,
-    /// Empty if its layouts do not come from a specific version.
+    /// Empty if its layouts do not come from a specific version, or if it has a recording.
     pub version: &'static str,
-    /// Whether the real application ran against ZooKeeper. Otherwise its source or documentation was read.
-    pub was_run: bool,
-    /// The kind of each of its recipes, with the confidence of the recognition.
-    pub kinds: Vec<(RecipeKind, Confidence)>,
-    /// The roles whose vacancy is reported.
-    pub roles: Vec<&'static str>,
-    /// The actions that at least one of its recipes offers without a declaration.
-    pub actions: BTreeSet<RecipeAction>,
+    pub capabilities: Vec<Capability>,
+}
+
+/// One thing that the console shows, reports or protects.
+#[derive(Debug, Clone)]
+pub struct Capability {
+    pub subject: Subject,
+    pub evidence: Evidence,
+    /// All that the console says about the software's behaviour there.
+    pub guidance: Vec<Guidance>,
+    /// The actions that it offers without a declaration.
+    pub actions: Vec<(RecipeAction, Evidence)>,
+}
+
+#[derive(Debug, Clone)]
+pub enum Subject {
+    /// The znodes of an application that belong to none of its recipes.
+    Subtree,
+    Recipe {
+        /// All classes that create the layout, or the directory below the root of an application. Empty for the root itself.
+        names: Vec<&'static str>,
+        kind: RecipeKind,
+        confidence: Confidence,
+    },
+    MissingLeader {
+        role: &'static str,
+    },
+    /// The published leader is not the first candidate of the election.
+    OtherLeader {
+        role: &'static str,
+        election: &'static str,
+    },
+    Fault {
+        name: &'static str,
+    },
 }
 
 /// An action that depends on the recipe.
@@ -82,57 +123,134 @@ fn prefixes(recipe: &Recipe) -> impl Iterator<Item = &'static str> {
 
 fn library(name: &'static str) -> Software {
     let known = LIBRARIES.iter().find(|(prefix, ..)| *prefix == name);
-    let recipes = || {
-        RECIPES
-            .iter()
-            .filter(|recipe| prefixes(recipe).any(|prefix| prefix == name))
-    };
+    let has_run = known.is_some_and(|(.., evidence)| *evidence == Evidence::Run);
+
+    let recipes = RECIPES.iter();
+    let recipes = recipes.filter(|recipe| prefixes(recipe).any(|prefix| prefix == name));
+    let capabilities = recipes.map(|recipe| {
+        let evidence = recipe.evidence.only_if(has_run);
+        Capability {
+            actions: actions(recipe, name, evidence),
+            evidence,
+            ..Capability::of_recipe(recipe, recipe.names.to_vec())
+        }
+    });
 
     Software {
         name,
+        is_application: false,
         version: known.map_or("", |(_, version, _)| version),
-        was_run: known.is_some_and(|(.., evidence)| *evidence == Evidence::Run),
-        kinds: recipes()
-            .map(|recipe| (recipe.kind(), recipe.confidence))
-            .collect(),
-        actions: recipes().flat_map(|recipe| actions(recipe)).collect(),
-        ..Software::default()
+        capabilities: capabilities.collect(),
     }
 }
 
 fn application(application: &KnownApplication) -> Software {
-    let recipes = application.recipes.iter();
-    let roles = application
-        .leaderships
+    let mut capabilities = Vec::new();
+    for (directory, recipe) in application.recipes {
+        // The console never releases these, so only the reason for that is shown.
+        capabilities.push(Capability {
+            guidance: vec![recipe.protection.unwrap_or(application.fix)],
+            ..Capability::of_recipe(recipe, vec![directory])
+        });
+    }
+
+    for leadership in application.leaderships {
+        let role = leadership.role;
+        let subject = Subject::MissingLeader { role };
+        capabilities.push(Capability::new(
+            subject,
+            leadership.evidence,
+            leadership.fix,
+        ));
+    }
+    for publication in application.publications {
+        let (role, election) = (publication.role, publication.election);
+        let subject = Subject::OtherLeader { role, election };
+        capabilities.push(Capability::new(
+            subject,
+            publication.evidence,
+            publication.fix,
+        ));
+    }
+    for fault in application.faults {
+        let subject = Subject::Fault { name: fault.name };
+        capabilities.push(Capability::new(subject, fault.evidence, fault.fix));
+    }
+
+    let has_run = capabilities
         .iter()
-        .map(|leadership| leadership.role);
+        .any(|capability| capability.evidence == Evidence::Run);
+    let evidence = Evidence::Run.only_if(has_run);
+    capabilities.insert(
+        0,
+        Capability::new(Subject::Subtree, evidence, application.fix),
+    );
 
     Software {
         name: application.name,
         is_application: true,
         version: application.version,
-        was_run: application.evidence == Evidence::Run,
-        kinds: recipes
-            .map(|(_, recipe)| (recipe.kind(), recipe.confidence))
-            .collect(),
-        roles: roles.collect(),
-        actions: BTreeSet::new(),
+        capabilities,
     }
 }
 
-fn actions(recipe: &Recipe) -> Vec<RecipeAction> {
+/// `layout` is the evidence that this library creates the recipe's layout.
+fn actions(recipe: &Recipe, library: &str, layout: Evidence) -> Vec<(RecipeAction, Evidence)> {
     if recipe.protection.is_some() || recipe.confidence == Confidence::Likely {
         return Vec::new();
     }
 
+    let rule = &recipe.release;
     match recipe.structure {
-        Structure::Queue(..) => vec![RecipeAction::ChangeItems],
+        Structure::Queue(..) => vec![(RecipeAction::ChangeItems, layout)],
         Structure::Lock(LockKind::Group, _) => Vec::new(),
         Structure::Lock(..) => {
-            let release =
-                (recipe.release.pin != IdentityPin::Never).then_some(RecipeAction::Release);
-            let revoke = recipe.release.revoke.ok().map(|()| RecipeAction::Revoke);
+            let is_tried = matches!(rule.reaction, Guidance::Tried(_));
+            let release = (RecipeAction::Release, layout.only_if(is_tried));
+            let release = (rule.pin != IdentityPin::Never).then_some(release);
+
+            // Other libraries only share the layout with the one that listens for requests.
+            let listens = prefixes(recipe).next() == Some(library);
+            let revoke = (RecipeAction::Revoke, layout.only_if(listens));
+            let revoke = rule.revoke.is_ok().then_some(revoke);
             release.into_iter().chain(revoke).collect()
+        }
+    }
+}
+
+impl Evidence {
+    fn only_if(self, has_run: bool) -> Self {
+        if has_run { self } else { Self::Read }
+    }
+}
+
+impl Capability {
+    fn new(subject: Subject, evidence: Evidence, guidance: Guidance) -> Self {
+        Self {
+            subject,
+            evidence,
+            guidance: vec![guidance],
+            actions: Vec::new(),
+        }
+    }
+
+    fn of_recipe(recipe: &Recipe, names: Vec<&'static str>) -> Self {
+        let rule = &recipe.release;
+        let guidance = match (recipe.protection, recipe.structure) {
+            (Some(protection), _) => vec![protection],
+            (None, Structure::Queue(..) | Structure::Lock(LockKind::Group, _)) => Vec::new(),
+            (None, Structure::Lock(..)) => vec![rule.reaction, rule.waiter_deleted],
+        };
+
+        Self {
+            subject: Subject::Recipe {
+                names,
+                kind: recipe.kind(),
+                confidence: recipe.confidence,
+            },
+            evidence: recipe.evidence,
+            guidance,
+            actions: Vec::new(),
         }
     }
 }

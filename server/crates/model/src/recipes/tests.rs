@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use super::{ReleaseRule, all_recipes, declared};
+use zooscope_protocol::fact::Guidance;
+
+use super::applications::APPLICATIONS;
+use super::{Evidence, ReleaseRule, all_recipes, declared, known_software};
 
 /// Each sentence is listed once, at the first recipe that has it.
 #[derive(Default)]
 struct Listing {
     text: String,
-    known: BTreeSet<&'static str>,
+    known: BTreeSet<String>,
 }
 
 impl Listing {
@@ -17,15 +20,20 @@ impl Listing {
         writeln!(self.text, "\n{title}").unwrap();
     }
 
-    fn add(&mut self, field: &str, sentence: &'static str) {
-        if !sentence.is_empty() && self.known.insert(sentence) {
+    fn add(&mut self, field: &str, guidance: impl Into<Option<Guidance>>) {
+        let Some(guidance) = guidance.into() else {
+            return;
+        };
+
+        let sentence = guidance.to_string();
+        if self.known.insert(sentence.clone()) {
             assert!(sentence.ends_with('.'), "{sentence}");
             writeln!(self.text, "  {field}: {sentence}").unwrap();
         }
     }
 
     fn add_release(&mut self, release: &ReleaseRule) {
-        self.add("revoke", release.revoke.err().unwrap_or_default());
+        self.add("revoke", release.revoke.err());
         self.add("reaction", release.reaction);
         self.add("late_release", release.late_release);
         self.add("waiter_deleted", release.waiter_deleted);
@@ -47,18 +55,45 @@ fn recipes_have_sentences() {
     listing.add("protection", declared::HAS_CLAIMS);
     listing.add_release(&declared::RELEASE);
 
-    for (application, recipe) in all_recipes() {
+    for application in APPLICATIONS {
+        listing.start(application.name);
+        listing.add("fix", application.fix);
+        for leadership in application.leaderships {
+            listing.add(&format!("no {}", leadership.role), leadership.fix);
+        }
+        for publication in application.publications {
+            listing.add(&format!("another {}", publication.role), publication.fix);
+        }
+        for fault in application.faults {
+            listing.add(fault.name, fault.fix);
+        }
+    }
+
+    for (_, recipe) in all_recipes() {
         listing.start(&recipe.names.join(", "));
-        listing.add(
-            "application",
-            application.map_or("", |application| application.fix),
-        );
-        listing.add("layout", recipe.layout);
-        listing.add("protection", recipe.protection.unwrap_or_default());
+        listing.add("layout", Guidance::Description(recipe.layout));
+        listing.add("protection", recipe.protection);
         listing.add_release(&recipe.release);
     }
 
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!("recipes", listing.text.trim_start());
     });
+}
+
+#[test]
+fn advice_is_tried_only_where_the_application_ran() {
+    for application in known_software()
+        .iter()
+        .filter(|software| software.is_application)
+    {
+        for capability in &application.capabilities {
+            let is_tried = |guidance: &Guidance| matches!(guidance, Guidance::Tried(_));
+            assert!(
+                capability.evidence == Evidence::Run || !capability.guidance.iter().any(is_tried),
+                "{}: {capability:?}",
+                application.name
+            );
+        }
+    }
 }

@@ -1,20 +1,29 @@
 //! ZooKeeper's own recipes in Java (`zookeeper-recipes-*`) and C, 3.8, and those of its documentation (Recipes and Solutions).
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, QueueKind};
 
 use super::release::ReleaseRule;
-use super::{QueueLayout, Recipe, Structure};
+use super::{Evidence, QueueLayout, Recipe, Structure};
 use crate::members::{Directory, MemberKind, Members, sequence};
 
 /// `WriteLock` in Java. A waiter asks whether its predecessor exists.
 pub(super) const WRITE_LOCK: Recipe = Recipe {
     names: &["zookeeper.WriteLock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::ApacheLock),
     layout: "`x-<session, decimal>-<seq>` ephemeral, data the bytes 12 34: the lowest number holds.",
     release: ReleaseRule {
-        reaction: "The old holder is not notified: WriteLock still reports that it owns the lock (`isOwner`).",
-        late_release: "If the old holder calls unlock() later, the call succeeds and the new holder keeps the lock.",
-        waiter_deleted: "WriteLock hangs forever: it never creates its znode again and is never called back.",
+        reaction: Guidance::Tried(
+            "The old holder is not notified: WriteLock still reports that it owns the lock (`isOwner`).",
+        ),
+        late_release: Some(Guidance::Tried(
+            "If the old holder calls unlock() later, the call succeeds and the new holder keeps the lock.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "If another client waits behind it, WriteLock hangs forever: it never creates its znode again and is never \
+             called back.",
+        ),
         ..ReleaseRule::COMMON
     },
     ..Recipe::DEFAULT
@@ -27,13 +36,20 @@ pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
         "zookeeper.LeaderElectionSupport",
         "zookeeper-docs.LeaderElection",
     ],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::ApacheCandidate),
     confidence: Confidence::Likely,
     layout: "`n_<seq>` ephemeral, data the host name: the lowest number leads.",
     release: ReleaseRule {
-        reaction: "The old leader is not notified: LeaderElectionSupport still acts as if it were the leader.",
-        late_release: "If the old leader calls stop() later, it gets the event FAILED and the new leader keeps leading.",
-        waiter_deleted: "This client never leads again, and the election may remain without a leader.",
+        reaction: Guidance::Tried(
+            "The old leader is not notified: LeaderElectionSupport still acts as if it were the leader.",
+        ),
+        late_release: Some(Guidance::Tried(
+            "If the old leader calls stop() later, it gets the event FAILED and the new leader keeps leading.",
+        )),
+        waiter_deleted: Guidance::Tried(
+            "This client never leads again, and the election may remain without a leader.",
+        ),
         ..ReleaseRule::COMMON
     },
     ..Recipe::DEFAULT
@@ -42,12 +58,21 @@ pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
 /// The lock in C (`zoo_lock.c`). A waiter asks whether its predecessor exists.
 pub(super) const C_LOCK: Recipe = Recipe {
     names: &["zookeeper-c.zoo_lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::NativeLock),
     layout: "`x-<session, 16 hex digits>-<seq>` ephemeral: the lowest number holds.",
     release: ReleaseRule {
-        reaction: "The old holder is not notified: `zkr_lock_lock` still reports that it owns the lock (`isowner`).",
-        late_release: "If the old holder calls `zkr_lock_unlock` later, it returns 0 and the new holder keeps the lock.",
-        waiter_deleted: "zoo_lock notices this only when its predecessor leaves, and then queues again at the tail.",
+        reaction: Guidance::Tried(
+            "The old holder is not notified: `zkr_lock_lock` still reports that it owns the lock (`isowner`).",
+        ),
+        late_release: Some(Guidance::Tried(
+            "If the old holder calls `zkr_lock_unlock` later, it returns 0 and the new holder keeps the lock.",
+        )),
+        waiter_deleted: Guidance::Untried {
+            known: "",
+            untried: "deleting the znode of a waiter of zoo_lock",
+            check: "that client's log",
+        },
         ..ReleaseRule::COMMON
     },
     ..Recipe::DEFAULT
@@ -62,6 +87,7 @@ pub(super) const QUEUE: Recipe = Recipe {
         "zookeeper-c.queue",
         "zookeeper-crate.queue",
     ],
+    evidence: Evidence::Run,
     structure: Structure::Queue(
         QueueKind::Fifo,
         QueueLayout::Children(MemberKind::SimpleItem),

@@ -1,6 +1,7 @@
 //! The applications without a recording in `tests/applications`, below a root with an unrelated name: recognition, protection and findings.
 
 use zooscope_model::{Revision, check_change, new_children, views};
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, ChildRange, FindingCode, Severity, Timestamp};
 
 use crate::layout_tree::LayoutTree;
@@ -11,6 +12,7 @@ use crate::support::{
 use crate::test_tree::TestTree;
 
 const ROOT: &str = "/team/blue";
+const NO_ADVICE: &str = "We do not know this mode of the application, so we have no advice.";
 
 /// A healthy application. The paths are relative to its root.
 struct Specimen {
@@ -325,6 +327,34 @@ fn host_that_blocks_ddl_is_named() {
 }
 
 #[test]
+fn persistent_leader_znode_gets_no_advice() {
+    for (marks, leader, advice) in [
+        (
+            "LIVEINSTANCES/a @1",
+            "CONTROLLER/LEADER",
+            "Restart that controller",
+        ),
+        (
+            "loadbalance/brokers/a @1",
+            "loadbalance/leader",
+            "Restart that broker",
+        ),
+    ] {
+        let warning = |owner: &str| {
+            let revision = below(ROOT, &format!("{marks}\n{leader}{owner}"));
+            let warnings = check_change(&revision, &at(&format!("{ROOT}/{leader}"))).unwrap();
+            Statement::from(warnings[0].clone()).to_string()
+        };
+
+        assert_contains(&warning(" @2"), advice);
+
+        let persistent = warning("");
+        assert_contains(&persistent, NO_ADVICE);
+        assert!(!persistent.contains(advice), "{persistent}");
+    }
+}
+
+#[test]
 fn registrations_without_a_session_are_reported() {
     for (healthy, member) in [
         (
@@ -336,6 +366,7 @@ fn registrations_without_a_session_are_reported() {
         let revision = below(ROOT, &format!("{healthy}\n{member}"));
         let finding = expect_finding(&later(&revision, 1), FindingCode::PersistentRegistration);
         assert_eq!(finding.members, [at(&format!("{ROOT}/{member}"))]);
+        assert_contains(&finding.statement.to_string(), NO_ADVICE);
     }
 
     let table = below(
@@ -346,5 +377,5 @@ fn registrations_without_a_session_are_reported() {
     assert_eq!(findings(&later(&stopped, 590)), []);
 
     let finding = expect_finding(&later(&stopped, 600), FindingCode::InactiveMember);
-    assert_contains(&finding.statement.to_string(), "SYSTEM DROP REPLICA");
+    assert_contains(&finding.statement.to_string(), "system.replicas");
 }

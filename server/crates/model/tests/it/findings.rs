@@ -452,7 +452,10 @@ fn stalled_clickhouse_queue_has_advice() {
     for code in [FindingCode::NoConsumer, FindingCode::StuckHead] {
         let finding = expect_finding(&now, code);
         assert_eq!(finding.severity, Severity::Info);
-        assert_contains(&finding.statement.to_string(), "Use SYSTEM SYNC REPLICA");
+        assert_contains(
+            &finding.statement.to_string(),
+            "replication queue of a ClickHouse replica",
+        );
         assert!(
             !finding.statement.to_string().contains("Start a consumer")
                 && !finding.statement.to_string().contains("move it to the end")

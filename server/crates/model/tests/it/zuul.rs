@@ -79,7 +79,7 @@ fn builds_are_taken_while_their_lock_is_held() {
     zk.kazoo(&lock, &[7]);
     let revision = updated(&zk, &revision);
     assert_eq!(in_flight(&revision, BUILDS), Some(1));
-    assert_release_is_refused(&revision, &lock, "starts it again");
+    assert_release_is_refused(&revision, &lock, "may run twice");
 
     let long_build = findings(&after_seconds(zk.revision(), 4_000));
     assert!(
@@ -111,7 +111,7 @@ fn node_requests_follow_their_relative_priority() {
     );
     assert_eq!(findings(&revision), []);
     assert_requeue_is_refused(&revision, REQUESTS);
-    assert_release_is_refused(&revision, "/b/nodes/0000000000/lock", "nodepool delete");
+    assert_release_is_refused(&revision, "/b/nodes/0000000000/lock", "deletes the node");
 
     let revised = at("/b/requests/200-0000000001");
     let mut record = zk.tree.get(&revised).unwrap().record().clone();

@@ -1,9 +1,8 @@
 //! The values in facts that a reader may not be allowed to see. They have no `Display`, and no other crate can read them.
 
-use std::borrow::Cow;
-
 use serde::{Deserialize, Serialize};
 
+use super::Guidance;
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{SessionId, ZnodePath};
 
@@ -45,7 +44,7 @@ pub struct Verbatim(String);
 /// English sentences from the description of a built-in recipe or application. Every reader gets them unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct RecipeText(Cow<'static, str>);
+pub struct RecipeText(String);
 
 impl FactPath {
     pub(crate) fn is_hidden(&self) -> bool {
@@ -198,9 +197,8 @@ impl Verbatim {
 }
 
 impl RecipeText {
-    /// Accepts only constants, so that it cannot contain a path or data of a znode.
-    pub fn new(text: &'static str) -> Self {
-        Self(text.into())
+    pub fn new(guidance: Guidance) -> Self {
+        Self(guidance.to_string())
     }
 
     pub(crate) fn text(&self) -> &str {

@@ -41,8 +41,8 @@ impl FindingType for NoLeader {
         seconds (by default). Any work that needs the leader has stopped. To change the limit, \
         set the second value of `thresholds.waiting_s`.";
     const FIX: &str = "\
-        Check the members' logs to see why none is taking over, and follow the advice for this \
-        application in the problem's description. Do not create or delete its znodes by hand.";
+        Check the members' logs to see why none is taking over. The problem's description says what \
+        is known about this application. Do not create or delete its znodes by hand.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -121,8 +121,8 @@ impl FindingType for PublishedLeaderDiffers {
         first candidate. The old leader may still be running, and the new one may be unable to \
         take over. To change the limit, set the second value of `thresholds.waiting_s`.";
     const FIX: &str = "\
-        Find the process behind the published session, and follow the advice for this application \
-        in the problem's description. Do not delete candidates: that will not stop the old leader.";
+        Find the process behind the published session. The problem's description says what is known \
+        about this application. Do not delete candidates: that will not stop the old leader.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -178,7 +178,7 @@ impl FindingType for PublishedLeaderDiffers {
             published: Client::new(&znode("overseer_elect/leader"), None, Some(OTHER_SESSION)),
             first_candidate,
             since: SINCE,
-            fix: RecipeText::new("Restart its node."),
+            fix: RecipeText::new(crate::fact::Guidance::Tried("Restart its node.")),
         };
 
         vec![example(Some(client())), example(None)]
@@ -380,8 +380,7 @@ impl FindingType for PersistentRegistration {
         They stay listed after their processes exit, so the console cannot tell whether they are \
         running.";
     const FIX: &str = "\
-        Check that each listed member is running. Remove the others with the application's own \
-        tools.";
+        Check that each listed member is running, with the application's own tools.";
 
     fn sentence(&self) -> String {
         let others = match self.count {
@@ -390,8 +389,8 @@ impl FindingType for PersistentRegistration {
         };
 
         format!(
-            "{} is registered with a persistent znode, so {} will treat this member as alive even \
-             after its process exits. Check that it is still running.{others} {}",
+            "{} is registered with a persistent znode, so it stays listed in {} after its process \
+             exits.{others} {}",
             self.example.name(),
             self.application.text(),
             self.fix.text()

@@ -1,6 +1,6 @@
 //! The values that the examples of findings share.
 
-use crate::fact::{Client, Excerpt, RecipeText, Verbatim};
+use crate::fact::{Client, Excerpt, Guidance, RecipeText, Verbatim};
 use crate::protection::Protection;
 use crate::wording::tests::{CLIENT_NAME, DATA_TIME};
 pub(super) use crate::wording::tests::{client, excerpt, path, session, znode};
@@ -29,13 +29,13 @@ pub(super) fn kafka() -> Verbatim {
 }
 
 pub(super) fn restart() -> RecipeText {
-    RecipeText::new("Restart it.")
+    RecipeText::new(Guidance::Tried("Restart it."))
 }
 
 pub(super) fn protection() -> Protection {
     Protection::OtherApplication {
         application: Verbatim::new("Solr"),
-        fix: RecipeText::new("It belongs to another application."),
+        fix: RecipeText::new(Guidance::Tried("It belongs to another application.")),
     }
 }
 

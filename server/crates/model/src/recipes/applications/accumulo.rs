@@ -1,6 +1,8 @@
 //! Apache Accumulo. The root is the directory of an instance. A lock is also recognised on its own.
 
-use super::{KnownApplication, Leadership, Mark};
+use zooscope_protocol::fact::Guidance;
+
+use super::{Evidence, KnownApplication, Leadership, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
@@ -39,8 +41,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     // Clients find an instance by its name there.
     beside: &["instances"],
     secrets: &["users/*", "delegation_token_keys/*"],
-    fix: "It belongs to Accumulo, which keeps the state of its tables and servers here. Use `accumulo admin` or the Accumulo \
-           shell.",
+    fix: Guidance::Untried {
+        known: "It belongs to Accumulo, which keeps the state of its tables and servers here.",
+        untried: "changing it",
+        check: "the instance with `accumulo admin` or the Accumulo shell",
+    },
     recipes: &[
         ("", &ACCUMULO_SERVER),
         ("", &ACCUMULO_LOCK),
@@ -48,9 +53,10 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     leaderships: &[Leadership {
         role: "manager",
+        evidence: Evidence::Run,
         members: &["tservers/*/zlock#*"],
         leader: &["managers/lock/*", "masters/lock/*"],
-        fix: "Tablets are not being assigned or recovered. Start a manager, or check its log.",
+        fix: Guidance::Tried("Clients find no manager. Start a manager, or check its log."),
         ..Leadership::DEFAULT
     }],
     ..KnownApplication::DEFAULT
@@ -59,11 +65,14 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// `ServiceLock` (`ZooLock`). A server watches its own znode, and its process halts if that is deleted.
 const ACCUMULO_LOCK: Recipe = Recipe {
     names: &["accumulo.ServiceLock"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::AccumuloLock),
     layout: "`zlock#<uuid>#<seq>` ephemeral: the lowest number is the active server.",
-    protection: Some(
-        "It is the lock of an Accumulo server, which halts at once if it loses the lock. Use `accumulo admin stop` instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is the lock of an Accumulo server. A manager halts if its lock is deleted.",
+        untried: "that with other servers",
+        check: "the server with `accumulo admin`",
+    }),
     ..Recipe::DEFAULT
 };
 
@@ -79,10 +88,11 @@ const ACCUMULO_SERVER: Recipe = Recipe {
 /// The lock of a table or a namespace, 2.1.4. It belongs to a transaction of the manager (FATE), and survives a restart with it.
 const ACCUMULO_TABLE_LOCK: Recipe = Recipe {
     names: &["accumulo.DistributedReadWriteLock"],
+    evidence: Evidence::Run,
     structure: Structure::read_write(MemberKind::AccumuloTableLock),
     layout: "`table_locks/<table>/flock#<seq>` persistent, with `READ:` or `WRITE:` and a transaction as data.",
-    protection: Some(
+    protection: Some(Guidance::Tried(
         "It belongs to a transaction of Accumulo's manager. `accumulo admin fate --summary` shows what that transaction does.",
-    ),
+    )),
     ..Recipe::DEFAULT
 };

@@ -1,6 +1,8 @@
 //! Apache BookKeeper. The root is `zkLedgersRootPath`. The auditor is optional, so its absence is no problem.
 
-use super::{ApplicationRoot, KnownApplication, Mark, Symptom, SymptomKind};
+use zooscope_protocol::fact::Guidance;
+
+use super::{ApplicationRoot, Evidence, Fault, KnownApplication, Mark, Symptom, SymptomKind};
 use crate::members::MemberKind;
 use crate::recipes::{REGISTRY, Recipe, Structure};
 use crate::saturating_u32;
@@ -28,7 +30,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     // The metadata of a ledger has its password.
     secrets: &["0*/*/**", "L0*"],
-    fix: "It belongs to BookKeeper: a ledger without its metadata is lost. Use `bookkeeper shell`.",
+    fix: Guidance::Untried {
+        known: "It belongs to BookKeeper, which keeps the metadata of its ledgers here. A change may lose a ledger.",
+        untried: "changing it",
+        check: "the ledgers with `bookkeeper shell`",
+    },
     recipes: &[
         ("underreplication/auditorelection", &BOOKKEEPER_AUDITOR),
         ("underreplication/locks", &BOOKKEEPER_LEDGER_LOCKS),
@@ -36,6 +42,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         ("available/readonly", &BOOKIES),
     ],
     checks: &[underreplicated_ledgers],
+    faults: &[&UNDERREPLICATED_LEDGERS],
     ..KnownApplication::DEFAULT
 };
 
@@ -43,12 +50,13 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// with 4.18.2.
 const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     names: &["bookkeeper.AuditorElector"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::BookkeeperVote),
     layout: "`auditorelection/V_<seq>` ephemeral: the lowest number is the auditor.",
-    protection: Some(
-        "It elects the auditor of BookKeeper. If its vote is deleted, the old auditor goes on beside the new one. Restart its autorecovery \
-         instead.",
-    ),
+    protection: Some(Guidance::Tried(
+        "It elects the auditor of BookKeeper. If its vote is deleted, the old auditor goes on beside the new one. Another bookie \
+         takes over cleanly when the auditor's process ends.",
+    )),
     ..Recipe::DEFAULT
 };
 
@@ -56,27 +64,36 @@ const BOOKKEEPER_AUDITOR: Recipe = Recipe {
 /// shown as a group of workers.
 const BOOKKEEPER_LEDGER_LOCKS: Recipe = Recipe {
     names: &["bookkeeper.UnderreplicationLocks"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::LedgerLock),
     layout: "`underreplication/locks/urL<ledger>` ephemeral while a worker copies the ledger.",
-    protection: Some(
-        "Each znode marks a ledger that a BookKeeper worker is copying. Without it, another worker would copy the same ledger. Use \
-         `bookkeeper shell` instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "Each znode marks a ledger that a BookKeeper worker is copying.",
+        untried: "deleting one",
+        check: "the ledger with `bookkeeper shell listunderreplicated`",
+    }),
     ..Recipe::DEFAULT
 };
 
 const BOOKIES: Recipe = Recipe {
     names: &["bookkeeper.Bookies"],
+    evidence: Evidence::Run,
     layout: "`available/<bookie>` ephemeral, or `available/readonly/<bookie>` if it takes no writes.",
     ..REGISTRY
+};
+
+const UNDERREPLICATED_LEDGERS: Fault = Fault {
+    name: "under-replicated ledgers",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "These ledgers are under-replicated. Start the lost bookie, and check `bookkeeper shell listunderreplicated`.",
+    ),
 };
 
 /// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker deletes the mark after its repair.
 fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     /// This runs once a second.
     const MAX_LISTED: usize = 2_000;
-
-    let fix = "These ledgers are under-replicated. Start the lost bookie or a replacement, and check `bookkeeper shell listunderreplicated`.";
 
     let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
         return;
@@ -94,7 +111,7 @@ fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>)
         unit: "ledger",
         is_ordered: false,
     };
-    let backlog = root.backlog(directory, listed, kind, fix);
+    let backlog = root.backlog(directory, listed, kind, &UNDERREPLICATED_LEDGERS);
     found.extend(backlog.map(|backlog| Symptom { count, ..backlog }));
 }
 

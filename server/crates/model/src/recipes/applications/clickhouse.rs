@@ -3,9 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{QueueKind, Timestamp};
 
-use super::{ApplicationRoot, Extent, KnownApplication, Mark, Symptom, SymptomKind};
+use super::{
+    ApplicationRoot, Evidence, Extent, Fault, KnownApplication, Mark, Symptom, SymptomKind,
+};
 use crate::members::{MemberKind, is_uuid};
 use crate::recipes::{QueueLayout, Recipe, Structure};
 use crate::saturating_u32;
@@ -59,14 +62,18 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         })],
     ],
     extent: Extent::Tree,
-    fix: "It belongs to ClickHouse: a change here can make a table read-only or let its replicas diverge. Use SYSTEM RESTART \
-           REPLICA, SYSTEM RESTORE REPLICA or SYSTEM DROP REPLICA.",
+    fix: Guidance::Untried {
+        known: "It belongs to ClickHouse. A change may make a table read-only or let its replicas diverge.",
+        untried: "changing it",
+        check: "the table in system.replicas",
+    },
     recipes: &[
         ("replicas/*/queue", &CLICKHOUSE_REPLICATION_QUEUE),
         ("", &CLICKHOUSE_DDL_QUEUE),
         ("leader_election", &CLICKHOUSE_ELECTION),
     ],
     checks: &[inactive_replicas, blocking_hosts],
+    faults: &[&INACTIVE_REPLICA, &RUNNING_QUERY, &ABSENT_HOST],
     ..KnownApplication::DEFAULT
 };
 
@@ -79,10 +86,11 @@ const CLICKHOUSE_REPLICATION_QUEUE: Recipe = Recipe {
         QueueLayout::Children(MemberKind::ClickhouseEntry),
     ),
     layout: "`replicas/<replica>/queue/queue-<seq>` persistent, data that begins with `format version: `.",
-    protection: Some(
-        "It is the replication queue of a ClickHouse replica: a change here lets replicas diverge. Use SYSTEM SYNC REPLICA or SYSTEM RESTART \
-         REPLICA.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is the replication queue of a ClickHouse replica. A change may let replicas diverge.",
+        untried: "changing it",
+        check: "the entries in system.replication_queue",
+    }),
     ..Recipe::DEFAULT
 };
 
@@ -94,10 +102,11 @@ const CLICKHOUSE_DDL_QUEUE: Recipe = Recipe {
         QueueLayout::Children(MemberKind::ClickhouseQuery),
     ),
     layout: "`task_queue/ddl/query-<seq>` persistent, data that begins with `version: `.",
-    protection: Some(
-        "It is ClickHouse's log of distributed DDL, which every host reads for itself: a query that gets another number runs again, and one \
-         that is deleted is missed. ClickHouse clears it by itself.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is ClickHouse's log of distributed DDL.",
+        untried: "changing it",
+        check: "the queries in system.distributed_ddl_queue",
+    }),
     ..Recipe::DEFAULT
 };
 
@@ -107,10 +116,11 @@ const CLICKHOUSE_ELECTION: Recipe = Recipe {
     names: &["clickhouse.LeaderElection"],
     structure: Structure::election(MemberKind::ClickhouseCandidate),
     layout: "`leader_election/leader_election-<seq>` ephemeral: the lowest number leads.",
-    protection: Some(
-        "It elects the replica of a ClickHouse table that assigns merges. It is not known how a replica reacts if its candidate is \
-         deleted. Use SYSTEM RESTART REPLICA.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It elects the replica of a ClickHouse table that assigns merges.",
+        untried: "deleting it",
+        check: "the table in system.replicas",
+    }),
     ..Recipe::DEFAULT
 };
 
@@ -128,13 +138,26 @@ fn is_query(_: &str, znode: &Znode) -> bool {
     znode.data().starts_with(b"version: ") && znode.data_contains("\nquery: ")
 }
 
+const INACTIVE_REPLICA: Fault = Fault {
+    name: "inactive replica",
+    evidence: Evidence::Run,
+    fix: Guidance::Untried {
+        known: "",
+        untried: "a fix",
+        check: "the table in system.replicas",
+    },
+};
+
 /// A replica that is down keeps its znodes, except `is_active`. Its server creates `host` with them.
 fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     for (path, replica) in root.find("replicas/*") {
         if replica.child("host").is_some() && replica.child("is_active").is_none() {
-            let fix = "Start its server, or run SYSTEM RESTART REPLICA there. If it is gone for good, run SYSTEM DROP REPLICA on \
-                       another replica.";
-            found.push(root.symptom(path.clone(), path, SymptomKind::InactiveMember, fix));
+            found.push(root.symptom(
+                path.clone(),
+                path,
+                SymptomKind::InactiveMember,
+                &INACTIVE_REPLICA,
+            ));
         }
     }
 }
@@ -146,6 +169,26 @@ struct Backlog<'a> {
     is_running: bool,
     waiting: usize,
 }
+
+const RUNNING_QUERY: Fault = Fault {
+    name: "DDL query that blocks a host",
+    evidence: Evidence::Read,
+    fix: Guidance::Untried {
+        known: "",
+        untried: "a fix",
+        check: "system.processes and system.mutations on that host",
+    },
+};
+
+const ABSENT_HOST: Fault = Fault {
+    name: "host that takes no DDL query",
+    evidence: Evidence::Read,
+    fix: Guidance::Untried {
+        known: "",
+        untried: "a fix",
+        check: "that the host runs, and recognises itself in remote_servers (is_local in system.clusters)",
+    },
+};
 
 /// Each host runs the queries in their order, so its first unfinished one blocks the later ones.
 fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
@@ -180,10 +223,10 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
             continue;
         };
 
-        let fix = if backlog.is_running {
-            "Find the query in system.processes or system.mutations on that host, and wait for it or kill it. Do not delete the znode."
+        let fault = if backlog.is_running {
+            &RUNNING_QUERY
         } else {
-            "Start that host, or check that it recognises itself in remote_servers (is_local in system.clusters). Do not delete the znode."
+            &ABSENT_HOST
         };
         let kind = SymptomKind::BlockedQueue {
             host: host.to_owned(),
@@ -191,7 +234,7 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
             is_running: backlog.is_running,
             waiting: saturating_u32(backlog.waiting),
         };
-        found.push(root.symptom(root.path.clone(), query, kind, fix));
+        found.push(root.symptom(root.path.clone(), query, kind, fault));
     }
 }
 

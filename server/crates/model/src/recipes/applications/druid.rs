@@ -1,12 +1,13 @@
 //! Apache Druid. The root is `druid.zk.paths.base`.
 
-use super::{Evidence, KnownApplication, Leadership, Mark};
+use zooscope_protocol::fact::Guidance;
+
+use super::{KnownApplication, Leadership, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Druid",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("coordinator/_COORDINATOR")],
         &[Mark::at("overlord/_OVERLORD")],
@@ -21,7 +22,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "overlord",
         "segments",
     ],
-    fix: "It belongs to Druid, which finds its servers and segments here. Use Druid's API, or restart the process that wrote it.",
+    fix: Guidance::Untried {
+        known: "It belongs to Druid, which lists its servers and segments here.",
+        untried: "changing it",
+        check: "the cluster in Druid's web console",
+    },
     recipes: &[
         ("coordinator/_COORDINATOR", &DRUID_LEADER),
         ("overlord/_OVERLORD", &DRUID_LEADER),
@@ -31,14 +36,22 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             role: "coordinator",
             members: &["announcements/*", "internal-discovery/COORDINATOR/*"],
             leader: &["coordinator/_COORDINATOR/*"],
-            fix: "Segments are not being loaded or balanced. Start or restart a coordinator.",
+            fix: Guidance::Untried {
+                known: "",
+                untried: "a fix",
+                check: "the coordinators' logs",
+            },
             ..Leadership::DEFAULT
         },
         Leadership {
             role: "overlord",
             members: &["internal-discovery/OVERLORD/*", "indexer/announcements/*"],
             leader: &["overlord/_OVERLORD/*"],
-            fix: "Tasks are not being assigned. Start or restart an overlord.",
+            fix: Guidance::Untried {
+                known: "",
+                untried: "a fix",
+                check: "the overlords' logs",
+            },
             ..Leadership::DEFAULT
         },
     ],
@@ -50,9 +63,10 @@ const DRUID_LEADER: Recipe = Recipe {
     names: &["druid.LeaderSelector", "curator.LeaderLatch"],
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`_c_<uuid>-latch-<seq>` ephemeral in `_COORDINATOR` or `_OVERLORD`: the lowest number leads.",
-    protection: Some(
-        "It elects a leader in Druid, which would not notice that its znode is deleted: there would be two leaders. Restart the leading process \
-         instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It elects a leader in Druid with Curator's LeaderLatch, so deleting it may leave two leaders.",
+        untried: "that with Druid",
+        check: "the leader in Druid's web console",
+    }),
     ..Recipe::DEFAULT
 };

@@ -2,8 +2,11 @@
 //! A provider with `dynamic=false` registers with a persistent znode.
 
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::fact::Guidance;
 
-use super::{ApplicationRoot, Extent, KnownApplication, Mark, Symptom, SymptomKind, pattern};
+use super::{
+    ApplicationRoot, Evidence, Extent, Fault, KnownApplication, Mark, Symptom, SymptomKind, pattern,
+};
 use crate::members::{MemberKind, displayable};
 use crate::recipes::{Recipe, Structure};
 use crate::saturating_u32;
@@ -29,23 +32,32 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     // Another application may have a directory `mapping`, too.
     shares_root: true,
     extent: Extent::Tree,
-    fix: "It belongs to Dubbo's registry, from which consumers learn whom to call. Disable or remove the provider in Dubbo Admin.",
+    fix: Guidance::Untried {
+        known: "It belongs to Dubbo's registry of providers and consumers.",
+        untried: "changing it",
+        check: "the service in Dubbo Admin",
+    },
     recipes: &[
         ("providers", &DUBBO_REGISTRY),
         ("consumers", &DUBBO_REGISTRY),
     ],
     registries: &["providers"],
     checks: &[missing_provider],
+    faults: &[&MISSING_PROVIDER],
     ..KnownApplication::DEFAULT
 };
 
 const DUBBO_REGISTRY: Recipe = Recipe {
     names: &["dubbo.Registry"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`<interface>/providers/<URL>` and `consumers/<URL>` ephemeral.",
-    protection: Some(
-        "A Dubbo service whose znode is deleted gets no more calls. Disable it in Dubbo's admin instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It registers a provider or a consumer of Dubbo. With `register-mode=all`, a provider still gets calls after this \
+                znode is deleted.",
+        untried: "other modes",
+        check: "the service in Dubbo Admin",
+    }),
     ..Recipe::DEFAULT
 };
 
@@ -64,6 +76,14 @@ fn is_mapping(name: &str, znode: &Znode) -> bool {
         && znode.data().iter().all(is_listed)
 }
 
+const MISSING_PROVIDER: Fault = Fault {
+    name: "service without a provider",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "Calls to this service will fail unless its consumers also use another registry. Start a provider.",
+    ),
+};
+
 /// With application discovery, `providers` is empty although the applications in `mapping` have instances (3.3.6).
 fn missing_provider(service: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let mut consumers = service.find("consumers/*");
@@ -77,8 +97,12 @@ fn missing_provider(service: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
 
     let count = saturating_u32(consumers.len());
     let (first, _) = consumers.swap_remove(0);
-    let fix = "Calls to this service will fail unless its consumers also use another registry. Start a provider.";
-    let symptom = service.symptom(service.path.clone(), first, SymptomKind::NoProvider, fix);
+    let symptom = service.symptom(
+        service.path.clone(),
+        first,
+        SymptomKind::NoProvider,
+        &MISSING_PROVIDER,
+    );
 
     let mapping = mapping_of(service.path).and_then(|path| service.tree.get(&path));
     let name = mapping.and_then(|mapping| displayable(str::from_utf8(mapping.data()).ok()?));

@@ -1,7 +1,10 @@
 //! Apache ShardingSphere ElasticJob. Each job is a root. Its `LeaderLatch` is held only during an election.
 
+use zooscope_protocol::fact::Guidance;
+
 use super::{
-    ApplicationRoot, Extent, KnownApplication, Leadership, Mark, Symptom, SymptomKind, pattern,
+    ApplicationRoot, Evidence, Extent, Fault, KnownApplication, Leadership, Mark, Symptom,
+    SymptomKind, pattern,
 };
 use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
@@ -24,8 +27,12 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     children: &["config", "instances", "leader", "servers", "sharding"],
     extent: Extent::Siblings,
-    fix: "It belongs to an ElasticJob job: a change here can make a shard run twice or not at all. Use the ElasticJob console or its \
-           operation API.",
+    fix: Guidance::Untried {
+        known: "It belongs to an ElasticJob job, which assigns its shards here. A change may make a shard run twice or not at \
+                all.",
+        untried: "changing it",
+        check: "the job in the ElasticJob console",
+    },
     recipes: &[
         ("leader/election/instance", &LEADER),
         ("instances", &INSTANCES),
@@ -34,23 +41,30 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "leader",
         members: &["instances/*"],
         leader: &["leader/election/instance"],
-        fix: "The job is not running because its shards are not assigned. Restart one instance to trigger an election.",
+        fix: Guidance::Untried {
+            known: "",
+            untried: "a fix",
+            check: "the instances' logs",
+        },
         is_suspended: is_disabled,
         ..Leadership::DEFAULT
     }],
     registries: &["instances"],
     checks: &[stopped_shards],
+    faults: &[&BLOCKING_SHARD, &ORPHANED_SHARD],
     ..KnownApplication::DEFAULT
 };
 
 const LEADER: Recipe = Recipe {
     names: &["elasticjob.LeaderService"],
+    evidence: Evidence::Run,
     layout: "`leader/election/instance` ephemeral, with the instance as data: its creator assigns the shards.",
     ..LEADER_ZNODE
 };
 
 const INSTANCES: Recipe = Recipe {
     names: &["elasticjob.Instances"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`instances/<address>@-@<process>` ephemeral, beside `servers` and `sharding`.",
     ..Recipe::DEFAULT
@@ -65,6 +79,22 @@ fn is_disabled(job: &ApplicationRoot<'_>) -> bool {
             .all(|(_, server)| server.data() == b"DISABLED")
 }
 
+const BLOCKING_SHARD: Fault = Fault {
+    name: "shard that blocks its job",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "Until that shard finishes, no instance will start a new run. Stop that process if it is hung.",
+    ),
+};
+
+const ORPHANED_SHARD: Fault = Fault {
+    name: "shard of a dead instance",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "The shard is not running. Start another instance to make the leader reassign the shards.",
+    ),
+};
+
 /// Observed with 3.0.4. While `necessary` exists, the next run waits until no shard runs, and then assigns the shards again. Without it, a
 /// shard stays with its instance even if that is gone.
 fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
@@ -77,24 +107,32 @@ fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     };
     let needs_assignment = !pattern::is_absent(job.znode, "leader/sharding/necessary");
 
-    let symptom = job.find("sharding/*").into_iter().find_map(|(path, shard)| {
-        let instance = str::from_utf8(shard.child("instance")?.data()).ok()?;
-        let is_alive = instances.child(instance).is_some();
-        let member = displayable(instance)?;
+    let symptom = job
+        .find("sharding/*")
+        .into_iter()
+        .find_map(|(path, shard)| {
+            let instance = str::from_utf8(shard.child("instance")?.data()).ok()?;
+            let is_alive = instances.child(instance).is_some();
+            let member = displayable(instance)?;
 
-        let (kind, fix) = if needs_assignment && shard.child("running").is_some() && is_alive {
-            let period_seconds = longest_pause(job.znode.child("config")?)?;
-            let fix = "Until that shard finishes, no instance will start a new run. Stop that process if it is hung.";
-            (SymptomKind::JobBlocked { member, period_seconds }, fix)
-        } else if !needs_assignment && !is_alive && shard.child("disabled").is_none() {
-            let fix = "The shard is not running. Start or restart an instance to make the leader reassign the shards.";
-            (SymptomKind::DeadMemberHasWork { member }, fix)
-        } else {
-            return None;
-        };
+            let (kind, fault) = if needs_assignment && shard.child("running").is_some() && is_alive
+            {
+                let period_seconds = longest_pause(job.znode.child("config")?)?;
+                (
+                    SymptomKind::JobBlocked {
+                        member,
+                        period_seconds,
+                    },
+                    &BLOCKING_SHARD,
+                )
+            } else if !needs_assignment && !is_alive && shard.child("disabled").is_none() {
+                (SymptomKind::DeadMemberHasWork { member }, &ORPHANED_SHARD)
+            } else {
+                return None;
+            };
 
-        Some(job.symptom(job.path.clone(), path, kind, fix))
-    });
+            Some(job.symptom(job.path.clone(), path, kind, fault))
+        });
     found.extend(symptom);
 }
 

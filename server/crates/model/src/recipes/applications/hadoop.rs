@@ -1,19 +1,23 @@
 //! The automatic failover of HDFS and YARN. The root is the directory of one name service. Standby nodes create no znodes.
 
+use zooscope_protocol::fact::Guidance;
+
 use super::{Evidence, KnownApplication, Mark};
 use crate::recipes::{LEADER_ZNODE, Recipe};
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Hadoop",
     version: "3.2",
-    evidence: Evidence::Run,
     signatures: &[
         &[Mark::at("ActiveStandbyElectorLock")],
         &[Mark::at("ActiveBreadCrumb")],
     ],
     children: &["ActiveBreadCrumb", "ActiveStandbyElectorLock"],
-    fix: "It belongs to Hadoop's failover, which needs it to fence the last active node. Use `hdfs haadmin`, `yarn rmadmin` or \
-           `hdfs zkfc -formatZK`.",
+    fix: Guidance::Untried {
+        known: "It belongs to Hadoop's failover, which needs it to fence the last active node.",
+        untried: "changing it",
+        check: "the nodes with `hdfs haadmin` or `yarn rmadmin`",
+    },
     recipes: &[("ActiveStandbyElectorLock", &ACTIVE_STANDBY_ELECTOR)],
     ..KnownApplication::DEFAULT
 };
@@ -23,10 +27,12 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// down, and all nodes compete for it.
 const ACTIVE_STANDBY_ELECTOR: Recipe = Recipe {
     names: &["hadoop.ActiveStandbyElector"],
+    evidence: Evidence::Run,
     layout: "`ActiveStandbyElectorLock` ephemeral, with the node in a protocol buffer as data: its creator is active.",
-    protection: Some(
-        "Its owner is the active node of a Hadoop cluster. If it is deleted, that node steps down and may be fenced. Use `hdfs haadmin \
-         -failover` or `yarn rmadmin -transitionToStandby`.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "Its owner is the active node of a Hadoop cluster. If it is deleted, that node steps down and may be fenced.",
+        untried: "a manual failover",
+        check: "the nodes with `hdfs haadmin` or `yarn rmadmin`",
+    }),
     ..LEADER_ZNODE
 };

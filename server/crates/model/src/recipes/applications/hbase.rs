@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::fact::Guidance;
 
-use super::{ApplicationRoot, KnownApplication, Leadership, Mark, Symptom, SymptomKind, pattern};
+use super::{
+    ApplicationRoot, Evidence, Fault, KnownApplication, Leadership, Mark, Symptom, SymptomKind,
+    pattern,
+};
 use crate::members::{MemberKind, displayable};
 use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe, Structure};
 
@@ -35,7 +39,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "table-lock",
     ],
     secrets: &["tokenauth/keys/*"],
-    fix: "It belongs to HBase: a change here can lose regions or edits that are not replicated yet. Use the HBase shell or HBCK2.",
+    fix: Guidance::Untried {
+        known: "It belongs to HBase. A change may lose regions, or edits that are not replicated yet.",
+        untried: "changing it",
+        check: "the cluster with `status` in the HBase shell",
+    },
     recipes: &[
         ("table-lock/*", &HBASE_TABLE_LOCK),
         ("master", &HBASE_MASTER),
@@ -44,13 +52,17 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     leaderships: &[Leadership {
         role: "active master",
+        evidence: Evidence::Run,
         members: &["backup-masters/*", "rs/*"],
         leader: &["master"],
-        fix: "If a region server fails, its regions will not be reassigned. Start a master, or check a backup master's log.",
+        fix: Guidance::Tried(
+            "Clients cannot reach a master. Start a master, or check a backup master's log.",
+        ),
         ..Leadership::DEFAULT
     }],
     registries: &["rs"],
     checks: &[replication_backlogs],
+    faults: &[&REPLICATION_BACKLOG],
     ..KnownApplication::DEFAULT
 };
 
@@ -59,9 +71,11 @@ const HBASE_TABLE_LOCK: Recipe = Recipe {
     names: &["hbase.TableLockManager"],
     structure: Structure::read_write(MemberKind::SharedLock),
     layout: "`table-lock/<table>/read-<seq>` and `write-<seq>` ephemeral, in one queue.",
-    protection: Some(
-        "It is an HBase lock on a table: if it is deleted, the master continues as if it held it. Look at the master's procedures first.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is a lock of HBase 1 on a table.",
+        untried: "deleting it",
+        check: "the master's procedures in its web UI",
+    }),
     ..Recipe::DEFAULT
 };
 
@@ -69,35 +83,49 @@ const HBASE_TABLE_LOCK: Recipe = Recipe {
 /// both masters ran their procedure workers.
 const HBASE_MASTER: Recipe = Recipe {
     names: &["hbase.ActiveMasterManager"],
+    evidence: Evidence::Run,
     layout: "`master` ephemeral beside `hbaseid`: its creator is active.",
-    protection: Some(
-        "Its owner is the active master of HBase, which goes on if this znode is deleted, while a backup master takes over, too. Stop the master \
-         instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "Its owner is the active master of HBase. On a local file system, it goes on if this znode is deleted, while a \
+                backup master takes over, too. A backup takes over cleanly when the master's process ends.",
+        untried: "either on HDFS",
+        check: "the masters with `status` in the HBase shell",
+    }),
     ..LEADER_ZNODE
 };
 
 const HBASE_REGION_SERVERS: Recipe = Recipe {
     names: &["hbase.RegionServers"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`rs/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
-    protection: Some(
-        "If the znode of a region server is deleted, HBase considers the server dead and moves its regions. Stop the server instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It registers a region server of HBase.",
+        untried: "deleting it",
+        check: "the server with `status` in the HBase shell",
+    }),
     ..Recipe::DEFAULT
 };
 
 const HBASE_BACKUP_MASTERS: Recipe = Recipe {
     names: &["hbase.BackupMasters"],
+    evidence: Evidence::Run,
     layout: "`backup-masters/<host>,<port>,<start>` ephemeral, beside `hbaseid`.",
     ..REGISTRY
 };
 
+const REPLICATION_BACKLOG: Fault = Fault {
+    name: "replication backlog",
+    evidence: Evidence::Run,
+    fix: Guidance::Untried {
+        known: "That replication peer has not received these logs. A disabled peer has this effect.",
+        untried: "resuming the replication",
+        check: "the peer with `list_peers` and `status 'replication'` in the HBase shell",
+    },
+};
+
 /// A region server lists the logs that it has not shipped to a peer. The log that it writes is always among them.
 fn replication_backlogs(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    let fix = "That replication peer has not received these logs. Run `list_peers` and `status 'replication'` to check that it is \
-               enabled and reachable.";
-
     let mut waiting = Vec::new();
     for (path, queue) in root.find("replication/rs/*/*") {
         // Each group has its own current log. The name of a log is that of its group and a time.
@@ -133,7 +161,7 @@ fn replication_backlogs(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
                 unit: "log",
                 is_ordered: true,
             },
-            fix,
+            &REPLICATION_BACKLOG,
         )
     });
     found.extend(backlog.map(|backlog| Symptom { name, ..backlog }));

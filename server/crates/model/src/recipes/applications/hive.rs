@@ -1,6 +1,7 @@
 //! Apache Hive. Nothing marks its namespace, so each locked database, table or partition is a root.
 
 use zooscope_protocol::LockKind;
+use zooscope_protocol::fact::Guidance;
 
 use super::{Evidence, Extent, KnownApplication, Mark};
 use crate::holders::HolderRule;
@@ -10,7 +11,6 @@ use crate::recipes::{Recipe, Structure};
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Hive",
     version: "2.3",
-    evidence: Evidence::Run,
     signatures: &[
         &[Mark::at("LOCK-SHARED-*")],
         &[Mark::at("LOCK-EXCLUSIVE-*")],
@@ -19,7 +19,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     children: &["LOCK-*"],
     shares_root: true,
     extent: Extent::Tree,
-    fix: "It is a Hive lock. Use UNLOCK TABLE, or end the query.",
+    fix: Guidance::Untried {
+        known: "It belongs to Hive's locks.",
+        untried: "changing it",
+        check: "the locks with SHOW LOCKS",
+    },
     recipes: &[("", &HIVE_LOCK)],
     ..KnownApplication::DEFAULT
 };
@@ -29,11 +33,13 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// except for an instant, and clients do not queue.
 const HIVE_LOCK: Recipe = Recipe {
     names: &["hive.ZooKeeperHiveLockManager"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(LockKind::ReadWrite, HolderRule::All(MemberKind::HiveLock)),
     layout: "`LOCK-<SHARED, EXCLUSIVE or SEMI_SHARED>-<seq>` below a database, a table or a partition: each one holds.",
-    protection: Some(
-        "It is a Hive lock on a table or a partition: use UNLOCK TABLE or end the query. If the HiveServer that its data names no \
-         longer exists, delete the znode with ZooKeeper's own client.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is a Hive lock on a table or a partition. Its data names the query and the client.",
+        untried: "removing one from a running HiveServer",
+        check: "the lock with SHOW LOCKS",
+    }),
     ..Recipe::DEFAULT
 };

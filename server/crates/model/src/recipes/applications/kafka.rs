@@ -1,6 +1,11 @@
 //! Apache Kafka before KRaft. The root is the chroot of `zookeeper.connect`, often `/`.
 
-use super::{ApplicationRoot, KnownApplication, Leadership, Mark, Symptom, SymptomKind, pattern};
+use zooscope_protocol::fact::Guidance;
+
+use super::{
+    ApplicationRoot, Evidence, Fault, KnownApplication, Leadership, Mark, Symptom, SymptomKind,
+    pattern,
+};
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 use crate::saturating_u32;
@@ -33,8 +38,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "config/brokers/*",
         "delegation_token/tokens/*",
     ],
-    fix: "It belongs to Kafka, whose controller caches it: a change here can make partitions unavailable. Use `kafka-topics`, \
-           `kafka-configs` or Kafka's other tools.",
+    fix: Guidance::Untried {
+        known: "It belongs to Kafka. A change may make partitions unavailable.",
+        untried: "changing it",
+        check: "the cluster with `kafka-topics` or `kafka-configs`",
+    },
     recipes: &[
         ("controller", &KAFKA_CONTROLLER),
         ("brokers/ids", &KAFKA_BROKERS),
@@ -44,41 +52,52 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         members: &["brokers/ids/*"],
         leader: &["controller"],
         queues: &["admin/delete_topics"],
-        fix: "If a broker fails, its partitions will not get a new leader. Check controller.log on the brokers, and restart one of \
-              them.",
+        fix: Guidance::Untried {
+            known: "",
+            untried: "a fix",
+            check: "controller.log on the brokers",
+        },
         ..Leadership::DEFAULT
     }],
     registries: &["brokers/ids"],
     checks: &[pending_deletions, offline_partitions],
+    faults: &[&PENDING_DELETIONS, &OFFLINE_PARTITIONS],
     ..KnownApplication::DEFAULT
 };
 
 /// Kafka with ZooKeeper (`KafkaController`). The broker that creates `/controller` is the controller; the others watch it.
 const KAFKA_CONTROLLER: Recipe = Recipe {
     names: &["kafka.Controller"],
+    evidence: Evidence::Run,
     layout: "`controller` ephemeral beside `controller_epoch`, with the broker as JSON: its creator is the controller.",
-    protection: Some(
-        "Its owner is Kafka's controller. Deleting it forces an election, which moves the controller with all its work. Restart that \
-         broker, or delete it with Kafka's own tools.",
-    ),
+    protection: Some(Guidance::Tried(
+        "Its owner is Kafka's controller. Deleting it forces an election. Restart that broker instead.",
+    )),
     ..LEADER_ZNODE
 };
 
 /// `/config/changes/config_change_<seq>`, persistent, is a log that every broker reads, not a queue.
 const KAFKA_BROKERS: Recipe = Recipe {
     names: &["kafka.Brokers"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`brokers/ids/<id>` ephemeral, data JSON with host and port.",
-    protection: Some(
+    protection: Some(Guidance::Tried(
         "A Kafka broker whose znode is deleted is considered dead. Stop the broker instead.",
-    ),
+    )),
     ..Recipe::DEFAULT
+};
+
+const PENDING_DELETIONS: Fault = Fault {
+    name: "pending deletions of topics",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "These topics cannot be deleted until every broker that hosts their replicas is up. Start those brokers.",
+    ),
 };
 
 /// The controller deletes a topic only when all brokers with its replicas are alive (3.9.1).
 fn pending_deletions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    let fix = "These topics cannot be deleted until every broker that hosts their replicas is up. Start those brokers.";
-
     for (path, directory) in root.find("admin/delete_topics") {
         let topics = pattern::find(&path, directory, "*");
         found.extend(root.backlog(
@@ -88,10 +107,19 @@ fn pending_deletions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
                 unit: "topic",
                 is_ordered: false,
             },
-            fix,
+            &PENDING_DELETIONS,
         ));
     }
 }
+
+const OFFLINE_PARTITIONS: Fault = Fault {
+    name: "offline partitions",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "Clients cannot read from or write to them. Start the brokers listed by `kafka-topics --describe \
+         --unavailable-partitions`.",
+    ),
+};
 
 /// The controller writes the leader -1 when no replica in sync is alive (3.9.1).
 fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
@@ -138,15 +166,13 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         return;
     };
 
-    let fix = "Clients cannot read from or write to them. Start the brokers listed by `kafka-topics --describe \
-               --unavailable-partitions`.";
     let kind = SymptomKind::PartWithoutLeader { unit: "partition" };
     found.push(Symptom {
         count: saturating_u32(offline.count() + 1),
         name: Some(format!("{topic}-{number}")),
         // A deletion waits for the same dead brokers.
         stalled: root.paths(&["admin/delete_topics"]),
-        ..root.symptom(path, first, kind, fix)
+        ..root.symptom(path, first, kind, &OFFLINE_PARTITIONS)
     });
 }
 

@@ -1,28 +1,36 @@
 //! Apache Mesos. The root is the path in the `--zk` URL of the masters.
 
 use zooscope_protocol::Confidence;
+use zooscope_protocol::fact::Guidance;
 
-use super::{Evidence, KnownApplication, Leadership, Mark};
+use super::{KnownApplication, Leadership, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 use crate::tree::Znode;
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Mesos",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("log_replicas")],
         &[Mark::with("json.info_*", is_master)],
         &[Mark::with("info_*", is_master)],
     ],
     children: &["info_*", "json.info_*", "log_replicas"],
-    fix: "It belongs to the masters of Mesos, which exit if their group changes under them. Stop the master instead.",
+    fix: Guidance::Untried {
+        known: "It belongs to the masters of Mesos. A change may make them exit.",
+        untried: "changing it",
+        check: "the masters in the web UI of Mesos",
+    },
     recipes: &[("", &MESOS_MASTER)],
     leaderships: &[Leadership {
         role: "leading master",
         members: &["log_replicas/*"],
         leader: &["json.info_*", "info_*"],
-        fix: "No tasks are being started. Check the masters' logs, and restart them.",
+        fix: Guidance::Untried {
+            known: "",
+            untried: "a fix",
+            check: "the masters' logs",
+        },
         ..Leadership::DEFAULT
     }],
     ..KnownApplication::DEFAULT
@@ -34,9 +42,11 @@ const MESOS_MASTER: Recipe = Recipe {
     names: &["mesos.MasterContender"],
     structure: Structure::election(MemberKind::MesosMaster),
     layout: "`info_<seq>` or `json.info_<seq>` ephemeral: the lowest number leads.",
-    protection: Some(
-        "It elects the leading master of Mesos, and processes that watch it exit if it changes. Stop the master instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It elects the leading master of Mesos. A change may make the processes that watch it exit.",
+        untried: "deleting it",
+        check: "the masters in the web UI of Mesos",
+    }),
     ..Recipe::DEFAULT
 };
 

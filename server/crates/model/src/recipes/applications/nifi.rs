@@ -1,25 +1,33 @@
 //! Apache NiFi. The root is `nifi.zookeeper.root.node`.
 
-use super::{Evidence, KnownApplication, Leadership, Mark};
+use zooscope_protocol::fact::Guidance;
+
+use super::{KnownApplication, Leadership, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "NiFi",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::at("leaders/Cluster Coordinator")],
         &[Mark::at("leaders/Primary Node")],
     ],
     children: &["components", "leaders"],
-    fix: "It belongs to NiFi, which keeps its roles and the state of its processors here. Disconnect the node or clear the \
-           processor's state in NiFi.",
+    fix: Guidance::Untried {
+        known: "It belongs to NiFi, which keeps its roles and the state of its processors here.",
+        untried: "changing it",
+        check: "the nodes and processors in NiFi's web UI",
+    },
     recipes: &[("leaders/*", &NIFI_LEADER)],
     leaderships: &[Leadership {
         role: "cluster coordinator",
         members: &["leaders/Primary Node/*"],
         leader: &["leaders/Cluster Coordinator/*"],
-        fix: "Nodes cannot join, and the flow cannot be changed. Restart a node.",
+        fix: Guidance::Untried {
+            known: "",
+            untried: "a fix",
+            check: "`nifi-app.log` on the nodes",
+        },
         ..Leadership::DEFAULT
     }],
     ..KnownApplication::DEFAULT
@@ -30,9 +38,10 @@ const NIFI_LEADER: Recipe = Recipe {
     names: &["nifi.LeaderElection", "curator.LeaderSelector"],
     structure: Structure::election(MemberKind::CuratorLock),
     layout: "`leaders/<role>/_c_<uuid>-lock-<seq>` ephemeral: the lowest number has the role.",
-    protection: Some(
-        "It elects a node for a role in NiFi, whose source lets that node step down within five seconds if its znode is deleted. This was not \
-         tried. Disconnect that node in NiFi instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It elects a node for a role in NiFi.",
+        untried: "deleting it",
+        check: "the roles in the cluster view of NiFi's web UI",
+    }),
     ..Recipe::DEFAULT
 };

@@ -1,6 +1,7 @@
 //! Nodepool, which provides the machines for Zuul's jobs (`nodepool/zk`). Its root is `/nodepool`, which a chroot can move.
 
 use zooscope_protocol::QueueKind;
+use zooscope_protocol::fact::Guidance;
 
 use super::{Evidence, KnownApplication, Mark};
 use crate::members::MemberKind;
@@ -9,7 +10,6 @@ use crate::recipes::{QueueLayout, Recipe, Structure};
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Nodepool",
     version: "11.0",
-    evidence: Evidence::Run,
     signatures: &[
         &[
             Mark::at("components/pool"),
@@ -31,8 +31,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "requests",
         "requests-lock",
     ],
-    fix: "It belongs to Nodepool, whose launchers create and delete machines according to it. Use `nodepool delete` or `nodepool \
-           image-delete`, or dequeue the change in Zuul.",
+    fix: Guidance::Untried {
+        known: "It belongs to Nodepool, whose launchers create and delete machines according to it.",
+        untried: "changing it",
+        check: "the nodes with `nodepool list`",
+    },
     recipes: &[
         ("nodes/*/lock", &NODE_LOCK),
         ("requests", &REQUESTS),
@@ -45,40 +48,47 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// `DeletedNodeWorker` deletes a node that is in use and has no lock. Normally nobody waits.
 const NODE_LOCK: Recipe = Recipe {
     names: &["nodepool.NodeLock", "kazoo.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::KazooLock),
     layout: "A kazoo lock in `nodes/<number>/lock` while a job or a launcher uses the node.",
-    protection: Some(
-        "It shows Nodepool that a node is in use. Without it, the launcher deletes the node within seconds and may give its machine to \
-         another job, while the first job still runs. Stop the job, or use `nodepool delete`.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It shows Nodepool that a node is in use. Without it, the launcher deletes the node within seconds and may give \
+                its machine to another job, while the first job still runs.",
+        untried: "other ways to free a node",
+        check: "the node with `nodepool list`",
+    }),
     ..Recipe::DEFAULT
 };
 
 /// Zuul's requests are persistent, Nodepool's own are ephemeral. A fulfilled request stays until its requestor deletes it.
 const REQUESTS: Recipe = Recipe {
     names: &["nodepool.NodeRequests"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(
         QueueKind::Priority,
         QueueLayout::Locked(MemberKind::NodepoolRequest),
     ),
     layout: "`requests/<priority>-<seq>`, by priority and then by the `relative_priority` in its JSON, and a kazoo lock in \
              `requests-lock/<same name>` while a launcher works on it.",
-    protection: Some(
-        "It is Nodepool's queue of node requests: a requestor refers to its request by the name. See `nodepool request-list`, and \
-         dequeue or promote the change in Zuul.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is Nodepool's queue of node requests.",
+        untried: "moving or deleting a request",
+        check: "the requests with `nodepool request-list`",
+    }),
     ..Recipe::DEFAULT
 };
 
 /// `CleanupWorker._cleanupLostRequests` tries the lock of each pending request.
 const REQUEST_LOCK: Recipe = Recipe {
     names: &["nodepool.RequestLock", "kazoo.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::KazooLock),
     layout: "A kazoo lock in `requests-lock/<request>` while a launcher works on the request.",
-    protection: Some(
-        "It shows Nodepool that a launcher works on a request. Without it, another launcher may serve the same request. Restart the \
-         launcher instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It shows Nodepool that a launcher works on a request.",
+        untried: "deleting it",
+        check: "`nodepool request-list` and the launcher's log",
+    }),
     is_probed: true,
     ..Recipe::DEFAULT
 };
@@ -87,8 +97,10 @@ const COMPONENTS: Recipe = Recipe {
     names: &["nodepool.ComponentRegistry"],
     structure: Structure::group(MemberKind::ZuulComponent),
     layout: "`components/<kind>/<host name><seq>` ephemeral for each process and pool of Nodepool.",
-    protection: Some(
-        "It lists the running processes and pools of Nodepool. Stop the process instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It lists the running processes and pools of Nodepool.",
+        untried: "deleting an entry",
+        check: "the log of that process",
+    }),
     ..Recipe::DEFAULT
 };

@@ -1,19 +1,24 @@
 //! Apache Oozie. The root is `oozie.zookeeper.namespace`. Its servers register with Curator's service discovery.
 
-use super::{Evidence, KnownApplication, Mark};
+use zooscope_protocol::fact::Guidance;
+
+use super::{KnownApplication, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure, curator};
 use crate::tree::Znode;
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Oozie",
-    evidence: Evidence::Read,
     signatures: &[
         &[Mark::with("services/servers/*", is_server)],
         &[Mark::at("job_id_sequence"), Mark::at("locks")],
     ],
     children: &["job_id_sequence", "locks", "services"],
-    fix: "It belongs to Oozie, whose servers divide the jobs among themselves here. Use `oozie admin` or `oozie job`.",
+    fix: Guidance::Untried {
+        known: "It belongs to Oozie, which keeps its servers and the locks of its jobs here.",
+        untried: "changing it",
+        check: "the servers with `oozie admin`",
+    },
     recipes: &[
         ("locks/*", &OOZIE_READ_WRITE_LOCK),
         ("locks/*", &OOZIE_LOCK),
@@ -26,9 +31,11 @@ const OOZIE_LOCK: Recipe = Recipe {
     names: &["oozie.ZKLocksService", "curator.InterProcessMutex"],
     structure: Structure::mutex(MemberKind::CuratorLock),
     layout: "`locks/<job>/_c_<uuid>-lock-<seq>` ephemeral: the lowest number holds.",
-    protection: Some(
-        "It is an Oozie lock on a job: without it two servers could process the job at once. Kill the job in Oozie instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is an Oozie lock on a job. Without it, two servers may process the job at once.",
+        untried: "deleting it",
+        check: "the job with `oozie job -info`",
+    }),
     release: curator::LOCK_RELEASE,
     ..Recipe::DEFAULT
 };

@@ -1,5 +1,7 @@
 //! Patroni for PostgreSQL. The root is `<namespace>/<scope>`.
 
+use zooscope_protocol::fact::Guidance;
+
 use super::{ApplicationRoot, Evidence, KnownApplication, Leadership, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
@@ -7,7 +9,6 @@ use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Patroni",
     version: "4.0",
-    evidence: Evidence::Run,
     signatures: &[&[Mark::at("initialize"), Mark::at("members")]],
     children: &[
         "config",
@@ -21,14 +22,22 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "status",
         "sync",
     ],
-    fix: "It belongs to Patroni, which decides from it which PostgreSQL server may write. Use `patronictl`.",
+    fix: Guidance::Untried {
+        known: "It belongs to Patroni, which decides from it which PostgreSQL server may write.",
+        untried: "changing it",
+        check: "the cluster with `patronictl list`",
+    },
     recipes: &[("leader", &PATRONI_LEADER), ("members", &PATRONI_MEMBERS)],
     leaderships: &[Leadership {
         role: "primary",
+        evidence: Evidence::Run,
         members: &["members/*"],
         leader: &["leader"],
-        fix: "No server is accepting writes. Replicas do not promote themselves if they lag too far behind or have the nofailover tag: check \
-           `patronictl list`, then run `patronictl failover`.",
+        fix: Guidance::Untried {
+            known: "",
+            untried: "a fix",
+            check: "the cluster with `patronictl list`",
+        },
         is_suspended: is_paused,
         ..Leadership::DEFAULT
     }],
@@ -40,19 +49,24 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// in its next loop.
 const PATRONI_LEADER: Recipe = Recipe {
     names: &["patroni.Leader"],
+    evidence: Evidence::Run,
     layout: "`leader` ephemeral beside `members` and `initialize`, with the member's name as data: its creator is the primary.",
-    protection: Some(
-        "Its owner is the primary PostgreSQL server. Deleting it promotes another server while the old one still writes. Use `patronictl \
-         switchover` or `failover`.",
-    ),
+    protection: Some(Guidance::Tried(
+        "Its owner is the primary PostgreSQL server, which takes it again if it is deleted. Use `patronictl switchover`.",
+    )),
     ..LEADER_ZNODE
 };
 
 const PATRONI_MEMBERS: Recipe = Recipe {
     names: &["patroni.Members"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`members/<name>` ephemeral, beside `initialize`.",
-    protection: Some("A Patroni member rewrites its znode regularly. Use `patronictl` instead."),
+    protection: Some(Guidance::Untried {
+        known: "It registers a member of Patroni.",
+        untried: "deleting it",
+        check: "the cluster with `patronictl list`",
+    }),
     ..Recipe::DEFAULT
 };
 

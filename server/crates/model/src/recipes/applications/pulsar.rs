@@ -1,6 +1,8 @@
 //! Apache Pulsar. The root is the chroot of its metadata store, often `/`.
 
-use super::{KnownApplication, Leadership, Mark};
+use zooscope_protocol::fact::Guidance;
+
+use super::{Evidence, KnownApplication, Leadership, Mark};
 use crate::recipes::{LEADER_ZNODE, REGISTRY, Recipe};
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
@@ -24,10 +26,14 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     // The credentials for replication to another cluster.
     secrets: &["admin/clusters/*"],
-    fix: "It belongs to Pulsar: a topic without its metadata is lost. Use `pulsar-admin`.",
+    fix: Guidance::Untried {
+        known: "It belongs to Pulsar, which keeps the metadata of its topics here. A change may lose a topic.",
+        untried: "changing it",
+        check: "the cluster with `pulsar-admin`",
+    },
     recipes: &[
         ("loadbalance/leader", &PULSAR_LEADER),
-        ("loadbalance/extension/leader", &PULSAR_LEADER),
+        ("loadbalance/extension/leader", &EXTENSION_LEADER),
         ("loadbalance/brokers", &BROKERS),
         ("namespace/*/*", &BUNDLES),
         ("namespace/*/*/*", &BUNDLES),
@@ -36,7 +42,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "leading broker",
         members: &["loadbalance/brokers/*"],
         leader: &["loadbalance/leader", "loadbalance/extension/leader"],
-        fix: "The load is not being balanced. Restart a broker to trigger an election.",
+        fix: Guidance::Untried {
+            known: "",
+            untried: "a fix",
+            check: "`pulsar-admin brokers leader-broker` and the brokers' logs",
+        },
         ..Leadership::DEFAULT
     }],
     registries: &["loadbalance/brokers"],
@@ -46,21 +56,33 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// The leader of Pulsar's load balancer.
 const PULSAR_LEADER: Recipe = Recipe {
     names: &["pulsar.LeaderElectionService"],
+    evidence: Evidence::Run,
     layout: "`loadbalance/leader` or `loadbalance/extension/leader` ephemeral, with the address as JSON: its creator leads.",
-    protection: Some(
+    protection: Some(Guidance::Tried(
         "Its owner is the broker that balances Pulsar's load. Restart that broker instead.",
-    ),
+    )),
     ..LEADER_ZNODE
+};
+
+const EXTENSION_LEADER: Recipe = Recipe {
+    protection: Some(Guidance::Untried {
+        known: "Its owner is the broker that leads Pulsar's extensible load manager.",
+        untried: "a change of leader in this mode",
+        check: "the leader with `pulsar-admin brokers leader-broker`",
+    }),
+    ..PULSAR_LEADER
 };
 
 const BROKERS: Recipe = Recipe {
     names: &["pulsar.Brokers"],
+    evidence: Evidence::Run,
     layout: "`loadbalance/brokers/<host>:<port>` ephemeral.",
     ..REGISTRY
 };
 
 const BUNDLES: Recipe = Recipe {
     names: &["pulsar.Bundles"],
+    evidence: Evidence::Run,
     layout: "`namespace/<tenant>/<namespace>/<range>` ephemeral: its creator serves the topics of that bundle.",
     ..REGISTRY
 };

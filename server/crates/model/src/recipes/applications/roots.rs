@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use imbl::{OrdMap, OrdSet};
-use zooscope_protocol::{PathPattern, ZnodePath};
+use zooscope_protocol::protection::Protection;
+use zooscope_protocol::{LockKind, PathPattern, ZnodePath};
 
 use super::{APPLICATIONS, KnownApplication, Mark, pattern};
-use crate::recipes::Recipe;
+use crate::holders::HolderRule;
+use crate::recipes::{Recipe, Structure};
 use crate::set_entry;
 use crate::tree::{Difference, Tree, Znode};
 
@@ -232,6 +234,27 @@ impl ApplicationRoots {
     pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&'static KnownApplication> {
         self.owner_with_top(path)
             .map(|(application, _)| application)
+    }
+
+    /// Why the [owner](Self::owner) of a path protects it.
+    pub(crate) fn protection(&self, tree: &Tree, path: &ZnodePath) -> Option<Protection> {
+        let application = self.owner(path)?;
+        let is_leader_znode = |(_, recipe): (_, &Recipe)| {
+            matches!(
+                recipe.structure,
+                Structure::Lock(LockKind::Election, HolderRule::Znode { .. })
+            )
+        };
+
+        let is_persistent = tree.get(path).is_some_and(Znode::is_persistent);
+        Some(
+            if is_persistent && self.recipes_at(path).any(is_leader_znode) {
+                let known = "It names the leader of its application, but it is persistent instead of ephemeral.";
+                application.protection_with(application.unknown_mode(known))
+            } else {
+                application.protection()
+            },
+        )
     }
 
     /// Also returns the application's root. For the root `/` and for a znode beside the root, it returns the top of the owned subtree.

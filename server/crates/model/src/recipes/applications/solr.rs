@@ -1,9 +1,11 @@
 //! SolrCloud. The root is the chroot of `zkHost`. The first candidate of an election leads only after it has created `leader`.
 
 use zooscope_protocol::QueueKind;
+use zooscope_protocol::fact::Guidance;
 
 use super::{
-    ApplicationRoot, KnownApplication, Leadership, Mark, Publication, Symptom, SymptomKind, pattern,
+    ApplicationRoot, Evidence, Fault, KnownApplication, Leadership, Mark, Publication, Symptom,
+    SymptomKind, pattern,
 };
 use crate::members::{Directory, MemberKind};
 use crate::recipes::{QueueLayout, REGISTRY, Recipe, Structure};
@@ -37,8 +39,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "security.json",
     ],
     secrets: &["security.json"],
-    fix: "It belongs to Solr, whose nodes cache it and act on each change. Use the Collections API, the Configsets API or \
-           `bin/solr zk`.",
+    fix: Guidance::Untried {
+        known: "It belongs to Solr, which keeps its collections and their configuration here.",
+        untried: "changing it",
+        check: "the cluster with the Collections API's CLUSTERSTATUS",
+    },
     recipes: &[
         ("overseer_elect/election", &SOLR_ELECTION),
         ("collections/*/leader_elect/*/election", &SOLR_ELECTION),
@@ -52,10 +57,13 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     leaderships: &[
         Leadership {
             role: "overseer",
+            evidence: Evidence::Run,
             members: &["*"],
             leader: &["overseer_elect/leader"],
             queues: &["overseer"],
-            fix: "Collection changes are not being processed. Restart the first candidate's node.",
+            fix: Guidance::Tried(
+                "Collection changes are not being processed. Restart the first candidate's node.",
+            ),
             groups: "overseer_elect/election",
             ..Leadership::DEFAULT
         },
@@ -63,8 +71,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             role: "shard leader",
             members: &["*"],
             leader: &["collections/$1/leaders/$2/leader"],
-            fix: "The shard is not accepting updates. Check the log on the first candidate's node. If no replica can take over, use \
-                  the Collections API's FORCELEADER, which may lose updates.",
+            fix: Guidance::Untried {
+                known: "",
+                untried: "a fix",
+                check: "CLUSTERSTATUS and the log on the first candidate's node",
+            },
             groups: "collections/*/leader_elect/*/election",
             // The default of `leaderVoteWait`.
             grace_seconds: 180,
@@ -75,19 +86,28 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     publications: &[
         Publication {
             role: "overseer",
+            evidence: Evidence::Run,
             election: "overseer_elect/election",
             published: "overseer_elect/leader",
-            fix: "The old overseer is still working, and the first candidate cannot take over. Restart the old overseer's node.",
+            fix: Guidance::Untried {
+                known: "The old overseer is still working, and the first candidate cannot take over.",
+                untried: "a fix",
+                check: "OVERSEERSTATUS and the log on the old overseer's node",
+            },
         },
         Publication {
             role: "shard leader",
+            evidence: Evidence::Run,
             election: "collections/*/leader_elect/*/election",
             published: "collections/$1/leaders/$2/leader",
-            fix: "The shard may reject updates. Restart the old leader's node. Restarting the first candidate does not help.",
+            fix: Guidance::Tried(
+                "The shard may reject updates. Restart the old leader's node. Restarting the first candidate does not help.",
+            ),
         },
     ],
     registries: &["live_nodes"],
     checks: &[shards_without_candidates],
+    faults: &[&SHARDS_WITHOUT_REPLICAS],
     ..KnownApplication::DEFAULT
 };
 
@@ -96,27 +116,30 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// the number of the second, so two can be equal: those are sorted by name.
 const SOLR_ELECTION: Recipe = Recipe {
     names: &["solr.LeaderElector"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::SolrCandidate),
     layout: "`election/<session>-<node>-n_<seq>` ephemeral: the lowest number leads.",
-    protection: Some(
-        "It elects a leader in Solr: a node whose candidate is deleted cannot lead until it has a new session. Use the Collections API \
-         (REBALANCELEADERS) or restart the node.",
-    ),
+    protection: Some(Guidance::Tried(
+        "It elects a leader in Solr. If the leader's candidate is deleted, the next one cannot take over, and a shard may reject \
+         updates. Restart the leader's node instead.",
+    )),
     ..Recipe::DEFAULT
 };
 
 /// Requests to Solr's overseer (`OverseerTaskQueue`). The answer has the number of the request.
 const SOLR_TASK_QUEUE: Recipe = Recipe {
     names: &["solr.OverseerTaskQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(
         QueueKind::Fifo,
         QueueLayout::Children(MemberKind::SimpleItem),
     ),
     layout: "`collection-queue-work/qn-<seq>` persistent, and `qnr-<same number>` ephemeral where its sender waits for the answer.",
-    protection: Some(
-        "It is a queue of Solr's overseer: the sender of a request waits for an answer with the same number, so a request that gets another \
-         number is never answered. Use the Collections API.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is a queue of Solr's overseer.",
+        untried: "moving or deleting a request",
+        check: "the overseer with the Collections API's OVERSEERSTATUS",
+    }),
     matches: is_task_queue,
     ..Recipe::DEFAULT
 };
@@ -136,12 +159,14 @@ fn is_task_queue(directory: &Directory<'_>) -> bool {
 
 const LIVE_NODES: Recipe = Recipe {
     names: &["solr.LiveNodes"],
+    evidence: Evidence::Run,
     layout: "`live_nodes/<host>:<port>_solr` ephemeral.",
     ..REGISTRY
 };
 
 const NODE_ROLES: Recipe = Recipe {
     names: &["solr.NodeRoles"],
+    evidence: Evidence::Run,
     layout: "`node_roles/<role>/<mode>/<node>` ephemeral.",
     ..REGISTRY
 };
@@ -149,9 +174,18 @@ const NODE_ROLES: Recipe = Recipe {
 /// Without the overseer, each command locks its collection or shard (9.10.1).
 const SOLR_LOCK: Recipe = Recipe {
     names: &["solr.ZkDistributedLock"],
+    evidence: Evidence::Run,
     structure: Structure::read_write(MemberKind::SolrLock),
     layout: "`distributedapi/collectionlocks/<collection>/Locks/R_<seq>` and `W_<seq>` ephemeral, in one queue.",
     ..Recipe::DEFAULT
+};
+
+const SHARDS_WITHOUT_REPLICAS: Fault = Fault {
+    name: "shards without a live replica",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "None of their replicas is registered in ZooKeeper. Start the nodes that CLUSTERSTATUS lists for them.",
+    ),
 };
 
 /// A replica stands for election while its node is alive (9.10.1).
@@ -183,13 +217,11 @@ fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom
         return;
     };
 
-    let fix = "None of their replicas is registered in ZooKeeper, so they cannot serve updates or queries. Start or reconnect the nodes \
-               that CLUSTERSTATUS lists.";
     let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
     found.push(Symptom {
         count,
         name: Some(name),
-        ..root.symptom(collections, first, kind, fix)
+        ..root.symptom(collections, first, kind, &SHARDS_WITHOUT_REPLICAS)
     });
 }
 

@@ -1,8 +1,9 @@
 //! Apache Storm. The root is `storm.zookeeper.root`.
 
 use zooscope_protocol::Confidence;
+use zooscope_protocol::fact::Guidance;
 
-use super::{KnownApplication, Leadership, Mark};
+use super::{Evidence, KnownApplication, Leadership, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{REGISTRY, Recipe, Structure};
 
@@ -29,7 +30,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "workerbeats",
     ],
     secrets: &["credentials/*", "secretkeys/**"],
-    fix: "It belongs to Storm, which keeps its topologies and their assignments here. Use `storm kill` or `storm rebalance`.",
+    fix: Guidance::Untried {
+        known: "It belongs to Storm, which keeps its topologies and their assignments here.",
+        untried: "changing it",
+        check: "the topologies with `storm list`",
+    },
     recipes: &[
         ("leader-lock", &STORM_LEADER),
         ("nimbuses", &NIMBUSES),
@@ -37,10 +42,12 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     leaderships: &[Leadership {
         role: "leading Nimbus",
+        evidence: Evidence::Run,
         members: &["nimbuses/*", "supervisors/*"],
         leader: &["leader-lock/*"],
-        fix: "Failed workers are not being reassigned. Start a Nimbus, or check its log: a Nimbus that is missing a topology's code \
-              refuses to lead.",
+        fix: Guidance::Tried(
+            "Clients cannot reach a leading Nimbus. Start a Nimbus, or check its log.",
+        ),
         ..Leadership::DEFAULT
     }],
     registries: &["supervisors"],
@@ -50,12 +57,13 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// Storm's Nimbus: a Curator `LeaderLatch`, data `host:port`.
 const STORM_LEADER: Recipe = Recipe {
     names: &["storm.LeaderElector", "curator.LeaderLatch"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`leader-lock/_c_<uuid>-latch-<seq>` ephemeral: the lowest number leads.",
-    protection: Some(
-        "It elects the leading Nimbus of Storm, which would not notice that its znode is deleted: there would be two leaders. Restart the leading \
-         Nimbus instead.",
-    ),
+    protection: Some(Guidance::Tried(
+        "It elects the leading Nimbus of Storm, which would not notice that its znode is deleted: there would be two leaders. \
+         Restart the leading Nimbus instead.",
+    )),
     ..Recipe::DEFAULT
 };
 
@@ -69,12 +77,14 @@ pub(in crate::recipes) const STORM_LEADER_BY_NAME: Recipe = Recipe {
 
 const NIMBUSES: Recipe = Recipe {
     names: &["storm.Nimbuses"],
+    evidence: Evidence::Run,
     layout: "`nimbuses/<host>` ephemeral.",
     ..REGISTRY
 };
 
 const SUPERVISORS: Recipe = Recipe {
     names: &["storm.Supervisors"],
+    evidence: Evidence::Run,
     layout: "`supervisors/<uuid>-<address>` ephemeral.",
     ..REGISTRY
 };

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
-use super::{ApplicationRoots, KnownApplication, Leadership, Publication, pattern};
+use super::{ApplicationRoots, Fault, KnownApplication, Leadership, Publication, pattern};
 use crate::members::{MemberIndexes, MemberKind, address_in};
 use crate::saturating_u32;
 use crate::tree::{Tree, Znode};
@@ -22,8 +23,8 @@ pub(crate) struct Symptom {
     /// The application's name for the evidence, if that is not the name of its znode. For a backlog or a service, who should do
     /// the work. For another leader, its address.
     pub(crate) name: Option<String>,
-    /// What to do, as sentences.
-    pub(crate) fix: &'static str,
+    /// What to do.
+    pub(crate) fix: Guidance,
     /// The pieces of a backlog, the oldest first. A long one may lack some.
     pub(crate) work: Arc<[ZnodePath]>,
     /// The subtrees whose queues stand still because of it.
@@ -145,7 +146,22 @@ impl<'a> ApplicationRoot<'a> {
         about: ZnodePath,
         evidence: ZnodePath,
         kind: SymptomKind,
-        fix: &'static str,
+        fault: &Fault,
+    ) -> Symptom {
+        debug_assert!(
+            self.application.faults.contains(&fault),
+            "the table of software lacks: {}",
+            fault.name
+        );
+        self.symptom_with_fix(about, evidence, kind, fault.fix)
+    }
+
+    fn symptom_with_fix(
+        &self,
+        about: ZnodePath,
+        evidence: ZnodePath,
+        kind: SymptomKind,
+        fix: Guidance,
     ) -> Symptom {
         Symptom {
             application: self.application.name,
@@ -166,7 +182,7 @@ impl<'a> ApplicationRoot<'a> {
         directory: ZnodePath,
         mut work: Vec<(ZnodePath, &Znode)>,
         kind: SymptomKind,
-        fix: &'static str,
+        fault: &Fault,
     ) -> Option<Symptom> {
         work.sort_by_key(|(_, znode)| znode.stat().czxid);
         let work: Arc<[ZnodePath]> = work.into_iter().map(|(path, _)| path).collect();
@@ -175,7 +191,7 @@ impl<'a> ApplicationRoot<'a> {
         Some(Symptom {
             count: saturating_u32(work.len()),
             work,
-            ..self.symptom(directory, oldest, kind, fix)
+            ..self.symptom(directory, oldest, kind, fault)
         })
     }
 
@@ -210,7 +226,7 @@ impl<'a> ApplicationRoot<'a> {
                 };
                 found.push(Symptom {
                     stalled: self.paths(leadership.queues),
-                    ..self.symptom(group.clone(), member, kind, fix)
+                    ..self.symptom_with_fix(group.clone(), member, kind, fix)
                 });
             }
         }
@@ -244,7 +260,7 @@ impl<'a> ApplicationRoot<'a> {
                 let name = address_in(published.data()).map(str::to_owned);
                 found.push(Symptom {
                     name,
-                    ..self.symptom(election, path, kind, fix)
+                    ..self.symptom_with_fix(election, path, kind, fix)
                 });
             }
         }
@@ -292,12 +308,8 @@ impl<'a> ApplicationRoot<'a> {
             };
 
             let count = saturating_u32(persistent.count() + 1);
-            let symptom = self.symptom(
-                path,
-                first,
-                SymptomKind::PersistentMembers,
-                self.application.fix,
-            );
+            let fix = self.application.unknown_mode("");
+            let symptom = self.symptom_with_fix(path, first, SymptomKind::PersistentMembers, fix);
             found.push(Symptom { count, ..symptom });
         }
     }

@@ -1,6 +1,8 @@
 //! HashiCorp Vault with `storage "zookeeper"`. The root is the `path` of that storage. Each value is a znode whose name begins with `_`.
 
-use super::{KnownApplication, Mark};
+use zooscope_protocol::fact::Guidance;
+
+use super::{Evidence, KnownApplication, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
@@ -20,7 +22,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "core/hsm/*",
         "core/wrapping/*",
     ],
-    fix: "It belongs to Vault, whose secrets are lost without its keyring. Use the `vault` command.",
+    fix: Guidance::Untried {
+        known: "It belongs to Vault, which keeps its secrets and their keyring here. A change may lose secrets.",
+        untried: "changing it",
+        check: "the server with `vault status`",
+    },
     recipes: &[("core/_lock", &VAULT_ELECTION)],
     ..KnownApplication::DEFAULT
 };
@@ -28,10 +34,12 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// go-zookeeper's lock. The active server watches the directory, into which it has written its id (1.21.4).
 const VAULT_ELECTION: Recipe = Recipe {
     names: &["vault.HALock", "go-zookeeper.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::GoLock),
     layout: "`core/_lock/_c_<32 hex digits>-lock-<seq>` ephemeral: the lowest number is the active server.",
-    protection: Some(
-        "It elects the active server of Vault, which steps down only after a standby has taken over. Use `vault operator step-down`.",
-    ),
+    protection: Some(Guidance::Tried(
+        "It elects the active server of Vault. If it is deleted, that server steps down only after a standby has taken over. A \
+         standby takes over cleanly when the active server's process ends.",
+    )),
     ..Recipe::DEFAULT
 };

@@ -1,6 +1,8 @@
 //! Vitess' topology. The global root, each cell's root and each locked directory are roots.
 
-use super::{Extent, KnownApplication, Mark};
+use zooscope_protocol::fact::Guidance;
+
+use super::{Evidence, Extent, KnownApplication, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 use crate::tree::Znode;
@@ -22,7 +24,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     shares_root: true,
     extent: Extent::Tree,
-    fix: "It belongs to Vitess' topology, by which queries are routed. Use `vtctldclient`.",
+    fix: Guidance::Untried {
+        known: "It belongs to Vitess' topology.",
+        untried: "changing it",
+        check: "the topology with `vtctldclient`",
+    },
     recipes: &[("locks", &VITESS_LOCK), ("elections/*", &VITESS_ELECTION)],
     ..KnownApplication::DEFAULT
 };
@@ -30,17 +36,21 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// The locks in Vitess' topology (`zk2topo`). Without the JSON it is the lock of another application that uses the same rule.
 const VITESS_LOCK: Recipe = Recipe {
     names: &["vitess.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::BareLock),
     layout: "`locks/<seq>` ephemeral, data JSON with a `HostName`: the lowest number holds.",
-    protection: Some(
-        "It protects Vitess' topology while a command changes it: without it two commands could change it at once. End the command that holds \
-         it instead.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It protects Vitess' topology while a command changes it. That command is not told if it is deleted, so two \
+                commands could change the topology at once.",
+        untried: "interrupting a command",
+        check: "the command and the host that its data names",
+    }),
     ..Recipe::DEFAULT
 };
 
 const VITESS_ELECTION: Recipe = Recipe {
     names: &["vitess.LeaderParticipation"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::BareLock),
     layout: "`elections/<name>/<seq>` ephemeral: the lowest number leads.",
     ..Recipe::DEFAULT

@@ -1,8 +1,9 @@
 //! YARN's resource manager. One root is `yarn.resourcemanager.zk-state-store.parent-path`, another the parent of its elections.
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{LockKind, LockMode};
 
-use super::{Extent, KnownApplication, Mark};
+use super::{Evidence, Extent, KnownApplication, Mark};
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
@@ -24,8 +25,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "ZKRMStateRoot/RMAppRoot/*/**",
         "ZKRMStateRoot/RMDTSecretManagerRoot/*/*/**",
     ],
-    fix: "It belongs to YARN's resource manager, which recovers its applications from it. Use `yarn resourcemanager \
-           -remove-application-from-state-store`.",
+    fix: Guidance::Untried {
+        known: "It belongs to YARN's resource manager, which keeps its applications here for recovery.",
+        untried: "changing it",
+        check: "the applications with `yarn application -list`",
+    },
     recipes: &[
         ("ZKRMStateRoot/RM_ZK_FENCING_LOCK", &YARN_FENCING_LOCK),
         ("yarn-leader-election/*", &YARN_LATCH),
@@ -43,10 +47,11 @@ const YARN_FENCING_LOCK: Recipe = Recipe {
         },
     ),
     layout: "`ZKRMStateRoot/RM_ZK_FENCING_LOCK`, created and deleted in the transaction of each change.",
-    protection: Some(
-        "YARN's resource manager creates and deletes this znode in one transaction. While it exists, no state is stored. Look at the resource \
-         manager's log first.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is the fencing lock of YARN's resource manager, which is normally never visible.",
+        untried: "deleting it",
+        check: "the resource manager's log",
+    }),
     ..Recipe::DEFAULT
 };
 
@@ -54,11 +59,12 @@ const YARN_FENCING_LOCK: Recipe = Recipe {
 /// the leader's znode was deleted, both resource managers were active.
 const YARN_LATCH: Recipe = Recipe {
     names: &["yarn.CuratorBasedElectorService", "curator.LeaderLatch"],
+    evidence: Evidence::Run,
     structure: Structure::election(MemberKind::CuratorLatch),
     layout: "`yarn-leader-election/<cluster>/_c_<uuid>-latch-<seq>` ephemeral: the lowest number is active.",
-    protection: Some(
-        "It elects YARN's active resource manager, which does not notice that its znode is deleted: two would be active. Restart the \
-         active one instead.",
-    ),
+    protection: Some(Guidance::Tried(
+        "It elects YARN's active resource manager, which does not notice that its znode is deleted: two would be active. Restart \
+         the active one instead.",
+    )),
     ..Recipe::DEFAULT
 };

@@ -1,5 +1,6 @@
 //! Zuul, the CI system (`zuul/zk`). Its root is `/zuul`, which a chroot can move. Its classes ran, but no whole scheduler.
 
+use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{LockKind, QueueKind};
 
 use super::{Evidence, KnownApplication, Mark};
@@ -10,7 +11,6 @@ use crate::recipes::{QueueLayout, Recipe, Structure};
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Zuul",
     version: "14.3",
-    evidence: Evidence::Run,
     signatures: &[
         &[
             Mark::at("components/fingergw"),
@@ -60,8 +60,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ],
     // `zuul/lib/keystorage.py`: the private keys of projects in `keystorage`, of tenants in `keystorage2`, and for OpenID in `keystorage-oidc`.
     secrets: &["../keystorage*/**"],
-    fix: "It belongs to Zuul, whose processes cache it and do not notice that a lock is deleted. Use `zuul-client dequeue`, or \
-           restart the process that holds the lock.",
+    fix: Guidance::Untried {
+        known: "It belongs to Zuul, whose processes do not notice that a lock is deleted.",
+        untried: "changing it beside a running scheduler",
+        check: "Zuul's status page and the scheduler's log",
+    },
     recipes: &[
         ("executor/unzoned/requests", &JOB_REQUESTS),
         ("executor/zones/*/requests", &JOB_REQUESTS),
@@ -82,62 +85,75 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
 /// `JobRequestQueue`: builds and merge jobs. A request stays until its result is reported.
 const JOB_REQUESTS: Recipe = Recipe {
     names: &["zuul.JobRequestQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(
         QueueKind::Priority,
         QueueLayout::Locked(MemberKind::ZuulRequest),
     ),
     layout: "`requests/<uuid>` persistent, by the `precedence` in its JSON and then by age, and a kazoo lock in `locks/<uuid>` while it runs.",
-    protection: Some(
-        "It is Zuul's queue of builds or merge jobs: the scheduler refers to a request by its name. Use `zuul-client dequeue` or \
-         `zuul-client promote`.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is Zuul's queue of builds or merge jobs.",
+        untried: "moving or deleting a request",
+        check: "the change on Zuul's status page",
+    }),
     ..Recipe::DEFAULT
 };
 
 /// `JobRequestQueue.lostRequests` reports a running request without a lock, while the executor's lock object stays valid.
 const JOB_REQUEST_LOCK: Recipe = Recipe {
     names: &["zuul.JobRequestLock", "kazoo.Lock"],
+    evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::KazooLock),
     layout: "A kazoo lock in `locks/<uuid>` while an executor or a merger runs the request with this name.",
-    protection: Some(
-        "It shows Zuul that a build or merge job is running. Without it, the scheduler aborts a build and starts it again while the \
-         executor still runs it. Use `zuul-client dequeue`, or stop the executor.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It shows Zuul that a build or merge job is running. Without it, Zuul's cleanup reports a build as aborted while \
+                the executor still runs it, so the build may run twice.",
+        untried: "other ways to stop a build",
+        check: "the build on Zuul's status page",
+    }),
     ..Recipe::DEFAULT
 };
 
 /// `ZooKeeperEventQueue`. An event stays until Zuul acknowledges it, and nothing marks the one in progress.
 const EVENTS: Recipe = Recipe {
     names: &["zuul.EventQueue"],
+    evidence: Evidence::Run,
     structure: Structure::Queue(
         QueueKind::Fifo,
         QueueLayout::Children(MemberKind::ZuulEvent),
     ),
     layout: "`queue/q<seq>` persistent, data JSON with `event_data`.",
-    protection: Some(
-        "It is an event queue of Zuul. Nothing marks the event in progress, so Zuul may get a moved event twice and out of order. If \
-         events stay, check the scheduler's log.",
-    ),
+    protection: Some(Guidance::Tried(
+        "It is an event queue of Zuul. Nothing marks the event in progress, so Zuul may get a moved event twice and out of order. \
+         If events stay, check the scheduler's log.",
+    )),
     ..Recipe::DEFAULT
 };
 
 const SEMAPHORE: Recipe = Recipe {
     names: &["zuul.SemaphoreHandler"],
+    evidence: Evidence::Run,
     structure: Structure::Lock(LockKind::Semaphore, HolderRule::Listed),
     layout: "One persistent znode with its jobs as a JSON list. The limit and the waiters are not stored, and jobs after the first 4 KiB \
              are not shown.",
-    protection: Some(
-        "It is a job semaphore of Zuul: without its entry a job keeps running, and another one starts. Use `zuul-client dequeue`. Zuul \
-         removes an entry by itself once its buildset is gone.",
-    ),
+    protection: Some(Guidance::Untried {
+        known: "It is a job semaphore of Zuul. An entry stays if its process is killed.",
+        untried: "removing an entry",
+        check: "the semaphore in Zuul's web UI",
+    }),
     is_certain: |directory| directory.znode.has_whole_data(),
     ..Recipe::DEFAULT
 };
 
 const COMPONENTS: Recipe = Recipe {
     names: &["zuul.ComponentRegistry"],
+    evidence: Evidence::Run,
     structure: Structure::group(MemberKind::ZuulComponent),
     layout: "`components/<kind>/<host name><seq>` ephemeral for each process of Zuul.",
-    protection: Some("It lists the running processes of Zuul. Stop the process instead."),
+    protection: Some(Guidance::Untried {
+        known: "It lists the running processes of Zuul.",
+        untried: "deleting an entry",
+        check: "the components in Zuul's web UI",
+    }),
     ..Recipe::DEFAULT
 };

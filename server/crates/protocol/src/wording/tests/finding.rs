@@ -1,7 +1,7 @@
 use strum::IntoEnumIterator as _;
 
 use super::{CLIENT_NAME, assert_numbers_apart, assert_sentences, client, path, znode};
-use crate::fact::{Client, Fact as _, RecipeText, Verbatim};
+use crate::fact::{Client, Fact as _, Guidance, RecipeText, Verbatim};
 use crate::finding::deadlocks::DeadlockAdvice;
 use crate::finding::examples::{OTHER_SESSION, WAITER, unnamed_client};
 use crate::finding::{Explanation, Names};
@@ -148,7 +148,9 @@ fn detection_reasons_have_sentences() {
     let examples = vec![
         DetectionReason::Layout {
             libraries: ["kazoo.Lock", "kazoo.Election"].map(Verbatim::new).into(),
-            layout: RecipeText::new("`<32 hex>__lock__<seq>`: the lowest number holds."),
+            layout: RecipeText::new(Guidance::Description(
+                "`<32 hex>__lock__<seq>`: the lowest number holds.",
+            )),
         },
         DetectionReason::Declared {
             recipe: Verbatim::new("orders"),

@@ -1,13 +1,13 @@
 use super::warning::{directory, from_recipe};
 use super::{assert_sentences, path};
-use crate::fact::{RecipeText, Verbatim};
+use crate::fact::{Guidance, RecipeText, Verbatim};
 use crate::protection::{DirectoryKind, Protection};
 
 #[test]
 fn protections() {
     let kafka = Protection::OtherApplication {
         application: Verbatim::new("Kafka"),
-        fix: RecipeText::new("It belongs to Kafka. Use `kafka-topics`."),
+        fix: RecipeText::new(Guidance::Tried("It belongs to Kafka. Use `kafka-topics`.")),
     };
 
     let examples = vec![

@@ -3,7 +3,7 @@ use crate::action::{
     Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, ReturnPosition,
     SubtreeChange, Warning,
 };
-use crate::fact::{RecipeText, Verbatim};
+use crate::fact::{Guidance, RecipeText, Verbatim};
 use crate::files::Certainty;
 use crate::finding::directories::QuotaUnit;
 use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
@@ -13,7 +13,7 @@ pub(super) const TIME: Timestamp = Timestamp(1_769_860_800_000);
 
 /// Stands for a sentence of a recipe. The model lists those.
 pub(super) fn from_recipe() -> RecipeText {
-    RecipeText::new("[From the recipe.]")
+    RecipeText::new(Guidance::Tried("[From the recipe.]"))
 }
 
 pub(super) fn directory(kind: DirectoryKind) -> RecipeDirectory {
