@@ -445,6 +445,10 @@ mod tests {
         for (toml, expected) in [
             ("name = 'a'\nzookeeper = ''", "cluster"),
             ("zookeeper = 'h:1'\nreply_mib = 0", "cluster.reply_mib"),
+            (
+                "zookeeper = 'h:1'\njute_maxbuffer = 4",
+                "cluster.jute_maxbuffer",
+            ),
             ("zookeeper = 'tcp+tls://h:1'", "cluster.tls"),
             (
                 "zookeeper = 'tcp+tls://h:1'\ntls = { ca = '/nowhere/ca' }",

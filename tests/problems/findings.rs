@@ -265,3 +265,24 @@ async fn wait_for_watchers(console: &Console, path: &str) -> Watchers {
     })
     .await
 }
+
+#[tokio::test]
+async fn large_znode_is_reported_by_the_limit_of_its_cluster() {
+    let zookeeper = zookeeper::start(options()).await;
+    let client = zookeeper::client(&zookeeper.connect()).await;
+    zookeeper::put(&client, "/large", &vec![0; 1_040_000]).await;
+    zookeeper::put(&client, "/small", &vec![0; 500_000]).await;
+
+    for (setting, expected) in [("", vec!["/large"]), ("jute_maxbuffer = 4194304", vec![])] {
+        let connect = zookeeper.connect();
+        let config = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n{setting}");
+        let console = Console::start_configured(&config).await;
+        console.wait_until_live(TIMEOUT).await;
+
+        let found: FindingList = console
+            .get_json("/clusters/test/findings?code=data_size")
+            .await;
+        let paths: Vec<String> = found.rows.iter().map(|row| row.about.to_string()).collect();
+        assert_eq!(paths, expected);
+    }
+}

@@ -15,7 +15,7 @@ use zooscope_cluster::zookeeper::{
 };
 use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_host::secret::Secret;
-use zooscope_model::Declarations;
+use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{Colour, Environment};
 
@@ -38,6 +38,8 @@ pub struct Cluster {
     pub admin: Option<AdminUrl>,
     pub four_letter_words: bool,
     pub learn_addresses: bool,
+    /// In bytes. `None` if ZooKeeper's default is assumed.
+    pub jute_maxbuffer: Option<u32>,
 }
 
 /// The credentials for the ensemble of `--zookeeper`. No flag takes a password, because other users can read the arguments of a process.
@@ -109,7 +111,10 @@ impl Config {
             admin: cluster.admin.clone(),
             four_letter_words: cluster.four_letter_words,
             learn_addresses: cluster.learn_addresses,
-            thresholds: self.thresholds,
+            thresholds: Thresholds {
+                jute_maxbuffer: cluster.jute_maxbuffer,
+                ..self.thresholds
+            },
             declarations,
             journal_events: self.limits.journal_events,
             values_bytes: self.limits.values_mib * MIB,
@@ -140,6 +145,7 @@ pub(super) struct ClusterTable {
     production: bool,
     read_only: bool,
     reply_mib: usize,
+    jute_maxbuffer: Option<u32>,
     allow_unencrypted_password: bool,
     tls: Option<TlsTable>,
     auth: Option<IdentityTable>,
@@ -196,6 +202,7 @@ impl Default for ClusterTable {
             production: false,
             read_only: false,
             reply_mib: ConnectOptions::DEFAULT_MAX_REPLY_BYTES / MIB,
+            jute_maxbuffer: None,
             allow_unencrypted_password: false,
             tls: None,
             auth: None,
@@ -311,6 +318,10 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         2_000..=120_000,
     )?;
     check_range(&format!("{key}.reply_mib"), table.reply_mib, 1..=1_024)?;
+    if let Some(bytes) = table.jute_maxbuffer {
+        let range = Thresholds::MIN_JUTE_MAXBUFFER..=i32::MAX.cast_unsigned();
+        check_range(&format!("{key}.jute_maxbuffer"), bytes, range)?;
+    }
 
     let positive = |name: &str, value: u32| {
         NonZeroU32::new(value)
@@ -364,6 +375,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         admin,
         four_letter_words: table.four_letter_words,
         learn_addresses: table.learn_addresses,
+        jute_maxbuffer: table.jute_maxbuffer,
         session_timeout: Duration::from_millis(table.session_timeout_ms),
         read_rate: ReadRate {
             requests_per_second: positive("requests_per_second", table.requests_per_second)?,

@@ -154,6 +154,8 @@ impl ThresholdsTable {
             left_over: seconds("left_over_s", self.left_over_s.unwrap_or(default.left_over))?,
             abandoned: seconds("abandoned_s", self.abandoned_s.unwrap_or(default.abandoned))?,
             unpurged: seconds("unpurged_s", self.unpurged_s.unwrap_or(default.unpurged))?,
+            // Each cluster has its own.
+            jute_maxbuffer: None,
         })
     }
 }

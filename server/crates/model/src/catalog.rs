@@ -22,11 +22,14 @@ use crate::tree::{Difference, Name, Tree, Znode, names_by_parent};
 
 mod directories;
 mod ephemerals;
+mod sizes;
 
 pub(crate) use directories::is_left_over;
 pub(crate) use ephemerals::EphemeralIndex;
+pub(crate) use sizes::list_bytes;
 
 use directories::Directories;
+use sizes::Sizes;
 
 /// The locks, queues and sessions of a tree. A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -114,7 +117,7 @@ impl Catalog {
         (catalog, changed)
     }
 
-    /// Whether a znode can belong to a lock, a queue or a session.
+    /// Whether a znode can belong to a lock, a queue or a session, or is large.
     fn is_relevant(&self, name: &str, znode: &Znode) -> bool {
         let stat = znode.stat();
         znode.child_count() > 0
@@ -124,6 +127,7 @@ impl Catalog {
             || name.ends_with(INNER_LOCK_SUFFIX)
             || is_single_lock_name(name)
             || is_lease_name(name)
+            || Sizes::includes(znode)
     }
 
     /// Whether building a new catalogue is faster than an update. In the first scan everything is new.

@@ -2,13 +2,12 @@
 //! servers are in `findings`.
 
 use zooscope_protocol::finding::directories::{
-    Creator, ForeignChild, ForeignChildEffect, ListSize, SequenceEnd,
+    Creator, ForeignChild, ForeignChildEffect, SequenceEnd,
 };
 use zooscope_protocol::finding::items::GrowingName;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, ZnodePath};
 
 use crate::members::{Directory, MemberKind};
-use crate::saturating_u32;
 use crate::tree::Znode;
 
 mod foreign;
@@ -22,9 +21,6 @@ const SEQUENCE_WARNING: u32 = 2_000_000_000;
 /// The last sequence number. Servers 3.8.0 and 3.9.3 then repeat it forever.
 const SEQUENCE_END: u32 = 2_147_483_647;
 
-/// The default `jute.maxbuffer` of Java clients since 3.6 (ZOOKEEPER-3593). Older ones accept 4 MiB.
-pub(crate) const MAX_REPLY_BYTES: usize = 1_048_575;
-
 pub(crate) fn lock_finding(
     lock: &ZnodePath,
     fact: impl Into<FindingFact>,
@@ -35,29 +31,7 @@ pub(crate) fn lock_finding(
 }
 
 pub(crate) fn of_directory(path: &ZnodePath, znode: &Znode) -> Vec<Finding> {
-    sequence_end(path, znode)
-        .into_iter()
-        .chain(list_size(path, znode))
-        .collect()
-}
-
-/// The approximate size of the reply to `getChildren2`. It is estimated from the first and last names, because members of one kind have
-/// names of the same length.
-pub(crate) fn list_bytes(znode: &Znode) -> usize {
-    const SAMPLE_SIZE: usize = 16;
-    /// The header, the length of the list, a stat.
-    const ENVELOPE_BYTES: usize = 88;
-    const LENGTH_BYTES: usize = 4;
-
-    let names = znode.child_map();
-    let sample = names
-        .iter()
-        .take(SAMPLE_SIZE)
-        .chain(names.iter().rev().take(SAMPLE_SIZE));
-    let (count, bytes) = sample.fold((0, 0), |(count, bytes), (name, _)| {
-        (count + 1, bytes + name.len() + LENGTH_BYTES)
-    });
-    (names.len() * bytes).checked_div(count).unwrap_or(0) + ENVELOPE_BYTES
+    Vec::from_iter(sequence_end(path, znode))
 }
 
 fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
@@ -72,28 +46,6 @@ fn sequence_end(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
         next,
         last: SEQUENCE_END,
         holder_count: 0,
-    };
-    let scope = FindingScope::Directory(path.clone());
-    Some(Finding::new(fact, severity, scope, vec![path.clone()]))
-}
-
-/// The severity changes in steps of a tenth, so the finding does not change with every child.
-fn list_size(path: &ZnodePath, znode: &Znode) -> Option<Finding> {
-    // A short list cannot be too large.
-    if znode.child_count() < 1_000 {
-        return None;
-    }
-
-    let tenths = list_bytes(znode) * 10 / MAX_REPLY_BYTES;
-    let severity = match tenths {
-        ..7 => return None,
-        7..10 => Severity::Warn,
-        _ => Severity::Critical,
-    };
-
-    let fact = ListSize {
-        percent: saturating_u32(tenths.min(10) * 10),
-        full_in: None,
     };
     let scope = FindingScope::Directory(path.clone());
     Some(Finding::new(fact, severity, scope, vec![path.clone()]))
@@ -148,7 +100,7 @@ mod tests {
     use crate::tree::{Record, Tree};
     use zooscope_protocol::{FindingCode, Stat};
 
-    fn findings(created: i32, children: usize, name_length: usize) -> Vec<(FindingCode, Severity)> {
+    fn findings(created: i32) -> Vec<(FindingCode, Severity)> {
         let path = ZnodePath::parse("/d").unwrap();
         let mut tree = Tree::default();
         let stat = Stat {
@@ -164,13 +116,6 @@ mod tests {
             },
         );
 
-        for child in 0..children {
-            tree.put(
-                &path.child(&format!("{child:0name_length$}")).unwrap(),
-                Record::default(),
-            );
-        }
-
         let found = of_directory(&path, tree.get(&path).unwrap());
         found
             .into_iter()
@@ -180,25 +125,15 @@ mod tests {
 
     #[test]
     fn sequence_numbers_are_reported_before_they_end() {
-        let found = |created| findings(created, 0, 9);
-        assert_eq!(found(1_999_999_999), []);
+        assert_eq!(findings(1_999_999_999), []);
         assert_eq!(
-            found(2_000_000_001),
+            findings(2_000_000_001),
             [(FindingCode::SequenceEnd, Severity::Warn)]
         );
 
         assert_eq!(
-            found(i32::MAX),
+            findings(i32::MAX),
             [(FindingCode::SequenceEnd, Severity::Critical)]
         );
-    }
-
-    #[test]
-    fn long_list_of_children_is_reported_before_clients_reject_it() {
-        // The client of ZooKeeper 3.8 lists 1,000 such names, and loses its connection with 1,100.
-        let found = |children| findings(0, children, 996);
-        assert_eq!(findings(0, 12_000, 50), []);
-        assert_eq!(found(1_000), [(FindingCode::ListSize, Severity::Warn)]);
-        assert_eq!(found(1_100), [(FindingCode::ListSize, Severity::Critical)]);
     }
 }

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use zooscope_protocol::finding::directories::{LeftOverDirectories, ListSize, SequenceEnd};
+use zooscope_protocol::finding::directories::{LeftOverDirectories, SequenceEnd};
 use zooscope_protocol::finding::ensemble::ZxidWentBack;
 use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
 
@@ -23,6 +23,7 @@ mod leaders;
 mod libraries;
 mod locks;
 mod queues;
+mod sizes;
 mod watches;
 
 pub(crate) use locks::{changes_hands, contended_locks};
@@ -36,6 +37,7 @@ const CHECKS: &[&[Check]] = &[
     libraries::CHECKS,
     locks::CHECKS,
     queues::CHECKS,
+    sizes::CHECKS,
     watches::CHECKS,
     &[left_over_directories, rollback],
 ];
@@ -116,19 +118,21 @@ pub(crate) fn finding_counts<'a>(
     counts
 }
 
+/// A finding about the directory of a lock or queue belongs to that lock or queue.
+fn directory_scope(state: &ClusterState, path: &ZnodePath) -> FindingScope {
+    if state.lock(path).is_some() {
+        FindingScope::Lock(path.clone())
+    } else if state.queue(path).is_some() {
+        FindingScope::Queue(path.clone())
+    } else {
+        FindingScope::Directory(path.clone())
+    }
+}
+
 /// Assigns the finding of a directory to its lock or queue.
 fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) -> Finding {
     let mut finding = finding.clone();
-    if state.lock(path).is_some() {
-        finding.about = FindingScope::Lock(path.clone());
-    } else if state.queue(path).is_some() {
-        finding.about = FindingScope::Queue(path.clone());
-    }
-
-    if let Some(&FindingFact::ListSize(ListSize { percent, .. })) = finding.statement.fact() {
-        let full_in = queues::time_until_full(state, path);
-        finding.statement = FindingFact::from(ListSize { percent, full_in }).into();
-    }
+    finding.about = directory_scope(state, path);
 
     if let Some(&FindingFact::SequenceEnd(SequenceEnd { next, last, .. })) =
         finding.statement.fact()

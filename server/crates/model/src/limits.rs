@@ -3,8 +3,9 @@
 use zooscope_protocol::finding::directories::QuotaUnit;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
-/// The default of `jute.maxbuffer`. Clients cannot ask for the real value.
-const DEFAULT_REQUEST_BYTES: usize = 1024 * 1024 - 1;
+/// The default of `jute.maxbuffer`. Clients cannot ask for the real value. Java clients before 3.6 accept replies of 4 MiB
+/// (ZOOKEEPER-3593).
+pub(crate) const DEFAULT_PACKET_BYTES: usize = 1024 * 1024 - 1;
 
 /// The xid and the operation.
 const REQUEST_HEADER_BYTES: usize = 8;
@@ -46,7 +47,7 @@ impl RequestLimit {
         let max_bytes = request_bytes.saturating_sub(frame_bytes);
         Self {
             max_bytes,
-            default_bytes: max_bytes.min(DEFAULT_REQUEST_BYTES - frame_bytes),
+            default_bytes: max_bytes.min(DEFAULT_PACKET_BYTES - frame_bytes),
             chroot_bytes,
         }
     }

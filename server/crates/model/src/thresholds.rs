@@ -5,6 +5,8 @@ use std::time::Duration;
 use zooscope_protocol::Severity;
 use zooscope_protocol::finding::Threshold;
 
+use crate::limits::DEFAULT_PACKET_BYTES;
+
 /// The threshold for returns applies within this window.
 pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
 
@@ -36,6 +38,8 @@ pub struct Thresholds {
     pub abandoned: u64,
     /// How long the files of a server grow without a purge.
     pub unpurged: u64,
+    /// The cluster's limit on requests and replies, in bytes. `None` if ZooKeeper's default is assumed.
+    pub jute_maxbuffer: Option<u32>,
 }
 
 /// The number of seconds after which a finding has each severity.
@@ -69,11 +73,15 @@ impl Default for Thresholds {
             left_over: 86_400,
             abandoned: 600,
             unpurged: 172_800,
+            jute_maxbuffer: None,
         }
     }
 }
 
 impl Thresholds {
+    /// The lowest value of `jute_maxbuffer`.
+    pub const MIN_JUTE_MAXBUFFER: u32 = 100_000;
+
     /// How long a console that has just started may need to warn about a fault that goes on.
     pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
         /// Covers the wait for a first failed attempt, and for Solr's own recovery of a leader.
@@ -94,6 +102,13 @@ impl Thresholds {
             Threshold::Wedged => self.wedged,
         };
         Duration::from_secs(seconds.min(MAX_S))
+    }
+
+    pub(crate) fn max_packet_bytes(&self) -> usize {
+        let configured = self
+            .jute_maxbuffer
+            .map(|bytes| bytes.max(Self::MIN_JUTE_MAXBUFFER));
+        configured.map_or(DEFAULT_PACKET_BYTES, |bytes| bytes as usize)
     }
 
     /// A hold is short if it ends before it is worth an info.

@@ -1,4 +1,4 @@
-//! Facts about directories that do not depend on a recipe: their findings, and how many left-over directories they contain.
+//! Facts about directories that do not depend on a recipe: their findings, their sizes, and how many left-over directories they contain.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use zooscope_protocol::{Finding, ZnodePath};
 
+use super::sizes::Sizes;
 use super::{count, store};
 use crate::directory_findings::of_directory;
 use crate::tree::{Difference, Tree, Znode};
@@ -16,11 +17,13 @@ pub(crate) struct Directories {
     findings: OrdMap<ZnodePath, Arc<Vec<Finding>>>,
     /// By parent, see [`is_left_over`].
     pub(crate) left_over: OrdMap<ZnodePath, u32>,
+    pub(crate) sizes: Sizes,
 }
 
 impl Directories {
     pub(super) fn add(&mut self, path: &ZnodePath, znode: &Znode) {
         self.update_findings(path, Some(znode));
+        self.sizes.update(path, None, Some(znode));
         if is_left_over(znode) {
             self.update_left_over(path, true);
         }
@@ -33,9 +36,12 @@ impl Directories {
             .flatten()
             .collect();
         for path in &touched {
+            let old = before.get(path);
             let new = after.get(path);
             self.update_findings(path, new);
-            let old = before.get(path).is_some_and(is_left_over);
+            self.sizes.update(path, old, new);
+
+            let old = old.is_some_and(is_left_over);
             let new = new.is_some_and(is_left_over);
             if old != new {
                 self.update_left_over(path, new);

@@ -12,7 +12,7 @@ use zooscope_protocol::{
 };
 
 use super::Check;
-use crate::directory_findings::{MAX_REPLY_BYTES, list_bytes};
+use crate::catalog::list_bytes;
 use crate::members::MemberKind;
 use crate::observations::{QueueFlow, ReturningItem};
 use crate::recipes::{DetectedQueue, TakenItems};
@@ -309,7 +309,7 @@ pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<
     let item_bytes = bytes
         .checked_div(directory.child_count())
         .filter(|bytes| *bytes > 0)?;
-    let items_left = MAX_REPLY_BYTES.checked_sub(bytes)? / item_bytes;
+    let items_left = state.thresholds.max_packet_bytes().checked_sub(bytes)? / item_bytes;
     let growth = flow.in_rate? - flow.out_rate?;
     if growth <= 0.0 {
         return None;

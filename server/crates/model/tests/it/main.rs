@@ -32,6 +32,7 @@ mod restricted;
 mod returning_items;
 mod search;
 mod shapes;
+mod sizes;
 mod stuck_locks;
 mod support;
 mod test_tree;

@@ -7,6 +7,7 @@ use super::period::{Period, time_to_limit};
 use super::profile::{Evidence, FindingRole, Profile};
 use crate::Timestamp;
 use crate::fact::{FactPath, Verbatim, counted, fact};
+use crate::size::format_size;
 
 fact!(
     /// A lock or queue has a child that its clients did not create.
@@ -254,6 +255,8 @@ fact!(
         pub percent: u32,
         /// How soon a growing queue reaches the limit.
         pub full_in: Option<Period>,
+        /// The configured `jute.maxbuffer` in bytes. `null` if the default is assumed.
+        pub limit: Option<u32>,
     }
 );
 
@@ -272,18 +275,20 @@ impl FindingType for ListSize {
     const MEANING: &str = "\
         A directory's list of children has reached 70 % of the 1 MB that Java clients accept by \
         default. Above that limit, getChildren fails and the client loses its connection, so \
-        consumers can no longer drain a queue.";
+        consumers can no longer drain a queue. If your limit is different, set \
+        `cluster.jute_maxbuffer`.";
     const FIX: &str = "\
         Let the consumers catch up. If the list is already over the limit, raise `-Djute.maxbuffer` \
         on every client that lists the directory.";
 
     fn sentence(&self) -> String {
+        let limit = match self.limit {
+            None => "the 1 MB that Java clients accept by default".to_owned(),
+            Some(bytes) => configured_limit(bytes),
+        };
         let size = match self.percent {
-            percent @ ..100 => {
-                format!("has reached {percent} % of the 1 MB that Java clients accept by default")
-            }
-            _ => "exceeds the 1 MB that Java clients accept by default, so getChildren fails"
-                .to_owned(),
+            percent @ ..100 => format!("has reached {percent} % of {limit}"),
+            _ => format!("exceeds {limit}, so getChildren fails"),
         };
         let estimate = time_to_limit(self.full_in);
 
@@ -319,15 +324,124 @@ impl FindingType for ListSize {
 
     #[cfg(test)]
     fn examples() -> Vec<Self> {
-        let example = |percent, full_in| Self { percent, full_in };
+        let example = |percent, full_in| Self {
+            percent,
+            full_in,
+            limit: None,
+        };
 
         vec![
             example(70, Some(Period::Week)),
             example(80, Some(Period::Day)),
             example(90, Some(Period::Hour)),
             example(100, None),
+            Self {
+                limit: Some(4_194_304),
+                ..example(70, None)
+            },
         ]
     }
+}
+
+fact!(
+    /// The data of a znode approaches the largest request that ZooKeeper accepts.
+    pub struct DataSize {
+        /// The size in percent of the limit: 80, 90, or 100 for everything above the limit.
+        pub percent: u32,
+        /// The configured `jute.maxbuffer` in bytes. `null` if the default is assumed.
+        pub limit: Option<u32>,
+    }
+);
+
+impl DataSize {
+    fn limit_name(&self) -> String {
+        let default = || "ZooKeeper's default limit of 1 MB".to_owned();
+        self.limit.map_or_else(default, configured_limit)
+    }
+}
+
+impl FindingType for DataSize {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "znode near the size limit",
+        plural: "znodes near the size limit",
+        label: "data too large",
+    };
+    const MEANING: &str = "\
+        A znode's data has reached 80 % of jute.maxbuffer. ZooKeeper rejects a larger write by \
+        closing the connection, so the client sees only a connection loss. Servers do not report \
+        their limit, so the console assumes the default of 1 MB. If your limit is different, set \
+        `cluster.jute_maxbuffer`. Data that is split into numbered chunks, as in Zuul, is not \
+        reported.";
+    const FIX: &str = "\
+        Have the application store less in this znode. Or raise `-Djute.maxbuffer` on all servers \
+        and on every client that reads the znode, and set `cluster.jute_maxbuffer` to the same \
+        value.";
+
+    fn sentence(&self) -> String {
+        let effect = match (self.percent, self.limit) {
+            (..100, None) => {
+                "Writes beyond the limit fail with a connection loss. The console assumes the \
+                 default; if you have raised jute.maxbuffer, configure the real limit for this \
+                 cluster."
+            }
+            (..100, Some(_)) => {
+                "Writes beyond the limit fail with a connection loss. Store less in this znode, \
+                 or raise jute.maxbuffer on all servers and clients."
+            }
+            _ => {
+                "A server with a higher jute.maxbuffer has accepted it, and Java clients need \
+                 the same setting to read it. Configure the real limit for this cluster, so that \
+                 the console can warn before it is reached."
+            }
+        };
+
+        format!("{} {effect}", self.summary())
+    }
+
+    fn summary(&self) -> String {
+        let limit = self.limit_name();
+        match self.percent {
+            percent @ ..100 => format!("This znode's data has reached {percent} % of {limit}."),
+            _ => format!("This znode's data exceeds {limit}."),
+        }
+    }
+
+    fn past(&self) -> Past {
+        let limit = self.limit_name();
+        Past::brief(match self.percent {
+            percent @ ..100 => format!("This znode's data reached {percent} % of {limit}."),
+            _ => format!("This znode's data exceeded {limit}."),
+        })
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |percent, limit| Self { percent, limit };
+
+        vec![
+            example(90, None),
+            example(80, Some(4_194_304)),
+            example(100, None),
+        ]
+    }
+}
+
+fn configured_limit(bytes: u32) -> String {
+    format!("the configured limit of {}", format_size(bytes.into()))
 }
 
 fact!(

@@ -113,6 +113,7 @@ findings! {
     load::ConnectionLimit,
     items::ConsumerDisconnected,
     holds::ContendersGiveUp,
+    directories::DataSize,
     application_work::DeadMemberHasWork,
     deadlocks::Deadlock,
     ensemble::EnsembleDown,
