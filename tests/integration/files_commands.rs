@@ -44,8 +44,8 @@ async fn commands_show_any_moment_of_files() {
     assert_has_line(&locks, &["/shop/locks/right", "worker-b"]);
 
     let nightly = run("history /shop/locks/nightly", 0).await;
-    assert_has_line(&nightly, &["dies", "session expired"]);
-    assert_has_line(&nightly, &["leaves", "session ended"]);
+    assert_has_line(&nightly, &["dies", "session expired, may still be working"]);
+    assert_has_line(&nightly, &["leaves", "session closed"]);
 
     let billing = run("history /shop/locks/billing", 0).await;
     assert_has_line(&billing, &["deleted by session 0x01000033e56a0004"]);

@@ -5,6 +5,7 @@ mod demo;
 mod files;
 mod findings;
 mod history;
+mod hold_ends;
 mod incidents;
 mod problems;
 mod recordings;

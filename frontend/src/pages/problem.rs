@@ -325,6 +325,7 @@ fn step_line(step: &ProblemStep) -> AnyView {
         StepKind::Detected => (Icon::WARN, "warn"),
         StepKind::Action => (Icon::PERSON, "soft"),
         StepKind::HolderLeft => (Icon::LEAVE, "soft"),
+        StepKind::HolderExpired => (Icon::LEAVE, "warn"),
         StepKind::Unwatched => (Icon::INFO, "quiet"),
         StepKind::Resolved => (Icon::CHECK, "ok"),
     };

@@ -80,6 +80,8 @@ pub fn worst_hold(hold: &WorstHold) -> String {
 pub fn contender_end(end: ContenderEnd) -> String {
     let text = match end {
         ContenderEnd::Released => "released",
+        ContenderEnd::ReleasedOrClosed => "released or session closed",
+        ContenderEnd::SessionClosed => "session closed",
         ContenderEnd::SessionEnded => "session ended",
         ContenderEnd::ConsoleAction => "force-released",
         ContenderEnd::Expired => "session expired",
@@ -87,6 +89,21 @@ pub fn contender_end(end: ContenderEnd) -> String {
     };
 
     text.to_owned()
+}
+
+/// `others` is the number of earlier holders that ended the same way.
+pub fn expired_holder(client: &str, time: &str, others: usize) -> String {
+    let earlier = match others {
+        0 => String::new(),
+        count => format!(
+            " The same happened to {}.",
+            many(count as u64, "earlier holder", "earlier holders")
+        ),
+    };
+
+    format!(
+        "{client} lost this lock at {time} when its session expired. It may still be working without the lock.{earlier}"
+    )
 }
 
 /// `None` is a moment without data.

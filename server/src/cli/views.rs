@@ -594,9 +594,12 @@ fn result(contender: &RecordedContender) -> String {
         (None, _) => "waits",
         (_, Some(ContenderEnd::Released)) if has_held => "released",
         (_, Some(ContenderEnd::Released)) => "left",
+        (_, Some(ContenderEnd::ReleasedOrClosed)) => "released or session closed",
+        (_, Some(ContenderEnd::SessionClosed)) => "session closed",
         (_, Some(ContenderEnd::SessionEnded)) => "session ended",
         (_, Some(ContenderEnd::ConsoleAction)) if has_held => "force-released",
         (_, Some(ContenderEnd::ConsoleAction)) => "removed",
+        (_, Some(ContenderEnd::Expired)) if has_held => "session expired, may still be working",
         (_, Some(ContenderEnd::Expired)) => "session expired",
         (_, Some(ContenderEnd::DeletedBy(session))) => {
             return format!("deleted by session {session}");

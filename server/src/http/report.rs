@@ -428,13 +428,14 @@ fn contender_steps(lock: &ZnodePath, contender: &RecordedContender) -> Vec<Step>
     let end = match (contender.end, contender.acquired) {
         (Some(ContenderEnd::Released), Some(_)) => "released",
         (Some(ContenderEnd::Released), None) => "stopped waiting for",
+        (Some(ContenderEnd::SessionClosed), _) => "closed its session and left",
         (Some(ContenderEnd::SessionEnded), _) => "lost its session and left",
         (Some(ContenderEnd::ConsoleAction), _) => "was removed by a Zooscope user from",
         (Some(ContenderEnd::Expired), _) => "let its session expire and left",
         (Some(ContenderEnd::DeletedBy(session)), _) => {
             &format!("was removed by session {session} from")
         }
-        (None, _) => "left",
+        (None | Some(ContenderEnd::ReleasedOrClosed), _) => "left",
     };
     steps.extend(contender.ended.map(|at| step(at, end)));
     steps

@@ -76,6 +76,9 @@ fn end_reason(contender: &RecordedContender) -> String {
         (Some(ContenderEnd::ConsoleAction), _) if contender.acquired.is_none() => {
             "removed by an action".to_owned()
         }
+        (Some(ContenderEnd::Expired), _) if contender.acquired.is_some() => {
+            "session expired, may still be working".to_owned()
+        }
         (Some(end), _) => text::contender_end(end),
         (None, Some(_)) => "unknown".to_owned(),
         (None, None) => UNKNOWN.to_owned(),
@@ -194,6 +197,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
 
     let worst = Memo::new(move |_| state.with(worst_hold).flatten());
     let releaser = fetch_releaser(path, worst);
+    let expiry = Memo::new(move |_| state.with(|timeline, _| last_expiry(timeline)).flatten());
 
     // Keep the chart while other data arrives, because it has the focus.
     let content = Memo::new(
@@ -223,6 +227,7 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
     view! {
         <div class="timeline" data-testid="timeline">
             {dynamic(move || worst.get().map(|worst| headline(&worst, releaser)))}
+            {dynamic(move || expiry.get().map(expiry_note))}
             {tools(state)}
             {dynamic(body)}
             {dynamic(outdated)}
@@ -230,6 +235,26 @@ pub(super) fn lock_timeline(path: String) -> AnyView {
         </div>
     }
     .into_any()
+}
+
+/// The sentence about the last holder whose session expired.
+fn last_expiry(timeline: &LockTimeline) -> Option<String> {
+    let is_expired_holder = |contender: &&RecordedContender| {
+        contender.acquired.is_some() && contender.end == Some(ContenderEnd::Expired)
+    };
+    let expired = timeline.contenders.iter().filter(is_expired_holder);
+    let last = expired.clone().max_by_key(|contender| contender.ended)?;
+
+    let time = short_time(last.ended?);
+    Some(text::expired_holder(
+        &contender_name(last),
+        &time,
+        expired.count() - 1,
+    ))
+}
+
+fn expiry_note(sentence: String) -> AnyView {
+    view! { <p class="footnote warn" data-testid="expired-holder">{sentence}</p> }.into_any()
 }
 
 /// The user who force-released a hold. The recording has no users, but the audit log does.

@@ -27,6 +27,7 @@ struct DemandState {
 #[derive(Debug, Default)]
 struct Requests {
     sessions: Option<Instant>,
+    session_interval: Option<Duration>,
     locks: RequestedPaths,
     znodes: RequestedPaths,
     watches_since: Timestamp,
@@ -39,6 +40,8 @@ struct RequestedPaths(BTreeMap<ZnodePath, Instant>);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RequestedInfo {
     pub(crate) sessions: bool,
+    /// How often the sessions are queried even without a request.
+    pub(crate) session_interval: Option<Duration>,
     /// Locks whose watches are requested.
     pub(crate) locks: Vec<ZnodePath>,
     /// Single znodes whose watchers are requested.
@@ -64,6 +67,14 @@ impl Demand {
     /// Requests the details of all sessions, without watches.
     pub fn request_sessions(&self) {
         self.request_watches(None, Timestamp::default(), Instant::now());
+    }
+
+    /// Has the sessions queried at this interval until the next call, without any watches. It cannot shorten the usual interval.
+    pub(crate) fn set_session_interval(&self, interval: Option<Duration>) {
+        let old = std::mem::replace(&mut self.0.requests.lock().session_interval, interval);
+        if old != interval {
+            self.0.changed.notify_one();
+        }
     }
 
     /// Requests the owners of the unreadable znodes in the newest published revision. The request waits until session details are
@@ -103,6 +114,7 @@ impl Demand {
             .is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME);
         RequestedInfo {
             sessions,
+            session_interval: requests.session_interval,
             owners: sessions && requests.owners,
             locks: requests.locks.current(now),
             znodes: requests.znodes.current(now),

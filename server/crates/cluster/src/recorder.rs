@@ -6,6 +6,7 @@
 mod blocked_time;
 mod changes;
 pub(crate) mod contention;
+mod ends;
 mod file;
 pub(crate) mod marks;
 mod periods;
@@ -49,6 +50,7 @@ use crate::options::{HistoryLimits, Options};
 
 pub use changes::ChangesQuery;
 pub use contention::ContentionQuery;
+pub(crate) use ends::EndedHold;
 pub(crate) use periods::is_period_file;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
@@ -68,6 +70,8 @@ pub struct Recorder {
     readers: Arc<Semaphore>,
     /// The recording thread adds up the waits, and the monitor saves them.
     pub(crate) blocked: Mutex<BlockedTime>,
+    /// The recording thread adds the holds whose session expired, and the monitor takes them for its incidents.
+    pub(crate) expired: Mutex<Vec<EndedHold>>,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
     /// Set if the cluster shows a data directory. Earlier revisions then come from there.
@@ -119,6 +123,7 @@ impl Recorder {
             retention: retention.clone(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             blocked: Mutex::default(),
+            expired: Mutex::default(),
             cache: Mutex::default(),
             files,
         })

@@ -1,9 +1,9 @@
 //! Queries the servers for the client address, expiry and watches of each session.
 //!
-//! Sessions are queried at most every five seconds while a page needs them, and once a minute for the recorder. Watches are queried
-//! only for the locks and znodes of open pages, for znodes that may be locks, for locks that several libraries share,
-//! and before a forced release. The members of the ensemble are
-//! read from `/zookeeper/config` with each query for sessions.
+//! Sessions are queried at most every five seconds: while a page needs them, while the recorder follows a hold, and otherwise once a
+//! minute. Watches are queried only for the locks and znodes of open pages, for znodes that may be locks, for locks that several
+//! libraries share, and before a forced release. The members of the ensemble are read from `/zookeeper/config` with each query for
+//! sessions.
 //!
 //! The [`Sampler`] uses the same members and clients to query the servers' statistics.
 
@@ -47,6 +47,7 @@ use responses::{OwnerFilter, WatchFilter, belongs_to_lock};
 use server::{OwnSession, ServerAnswer};
 
 pub(crate) use details::{Details, DetailsRequest};
+pub(crate) use merge::MAX_TICK_MS;
 pub(crate) use sampler::{Failure, MemberIds, Sample, Sampler};
 pub(crate) use statistics::{LatencyTotals, Statistics};
 
@@ -194,8 +195,8 @@ impl SessionPoller {
     fn due_queries(&self, requested: &RequestedInfo) -> DueQueries {
         let is_due =
             |at: Option<Instant>, interval: Duration| at.is_none_or(|at| at.elapsed() >= interval);
-        let sessions =
-            requested.sessions && is_due(self.sessions_at.map(|at| at.instant), POLL_INTERVAL);
+        let sessions = sessions_interval(requested)
+            .is_some_and(|interval| is_due(self.sessions_at.map(|at| at.instant), interval));
         if !is_due(self.watches_at, WATCHES_INTERVAL) {
             return DueQueries {
                 sessions,
@@ -203,8 +204,11 @@ impl SessionPoller {
             };
         }
 
+        // The recorder's interval asks for no watches.
+        let with_sessions = sessions && requested.sessions;
+
         let mut candidates = Vec::new();
-        if sessions && is_due(self.candidates_at, CANDIDATES_INTERVAL) {
+        if with_sessions && is_due(self.candidates_at, CANDIDATES_INTERVAL) {
             candidates = self.mirror.current().lock_candidates();
             let first =
                 self.candidate_rounds.wrapping_mul(MAX_CANDIDATES) % candidates.len().max(1);
@@ -214,7 +218,7 @@ impl SessionPoller {
 
         let is_lock_due =
             |path: &ZnodePath| is_due(self.watches_at, self.watches_interval(requested, path));
-        let watches = sessions || requested.locks.iter().any(is_lock_due);
+        let watches = with_sessions || requested.locks.iter().any(is_lock_due);
 
         let mut locks = Vec::new();
         if watches {
@@ -228,7 +232,7 @@ impl SessionPoller {
         let are_znodes_due = is_due(self.znode_watches_at, WATCHERS_INTERVAL)
             || requested.znodes.iter().any(is_unknown);
         let has_other_query = !locks.is_empty() || !candidates.is_empty();
-        let znodes = if has_other_query || (sessions && are_znodes_due) {
+        let znodes = if has_other_query || (with_sessions && are_znodes_due) {
             requested.znodes.clone()
         } else {
             Vec::new()
@@ -258,10 +262,8 @@ impl SessionPoller {
     /// When to query or to discard next, unless there is a new request before.
     fn next_poll(&self, requested: &RequestedInfo) -> Option<Instant> {
         let sessions_at = self.sessions_at.map(|at| at.instant);
-        let sessions = match sessions_at {
-            Some(at) if requested.sessions => Some(at + POLL_INTERVAL),
-            _ => None,
-        };
+        let sessions =
+            sessions_interval(requested).and_then(|interval| Some(sessions_at? + interval));
         let intervals = requested
             .locks
             .iter()
@@ -540,6 +542,7 @@ impl SessionPoller {
             at: self.sessions_at.map(|at| at.time).unwrap_or_default(),
             clients: self.clients.clone(),
             lists_all_sessions: self.lists_all_sessions(),
+            silent: self.merger.silent().clone(),
             sources: self
                 .answers
                 .iter()
@@ -581,4 +584,14 @@ impl SessionPoller {
             .extend(more.into_iter().flatten().map(Statement::from));
         source
     }
+}
+
+/// How often the sessions are queried. `None` if nothing needs them.
+fn sessions_interval(requested: &RequestedInfo) -> Option<Duration> {
+    if requested.sessions {
+        return Some(POLL_INTERVAL);
+    }
+    requested
+        .session_interval
+        .map(|interval| interval.max(POLL_INTERVAL))
 }

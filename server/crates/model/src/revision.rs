@@ -28,6 +28,7 @@ use crate::usual_holds::UsualHolds;
 use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 
 mod causes;
+mod followed_holds;
 mod lock_notes;
 mod missed;
 mod recorded;

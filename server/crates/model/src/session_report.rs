@@ -13,6 +13,8 @@ pub struct SessionReport {
     pub clients: BTreeMap<SessionId, ClientInfo>,
     /// Whether `clients` has every session of the ensemble that can own a znode, also those without a connection.
     pub lists_all_sessions: bool,
+    /// The sessions whose client has missed a ping: the leader has not extended them for too long.
+    pub silent: BTreeSet<SessionId>,
     /// Each server and how it answered, those of the connect string first.
     pub sources: Vec<SessionSource>,
     /// The watches at the requested locks.

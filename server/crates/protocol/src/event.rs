@@ -119,11 +119,15 @@ nothing_to_redact!(AuditKind, AuditOutcome, ClusterStatus, ContenderEnd);
 pub enum ContenderEnd {
     /// It released the lock or stopped waiting.
     Released,
-    /// In a data directory: its client closed the session. A live cluster does not show whether it expired instead.
+    /// It released the lock and closed its session within seconds, or only closed the session. A live cluster does not show which.
+    ReleasedOrClosed,
+    /// Its client closed the session.
+    SessionClosed,
+    /// Its session ended. The servers did not show whether it was closed or expired.
     SessionEnded,
     /// A user of this console removed it.
     ConsoleAction,
-    /// Its session expired. Only a data directory shows this.
+    /// Its session expired. A holder may have gone on working without the lock.
     Expired,
     /// This other session deleted its znode. Only a data directory shows this.
     DeletedBy(SessionId),

@@ -78,6 +78,8 @@ pub enum HoldEnd {
     NotSeen,
     /// Its znode was deleted, but not with this console.
     Left,
+    /// Its session expired, so it may have gone on working without the lock.
+    Expired,
     /// A user of this console deleted its znode.
     Released {
         /// `null` for a user of the console's machine, while authentication is off.
@@ -246,6 +248,8 @@ pub enum StepKind {
     Action,
     /// A blocker's znode was deleted, but not with this console.
     HolderLeft,
+    /// A blocker's session expired.
+    HolderExpired,
     Unwatched,
     Resolved,
 }

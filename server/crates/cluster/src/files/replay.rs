@@ -415,7 +415,7 @@ fn contender_end(cause: DeleteCause, session: SessionId) -> Option<ContenderEnd>
     match cause {
         DeleteCause::Owner => Some(ContenderEnd::Released),
         DeleteCause::OtherSession => Some(ContenderEnd::DeletedBy(session)),
-        DeleteCause::SessionClosed => Some(ContenderEnd::SessionEnded),
+        DeleteCause::SessionClosed => Some(ContenderEnd::SessionClosed),
         DeleteCause::SessionExpired => Some(ContenderEnd::Expired),
         DeleteCause::Client | DeleteCause::Server => None,
     }

@@ -83,7 +83,7 @@ fn session(text: &str) -> SessionId {
 fn logged_end(hold: &Value) -> Option<ContenderEnd> {
     Some(match hold["end"].as_str()? {
         "released" => ContenderEnd::Released,
-        "closed" => ContenderEnd::SessionEnded,
+        "closed" => ContenderEnd::SessionClosed,
         "expired" => ContenderEnd::Expired,
         other => ContenderEnd::DeletedBy(session(other.strip_prefix("deleted by ").unwrap())),
     })

@@ -13,6 +13,7 @@ use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 
 use super::incident_record::{IncidentRecord, is_same_kind};
+use crate::recorder::EndedHold;
 use crate::recorder::summary::KEEP_MS;
 
 /// How long a cause must exist to open an incident, and how long it must be gone to close it.
@@ -518,6 +519,39 @@ impl Incidents {
         }
     }
 
+    /// Notes the blockers whose session has expired. This is no alert. The servers may tell only after the incident has closed.
+    pub(super) fn record_expiries(&mut self, holds: &[EndedHold]) {
+        if holds.is_empty() {
+            return;
+        }
+
+        let ends = holds
+            .iter()
+            .map(|hold| ((&hold.znode, hold.czxid), hold.at));
+        let ends: HashMap<_, _> = ends.collect();
+
+        for (id, record) in &mut self.records {
+            let expiry = |(index, blocker): (usize, &Blocker)| {
+                let at = *ends.get(&(&blocker.client.znode, blocker.czxid))?;
+                let has_outlasted = record.until.is_some() && blocker.end == Some(HoldEnd::NotSeen);
+                (!has_outlasted).then_some((index, at))
+            };
+            let expired: Vec<_> = record
+                .blockers
+                .iter()
+                .enumerate()
+                .filter_map(expiry)
+                .collect();
+
+            for (index, at) in expired {
+                let blocker = &mut Arc::make_mut(record).blockers[index];
+                blocker.until = at;
+                blocker.end = Some(HoldEnd::Expired);
+                self.unsaved.insert(*id);
+            }
+        }
+    }
+
     /// Notes who has deleted the znode of a blocker. Its problem becomes an incident however young it is, so that it has a report.
     pub(super) fn record_release(
         &mut self,
@@ -931,6 +965,28 @@ mod tests {
                 "worker-2 on 10.0.0.7 held /l for 30 s and blocked 7 clients.",
             ]
         );
+    }
+
+    #[test]
+    fn expiry_is_a_note_without_an_alert() {
+        let mut run = Simulation::new();
+        run_hold(&mut run, 21, 1, 0, 1);
+        run.incidents.follow_holds(|_| false, run.now().time);
+        run.run(12, &[]);
+        assert!(run.newest().until.is_some());
+
+        let hold = |czxid| EndedHold {
+            znode: ZnodePath::parse("/l/holder-1").unwrap(),
+            czxid: Zxid(czxid),
+            at: Timestamp(21_000),
+        };
+        run.incidents.record_expiries(&[hold(2)]);
+        assert_eq!(run.newest().blockers[0].end, Some(HoldEnd::Left));
+
+        run.incidents.record_expiries(&[hold(1)]);
+        let sentence = "worker-1 on 10.0.0.7 held /l for 21 s and blocked 1 client. Its session expired, but it may still be working.";
+        assert_eq!(blocker_sentences(&run), [sentence]);
+        assert_eq!(run.run(20, &[]), [""; 0]);
     }
 
     #[test]

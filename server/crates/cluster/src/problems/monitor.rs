@@ -254,6 +254,7 @@ impl Monitor {
         causes.extend(revision.into_iter().flat_map(views::causes));
 
         self.request_addresses(&causes);
+        let expired = std::mem::take(&mut *self.recorder.expired.lock());
 
         let mut incidents = self.incidents.lock();
         if let Some(revision) = revision {
@@ -262,6 +263,7 @@ impl Monitor {
             };
             incidents.follow_holds(is_held, now.time);
         }
+        incidents.record_expiries(&expired);
         incidents.update(&causes, revision.is_some(), now);
         incidents.mark_unwatched(|record| {
             has_no_evidence(&self.ensemble.current(), &record.finding)

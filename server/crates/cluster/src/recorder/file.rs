@@ -18,11 +18,13 @@ use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
 /// The values of `cause` in `znode`, from 0. A negative one is the id in `value` of the session that deleted the znode.
-pub(super) const ENDS: [ContenderEnd; 4] = [
+pub(super) const ENDS: [ContenderEnd; 6] = [
     ContenderEnd::Released,
     ContenderEnd::SessionEnded,
     ContenderEnd::ConsoleAction,
     ContenderEnd::Expired,
+    ContenderEnd::SessionClosed,
+    ContenderEnd::ReleasedOrClosed,
 ];
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {

@@ -20,10 +20,11 @@ use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{
-    ClusterStatus, Event, PathPattern, Queue, SessionId, Timestamp, ZnodePath, Zxid,
+    ClusterStatus, Event, PathPattern, Queue, SessionId, Timestamp, ZnodePath,
 };
 
 use super::Recorder;
+use super::ends::{EndTracker, EndedHold};
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::periods::{RecordedFile, remove_file};
 use crate::demand::Demand;
@@ -62,6 +63,7 @@ pub(crate) struct RecordingThread {
     /// The addresses of clients that own ephemeral znodes.
     clients: HashMap<SessionId, String>,
     missed_contenders: MissedContenders,
+    ends: EndTracker,
     /// Whether the steps of clients become events.
     pub(crate) writes_journal: bool,
 }
@@ -75,18 +77,6 @@ struct Recording {
     first_size: i64,
     revision: Arc<Revision>,
     queues: HashMap<ZnodePath, Queue>,
-    /// The znodes that were deleted in this second and in the one before.
-    ended: [Vec<EndedZnode>; 2],
-}
-
-/// A deleted znode whose cause of deletion is not known yet.
-#[derive(Debug)]
-struct EndedZnode {
-    row: i64,
-    path: ZnodePath,
-    session: Option<SessionId>,
-    /// The last transaction that changed the children of its parent.
-    pzxid: Option<Zxid>,
 }
 
 impl RecordingThread {
@@ -121,6 +111,7 @@ impl RecordingThread {
             ticks: 0,
             clients: HashMap::new(),
             missed_contenders: MissedContenders::new(now.time),
+            ends: EndTracker::default(),
             writes_journal: true,
         }
     }
@@ -156,7 +147,7 @@ impl RecordingThread {
         }
     }
 
-    /// Records the next revision. Without `ends`, the causes of its deletions are inferred a second later.
+    /// Records the next revision. Without `ends`, the causes of its deletions are inferred later.
     pub(crate) fn receive(
         &mut self,
         revision: Arc<Revision>,
@@ -177,6 +168,17 @@ impl RecordingThread {
             let end_of = |path: &ZnodePath| ends?.get(path).copied();
             for (lock, note) in changes.lock_notes_with_ends(&previous, &self.newest, end_of) {
                 self.mirror.journal().record(Some(lock), note);
+            }
+        }
+
+        if ends.is_none() && !Arc::ptr_eq(&previous.session_report, &self.newest.session_report) {
+            self.ends.observe(&self.newest.session_report);
+        }
+
+        // Incidents need the ends also while no file is written.
+        if self.recording.is_none() && ends.is_none() && missed == 0 {
+            for change in changes.iter().flat_map(|changes| &changes.znodes) {
+                self.ends.add(None, change, Some(&previous), &self.newest);
             }
         }
 
@@ -276,10 +278,20 @@ impl RecordingThread {
                 continue;
             };
 
-            match ends.map(|ends| ends.get(&change.path)) {
-                Some(Some(end)) => recording.file.set_cause(row, *end)?,
-                Some(None) => {}
-                None => recording.ended[0].push(EndedZnode::new(row, change, &newest)),
+            let Some(ends) = ends else {
+                let before = gap.is_none().then_some(&*recording.revision);
+                self.ends.add(Some(row), &change, before, &newest);
+                continue;
+            };
+
+            if let Some(end) = ends.get(&change.path) {
+                recording.file.set_cause(row, *end)?;
+                if *end == ContenderEnd::Expired {
+                    self.recorder
+                        .expired
+                        .lock()
+                        .extend(EndedHold::of(&change, newest.at));
+                }
             }
         }
 
@@ -312,14 +324,42 @@ impl RecordingThread {
             self.demand.request_sessions();
         }
 
-        let result = if self.recording.is_some() {
-            self.commit()
-        } else {
-            self.resume()
-        };
+        let result = self.write_causes().and_then(|()| {
+            if self.recording.is_some() {
+                self.commit()
+            } else {
+                self.resume()
+            }
+        });
         if let Err(error) = result {
             self.fail(&error);
         }
+
+        let interval = self.ends.session_interval(&self.newest, self.seen_until);
+        self.demand
+            .set_session_interval(interval.filter(|_| is_live));
+    }
+
+    /// Writes the causes that have become known since the last call.
+    fn write_causes(&mut self) -> Result<(), Error> {
+        if self.newest.info.status != ClusterStatus::Live {
+            return Ok(());
+        }
+
+        let removed = || -> HashSet<ZnodePath> {
+            let actions = self.mirror.journal().latest(None, 1_000, is_removal).events;
+            actions.into_iter().filter_map(|event| event.path).collect()
+        };
+
+        for end in self.ends.take(&self.newest, self.seen_until, removed) {
+            if let Some((recording, row)) = self.recording.as_ref().zip(end.row) {
+                recording.file.set_cause(row, end.cause)?;
+            }
+            if end.cause == ContenderEnd::Expired {
+                self.recorder.expired.lock().push(end.hold);
+            }
+        }
+        Ok(())
     }
 
     /// Begins a file if the mirror is live and the pause after an error is over.
@@ -358,19 +398,27 @@ impl RecordingThread {
 
         let is_full = recording.file.size()? - recording.first_size > MAX_FILE_GROWTH
             || recording.since.millis_until(self.seen_until) > MAX_FILE_MS;
-        recording.write_causes(&self.mirror)?;
-
-        if is_full {
-            // This is the file's last commit, so write the causes of the current second too.
-            recording.write_causes(&self.mirror)?;
-        }
 
         recording.file.commit(self.seen_until)?;
         recording.until = self.seen_until;
         if let Some(file) = self.recorder.periods.lock().files.last_mut() {
             file.until = self.seen_until;
         }
-        if is_full { self.begin_file() } else { Ok(()) }
+        if is_full {
+            self.continue_in_new_file()
+        } else {
+            Ok(())
+        }
+    }
+
+    fn continue_in_new_file(&mut self) -> Result<(), Error> {
+        // This is the full file's last commit, so write the causes of the current second too.
+        self.write_causes()?;
+        if let Some(recording) = &mut self.recording {
+            recording.file.commit(self.seen_until)?;
+        }
+
+        self.begin_file()
     }
 
     /// Starts a file with a full snapshot.
@@ -421,12 +469,12 @@ impl RecordingThread {
             first_size: 0,
             revision,
             queues: HashMap::new(),
-            ended: [Vec::new(), Vec::new()],
         };
         recording.sample_queues(since, 0, usize::MAX)?;
         recording.file.commit(since)?;
         recording.first_size = recording.file.size()?;
         self.recording = Some(recording);
+        self.ends.forget_rows();
 
         let mut periods = self.recorder.periods.lock();
         periods.open_gap = None;
@@ -579,77 +627,6 @@ impl Recording {
 
         Ok(())
     }
-
-    /// Writes the causes of the previous second's deletions. By now the mirror has read all znodes that were deleted together.
-    fn write_causes(&mut self, mirror: &Mirror) -> Result<(), Error> {
-        let ended = std::mem::take(&mut self.ended[1]);
-        self.ended.swap(0, 1);
-        if ended.is_empty() {
-            return Ok(());
-        }
-
-        let actions = mirror.journal().latest(None, 1_000, is_removal).events;
-        let removed: HashSet<ZnodePath> =
-            actions.into_iter().filter_map(|event| event.path).collect();
-
-        for (row, cause) in find_causes(&ended, &removed, |session| {
-            self.revision.owns_znodes(session)
-        }) {
-            self.file.set_cause(row, cause)?;
-        }
-        Ok(())
-    }
-}
-
-impl EndedZnode {
-    fn new(row: i64, change: ZnodeChange, newest: &Revision) -> Self {
-        let parent = change
-            .path
-            .parent()
-            .and_then(|parent| newest.tree.get(&parent));
-
-        Self {
-            row,
-            session: change.before.and_then(|znode| znode.record.stat.owner()),
-            pzxid: parent.map(|parent| parent.stat().pzxid),
-            path: change.path,
-        }
-    }
-}
-
-/// The rows of znodes with the cause of their end, if it is known.
-fn find_causes(
-    ended: &[EndedZnode],
-    removed: &HashSet<ZnodePath>,
-    owns_others: impl Fn(SessionId) -> bool,
-) -> Vec<(i64, ContenderEnd)> {
-    // ZooKeeper deletes all znodes of a session in one transaction.
-    let mut parents: HashMap<(SessionId, Zxid), HashSet<ZnodePath>> = HashMap::new();
-    for znode in ended {
-        if let (Some(session), Some(pzxid), Some(parent)) =
-            (znode.session, znode.pzxid, znode.path.parent())
-        {
-            parents.entry((session, pzxid)).or_default().insert(parent);
-        }
-    }
-
-    let cause = |znode: &EndedZnode| {
-        if removed.contains(&znode.path) {
-            return Some(ContenderEnd::ConsoleAction);
-        }
-
-        let session = znode.session?;
-        if owns_others(session) {
-            return Some(ContenderEnd::Released);
-        }
-        let together = parents.get(&(session, znode.pzxid?))?;
-        (together.len() > 1).then_some(ContenderEnd::SessionEnded)
-    };
-
-    ended
-        .iter()
-        .filter_map(|znode| Some((znode.row, cause(znode)?)))
-        .collect()
 }
 
 /// Whether an action has deleted the znode of the event. After a request to release, the holder deletes its znode itself.
@@ -714,34 +691,5 @@ mod tests {
         assert!(is_removal(&event(AuditKind::Evict, AuditOutcome::Done)));
         assert!(!is_removal(&event(AuditKind::Revoke, AuditOutcome::Done)));
         assert!(!is_removal(&event(AuditKind::Fix, AuditOutcome::Refused)));
-    }
-
-    #[test]
-    fn cause_of_end_follows_from_other_znodes_of_session() {
-        let znode = |row: i64, path: &str, session: i64, pzxid: i64| EndedZnode {
-            row,
-            path: ZnodePath::parse(path).unwrap(),
-            session: Some(SessionId(session)),
-            pzxid: Some(Zxid(pzxid)),
-        };
-
-        let ended = [
-            znode(1, "/a/released", 1, 7),
-            znode(2, "/a/expired", 2, 7),
-            znode(3, "/b/expired", 2, 7),
-            znode(4, "/a/one", 3, 8),
-            znode(5, "/b/other", 3, 9),
-            znode(6, "/b/removed", 4, 9),
-        ];
-        let removed = HashSet::from([ended[5].path.clone()]);
-        let causes = find_causes(&ended, &removed, |session| session == SessionId(1));
-
-        let expected = [
-            (1, ContenderEnd::Released),
-            (2, ContenderEnd::SessionEnded),
-            (3, ContenderEnd::SessionEnded),
-            (6, ContenderEnd::ConsoleAction),
-        ];
-        assert_eq!(causes, expected, "4 and 5 were deleted one after the other");
     }
 }

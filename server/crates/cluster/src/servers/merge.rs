@@ -1,7 +1,7 @@
 //! Merges the answers of all servers into one entry for each session.
 
-use std::collections::BTreeMap;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::{ClientInfo, SessionId, Timestamp};
@@ -12,13 +12,18 @@ use super::server_clock::ServerClock;
 
 /// How late a request may extend its session's expiry: by one tick, 3 s by default (`ZooKeeperServer.DEFAULT_TICK_TIME`), and half a
 /// tick until a follower reports it to the leader.
-const MAX_TICK_MS: i64 = 4_500;
+pub(crate) const MAX_TICK_MS: i64 = 4_500;
+/// How long a follower takes to report a ping to the leader, with the usual tick of 2 s.
+const PING_DELAY: Duration = Duration::from_secs(1);
 
 /// Remembers the servers' clocks, and the timeouts of sessions, because the leader reports only expiries.
 #[derive(Debug, Default)]
 pub(super) struct SessionMerger {
     clocks: BTreeMap<String, ServerClock>,
     timeouts: BTreeMap<SessionId, u32>,
+    /// By server: the expiry of each session by that server's clock, and when it was first reported.
+    expiries: BTreeMap<String, BTreeMap<SessionId, (i64, Instant)>>,
+    silent: BTreeSet<SessionId>,
 }
 
 impl SessionMerger {
@@ -86,18 +91,53 @@ impl SessionMerger {
             .filter_map(|(session, client)| Some((*session, client.timeout_ms?)))
             .collect();
 
-        if is_complete {
-            for (session, client) in &mut clients {
-                if let (Some(remaining), Some(timeout)) =
-                    (remaining_ms.get(session), client.timeout_ms)
-                    && is_silent(*remaining, timeout.into())
-                {
+        self.silent = self.stalled_sessions(answers);
+        for (session, client) in &mut clients {
+            if let (Some(remaining), Some(timeout)) = (remaining_ms.get(session), client.timeout_ms)
+                && is_silent(*remaining, timeout.into())
+            {
+                self.silent.insert(*session);
+                if is_complete {
                     client.connected.get_or_insert(false);
                 }
             }
         }
 
         clients
+    }
+
+    /// The sessions that had missed a ping at the last merge.
+    pub(super) fn silent(&self) -> &BTreeSet<SessionId> {
+        &self.silent
+    }
+
+    /// The sessions whose expiry has not moved since an earlier answer, although a ping was due. This needs no clock, so it also works
+    /// for timeouts that are too short for [`is_silent`].
+    fn stalled_sessions(&mut self, answers: &[ServerAnswer]) -> BTreeSet<SessionId> {
+        let mut stalled = BTreeSet::new();
+
+        for answer in answers {
+            let Some(dump) = &answer.dump else { continue };
+            let known = self
+                .expiries
+                .entry(answer.source.server.clone())
+                .or_default();
+
+            known.retain(|session, (expiry, _)| dump.expiries.get(session) == Some(&*expiry));
+            for (session, expiry) in &dump.expiries {
+                let (_, since) = *known.entry(*session).or_insert((*expiry, answer.at));
+                let is_overdue = |timeout_ms: &u32| {
+                    let ping_interval = Duration::from_millis((timeout_ms / 3).into());
+                    answer.at.duration_since(since) > ping_interval + PING_DELAY
+                };
+
+                if self.timeouts.get(session).is_some_and(is_overdue) {
+                    stalled.insert(*session);
+                }
+            }
+        }
+
+        stalled
     }
 
     /// Whether a server's expiries are useless, because it does not track the console's session. With `localSessionsEnabled`, a session
@@ -126,8 +166,6 @@ fn is_silent(remaining_ms: i64, timeout_ms: i64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::servers::fixtures::answer;
 
@@ -217,6 +255,31 @@ mod tests {
             [Some(false); 3]
         );
         assert_eq!(is_connected(false, 1_000), None, "a server does not answer");
+    }
+
+    #[test]
+    fn session_whose_expiry_stands_still_is_silent() {
+        let mut merger = SessionMerger::default();
+        let mut silent_after = |seconds: u64| {
+            let now = after_seconds(seconds);
+            let server_ms = 500_000 + seconds as i64 * 1_000;
+            let expiries = [
+                (1, server_ms + 10_000),
+                (2, server_ms + 6_000),
+                (3, 509_000),
+            ];
+            let leader = ServerAnswer {
+                at: now.instant,
+                ..answer("a:1", &[(1, "c:1"), (2, "c:2"), (3, "c:3")], &expiries)
+            };
+
+            merger.merge(&[leader], true, Some(OWN), now);
+            Vec::from_iter(merger.silent().iter().copied())
+        };
+
+        assert_eq!(silent_after(0), []);
+        assert_eq!(silent_after(2), [], "no ping was due");
+        assert_eq!(silent_after(5), [SessionId(3)]);
     }
 
     #[test]

@@ -63,6 +63,10 @@ impl EphemeralIndex {
         self.counts.keys().copied()
     }
 
+    pub(crate) fn total(&self) -> usize {
+        self.znodes.len()
+    }
+
     pub(crate) fn count(&self, session: SessionId) -> u32 {
         self.counts.get(&session).copied().unwrap_or(0)
     }

@@ -59,16 +59,23 @@ fn contender_step(kind: LockKind, step: ContenderStep) -> String {
         ContenderStep::StoppedHolding { end } => match end {
             None => format!("no longer holds {object}"),
             Some(ContenderEnd::Released) => format!("released {object}"),
+            Some(ContenderEnd::ReleasedOrClosed) => {
+                format!("released {object} or closed its session")
+            }
+            Some(ContenderEnd::SessionClosed) => format!("gave up {object}: it closed its session"),
             Some(ContenderEnd::SessionEnded) => format!("lost {object}: its session ended"),
             Some(ContenderEnd::ConsoleAction) => format!("lost {object}: an operator removed it"),
-            Some(ContenderEnd::Expired) => format!("lost {object}: its session expired"),
+            Some(ContenderEnd::Expired) => {
+                format!("lost {object}: its session expired, but it may still be working")
+            }
             Some(ContenderEnd::DeletedBy(session)) => {
                 format!("lost {object}: session {session} deleted its znode")
             }
         },
         ContenderStep::StoppedWaiting { end } => {
             let cause = match end {
-                None | Some(ContenderEnd::Released) => None,
+                None | Some(ContenderEnd::Released | ContenderEnd::ReleasedOrClosed) => None,
+                Some(ContenderEnd::SessionClosed) => Some("it closed its session"),
                 Some(ContenderEnd::SessionEnded) => Some("its session ended"),
                 Some(ContenderEnd::ConsoleAction) => Some("an operator removed it"),
                 Some(ContenderEnd::Expired) => Some("its session expired"),

@@ -31,9 +31,13 @@ impl Finding {
 }
 
 impl Blocker {
-    /// Who held the lock, where, for how long, how many clients it blocked, and who released it. Redact the blocker first.
+    /// Who held the lock, where, for how long, how many clients it blocked, and who released it or that its session expired.
+    /// Redact the blocker first.
     pub fn sentence(&self) -> String {
-        let has_ended = matches!(self.end, Some(HoldEnd::Left | HoldEnd::Released { .. }));
+        let has_ended = matches!(
+            self.end,
+            Some(HoldEnd::Left | HoldEnd::Expired | HoldEnd::Released { .. })
+        );
         let bound = match self.start {
             HoldStart::Acquired if has_ended => "",
             HoldStart::Queued if has_ended => "up to ",
@@ -49,18 +53,21 @@ impl Blocker {
             0 => String::new(),
             count => format!(" and blocked {}", counted(count, "client")),
         };
-        let release = match &self.end {
+        let end = match &self.end {
             Some(HoldEnd::Released { user }) => {
                 format!(
                     " {} released it.",
                     user.as_deref().unwrap_or("The local user")
                 )
             }
+            Some(HoldEnd::Expired) => {
+                " Its session expired, but it may still be working.".to_owned()
+            }
             _ => String::new(),
         };
 
         format!(
-            "{} {verb} {} for {bound}{}{blocked}.{release}",
+            "{} {verb} {} for {bound}{}{blocked}.{end}",
             client_and_host(&self.client),
             self.lock,
             format_duration(self.held_ms())

@@ -59,12 +59,19 @@ fn hold_steps(blocker: &Blocker) -> Vec<ProblemStep> {
         StepKind::Began,
         format!("{client} {verb} {lock}"),
     )];
-    if blocker.end == Some(HoldEnd::Left) {
-        steps.push(step(
-            blocker.until,
-            StepKind::HolderLeft,
-            format!("{client} left {lock}"),
-        ));
+    match blocker.end {
+        Some(HoldEnd::Left) => {
+            let label = format!("{client} left {lock}");
+            steps.push(step(blocker.until, StepKind::HolderLeft, label));
+        }
+        Some(HoldEnd::Expired) => {
+            let label = format!("{client} lost {lock} when its session expired");
+            steps.push(ProblemStep {
+                note: Some("it may still be working without the lock".to_owned()),
+                ..step(blocker.until, StepKind::HolderExpired, label)
+            });
+        }
+        None | Some(HoldEnd::NotSeen | HoldEnd::Released { .. }) => {}
     }
     steps
 }

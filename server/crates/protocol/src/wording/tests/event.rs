@@ -100,6 +100,8 @@ fn lock_changes() -> Vec<EventNote> {
     for end in [
         None,
         Some(ContenderEnd::Released),
+        Some(ContenderEnd::ReleasedOrClosed),
+        Some(ContenderEnd::SessionClosed),
         Some(ContenderEnd::SessionEnded),
         Some(ContenderEnd::ConsoleAction),
         Some(ContenderEnd::Expired),

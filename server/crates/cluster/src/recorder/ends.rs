@@ -1,0 +1,318 @@
+//! Finds out why the znodes of a live cluster were deleted. ZooKeeper's events do not tell.
+//!
+//! The tree tells if the session has other znodes. For a long or contended hold, the servers' reports from before and after its end
+//! tell more.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use zooscope_model::{Revision, SessionReport, ZnodeChange};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
+
+use crate::servers::{MAX_TICK_MS, POLL_INTERVAL};
+
+#[cfg(test)]
+mod tests;
+
+/// How long after the deletion of its znodes a server may still list a session that has ended.
+const LISTING_DELAY_MS: u64 = 1_000;
+/// How much the console may be wrong about the time of an expiry, apart from the server's rounding.
+const EXPIRY_TOLERANCE_MS: i64 = 2_000;
+/// How long a sighting is kept, and how long a hold waits for a report.
+const MAX_AGE_MS: u64 = 120_000;
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
+/// A large ensemble is queried less often, because a server is busy while it answers.
+const INTERVAL_PER_DUMP_LINE: Duration = Duration::from_micros(250);
+const MAX_AWAITED: usize = 10_000;
+
+#[derive(Debug, Default)]
+pub(super) struct EndTracker {
+    /// The znodes that were deleted in this second and in the one before.
+    recent: [Vec<DeletedZnode>; 2],
+    /// The followed holds that wait for a report, each with the cause that the tree shows.
+    awaited: Vec<(DeletedZnode, Option<ContenderEnd>)>,
+    sightings: HashMap<SessionId, Sighting>,
+}
+
+/// The znode of a contender that is gone.
+#[derive(Debug, Clone)]
+pub(crate) struct EndedHold {
+    pub(crate) znode: ZnodePath,
+    pub(crate) czxid: Zxid,
+    pub(crate) at: Timestamp,
+}
+
+#[derive(Debug)]
+pub(super) struct KnownEnd {
+    /// In the file that is being written.
+    pub(super) row: Option<i64>,
+    pub(super) hold: EndedHold,
+    pub(super) cause: ContenderEnd,
+}
+
+#[derive(Debug)]
+struct DeletedZnode {
+    row: Option<i64>,
+    hold: EndedHold,
+    session: Option<SessionId>,
+    /// The last transaction that changed the children of its parent.
+    pzxid: Option<Zxid>,
+    /// Whether the servers are asked about its end.
+    is_followed: bool,
+}
+
+/// The last report that showed a session to be alive.
+#[derive(Debug, Clone, Copy)]
+struct Sighting {
+    at: Timestamp,
+    /// `None` if the leader did not answer.
+    expires: Option<Timestamp>,
+    is_silent: bool,
+}
+
+/// What the servers' reports show about the end of a hold.
+#[derive(Debug, Clone, Copy)]
+enum Verdict {
+    /// The session has outlived the hold.
+    Alive,
+    /// The session is gone, and the hold ended before the session could expire.
+    Closed,
+    Expired,
+    Unknown,
+}
+
+impl EndedHold {
+    /// `None` unless the change is a deletion.
+    pub(super) fn of(change: &ZnodeChange, at: Timestamp) -> Option<Self> {
+        let before = change.before.as_ref().filter(|_| change.after.is_none())?;
+        Some(Self {
+            znode: change.path.clone(),
+            czxid: before.record.stat.czxid,
+            at,
+        })
+    }
+}
+
+impl EndTracker {
+    /// Notes a change if it is a deletion. `before` is `None` after a gap, when the time of the deletion is unknown.
+    pub(super) fn add(
+        &mut self,
+        row: Option<i64>,
+        change: &ZnodeChange,
+        before: Option<&Revision>,
+        after: &Revision,
+    ) {
+        let Some(hold) = EndedHold::of(change, after.at) else {
+            return;
+        };
+        let parent = change.path.parent();
+        let parent = parent.and_then(|parent| after.tree.get(&parent));
+
+        self.recent[0].push(DeletedZnode {
+            row,
+            hold,
+            session: change
+                .before
+                .as_ref()
+                .and_then(|znode| znode.record.stat.owner()),
+            pzxid: parent.map(|parent| parent.stat().pzxid),
+            is_followed: before
+                .is_some_and(|before| before.is_followed_holder(&change.path, after.at)),
+        });
+    }
+
+    /// Call it when a new file begins.
+    pub(super) fn forget_rows(&mut self) {
+        let awaited = self.awaited.iter_mut().map(|(znode, _)| znode);
+        for znode in self.recent.iter_mut().flatten().chain(awaited) {
+            znode.row = None;
+        }
+    }
+
+    pub(super) fn observe(&mut self, report: &SessionReport) {
+        self.sightings
+            .retain(|_, sighting| sighting.at.millis_until(report.at) < MAX_AGE_MS);
+
+        for (session, client) in &report.clients {
+            // A follower that is cut off keeps the connection of an expired session, so it cannot stand in for the leader.
+            let known = self.sightings.get(session);
+            let needs_leader = known.is_some_and(|known| known.expires.is_some());
+            if client.expires.is_some() || !needs_leader && client.connected == Some(true) {
+                let sighting = Sighting {
+                    at: report.at,
+                    expires: client.expires,
+                    is_silent: report.silent.contains(session),
+                };
+                self.sightings.insert(*session, sighting);
+            }
+        }
+    }
+
+    /// The causes that have become known. Call it once a second, so that the mirror has read all znodes that were deleted together.
+    /// A hold appears again if the servers tell more than the tree. `removed` returns the znodes that actions have deleted.
+    pub(super) fn take(
+        &mut self,
+        newest: &Revision,
+        now: Timestamp,
+        removed: impl FnOnce() -> HashSet<ZnodePath>,
+    ) -> Vec<KnownEnd> {
+        let deleted = std::mem::take(&mut self.recent[1]);
+        self.recent.swap(0, 1);
+        let removed = if deleted.is_empty() {
+            HashSet::new()
+        } else {
+            removed()
+        };
+        let causes = causes_in_tree(&deleted, &removed, |session| newest.owns_znodes(session));
+
+        let mut known = Vec::new();
+        for (znode, cause) in deleted.into_iter().zip(causes) {
+            known.extend(cause.map(|cause| znode.end(cause)));
+
+            let is_open = matches!(cause, None | Some(ContenderEnd::SessionEnded));
+            if is_open && znode.is_followed && self.awaited.len() < MAX_AWAITED {
+                self.awaited.push((znode, cause));
+            }
+        }
+
+        self.awaited.retain(|(znode, in_tree)| {
+            let Some(verdict) = znode.verdict(&self.sightings, &newest.session_report) else {
+                return znode.hold.at.millis_until(now) < MAX_AGE_MS;
+            };
+
+            known.extend(verdict.cause(*in_tree).map(|cause| znode.end(cause)));
+            false
+        });
+        known
+    }
+
+    /// How often the sessions must be queried: as often as the followed holders ping. `None` if no hold needs them.
+    pub(super) fn session_interval(&self, newest: &Revision, now: Timestamp) -> Option<Duration> {
+        let report = &newest.session_report;
+        if !report.sources.is_empty() && report.clients.is_empty() {
+            // The servers do not list their sessions.
+            return None;
+        }
+
+        let ping_interval = |session: SessionId| {
+            let timeout_ms = report
+                .clients
+                .get(&session)
+                .and_then(|client| client.timeout_ms);
+            timeout_ms.map_or(POLL_INTERVAL, |ms| Duration::from_millis((ms / 3).into()))
+        };
+        let after_end = (!self.awaited.is_empty()).then_some(POLL_INTERVAL);
+        let needed = newest
+            .followed_sessions(now)
+            .map(ping_interval)
+            .chain(after_end)
+            .min()?;
+
+        let lines = u32::try_from(newest.dump_lines()).unwrap_or(u32::MAX);
+        Some(needed.max(INTERVAL_PER_DUMP_LINE * lines).min(MAX_INTERVAL))
+    }
+}
+
+impl DeletedZnode {
+    fn end(&self, cause: ContenderEnd) -> KnownEnd {
+        KnownEnd {
+            row: self.row,
+            hold: self.hold.clone(),
+            cause,
+        }
+    }
+
+    /// `None` while a later report may tell.
+    fn verdict(
+        &self,
+        sightings: &HashMap<SessionId, Sighting>,
+        report: &SessionReport,
+    ) -> Option<Verdict> {
+        let Some(session) = self.session else {
+            return Some(Verdict::Unknown);
+        };
+        let ended = self.hold.at;
+        let is_after_end = |at: Timestamp| ended.millis_until(at) >= LISTING_DELAY_MS;
+
+        let sighting = sightings.get(&session);
+        if let Some(later) = sighting.filter(|sighting| is_after_end(sighting.at)) {
+            // A silent client has sent no request, so another one has deleted its znode.
+            return Some(if later.is_silent {
+                Verdict::Unknown
+            } else {
+                Verdict::Alive
+            });
+        }
+
+        let is_gone = report.lists_all_sessions && !report.clients.contains_key(&session);
+        (is_after_end(report.at) && is_gone)
+            .then(|| sighting.map_or(Verdict::Unknown, |last| last.verdict(ended)))
+    }
+}
+
+impl Sighting {
+    /// For a session that is gone. It has expired only if its client was silent, and its hold ended when the expiry was due.
+    fn verdict(&self, ended: Timestamp) -> Verdict {
+        let Some(expires) = self.expires else {
+            return Verdict::Unknown;
+        };
+
+        let after_expiry_ms = ended.0.saturating_sub(expires.0);
+        let is_early = after_expiry_ms < -EXPIRY_TOLERANCE_MS;
+        let is_late = after_expiry_ms > MAX_TICK_MS + EXPIRY_TOLERANCE_MS;
+
+        if self.is_silent && !is_early && !is_late {
+            Verdict::Expired
+        } else if !self.is_silent && is_early {
+            Verdict::Closed
+        } else {
+            Verdict::Unknown
+        }
+    }
+}
+
+impl Verdict {
+    /// `in_tree` is `SessionEnded` if the znode was deleted together with others of its session.
+    fn cause(self, in_tree: Option<ContenderEnd>) -> Option<ContenderEnd> {
+        match (self, in_tree) {
+            (Self::Alive, _) => Some(ContenderEnd::Released),
+            (Self::Closed, None) => Some(ContenderEnd::ReleasedOrClosed),
+            (Self::Closed, Some(_)) => Some(ContenderEnd::SessionClosed),
+            (Self::Expired, _) => Some(ContenderEnd::Expired),
+            (Self::Unknown, _) => None,
+        }
+    }
+}
+
+/// The cause of each deletion, as far as the other znodes of its session show it.
+fn causes_in_tree(
+    deleted: &[DeletedZnode],
+    removed: &HashSet<ZnodePath>,
+    owns_others: impl Fn(SessionId) -> bool,
+) -> Vec<Option<ContenderEnd>> {
+    // ZooKeeper deletes all znodes of a session in one transaction.
+    let mut parents: HashMap<(SessionId, Zxid), HashSet<ZnodePath>> = HashMap::new();
+    for znode in deleted {
+        if let (Some(session), Some(pzxid), Some(parent)) =
+            (znode.session, znode.pzxid, znode.hold.znode.parent())
+        {
+            parents.entry((session, pzxid)).or_default().insert(parent);
+        }
+    }
+
+    let cause = |znode: &DeletedZnode| {
+        if removed.contains(&znode.hold.znode) {
+            return Some(ContenderEnd::ConsoleAction);
+        }
+
+        let session = znode.session?;
+        if owns_others(session) {
+            return Some(ContenderEnd::Released);
+        }
+        let together = parents.get(&(session, znode.pzxid?))?;
+        (together.len() > 1).then_some(ContenderEnd::SessionEnded)
+    };
+
+    deleted.iter().map(cause).collect()
+}

@@ -1,0 +1,42 @@
+//! Selects the holds whose end is worth queries to the servers: long ones, and those with waiters.
+
+use zooscope_protocol::{LockKind, MemberState, SessionId, Timestamp, ZnodePath};
+
+use super::Revision;
+
+/// Shorter than the threshold for a long hold, because the evidence for an expiry must be collected before it happens.
+const LONG_HOLD_MS: u64 = 10_000;
+
+impl Revision {
+    /// The session of the first holder of each followed lock. Linear in the number of held locks.
+    ///
+    /// `now` may be later than this revision, because an unchanged tree gets no new one.
+    pub fn followed_sessions(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
+        let tenures = self.observations.tenures.iter();
+        tenures
+            .filter(move |(lock, _)| self.is_followed_lock(lock, now))
+            .filter_map(|(_, tenure)| self.tree.get(&tenure.holder)?.stat().owner())
+    }
+
+    /// Whether a znode holds a followed lock.
+    pub fn is_followed_holder(&self, znode: &ZnodePath, now: Timestamp) -> bool {
+        self.contender(znode).is_some_and(|(lock, _, member)| {
+            member.state == MemberState::Holding && self.is_followed_lock(&lock, now)
+        })
+    }
+
+    /// About how many lines the servers' answer to `dump` has.
+    pub fn dump_lines(&self) -> usize {
+        self.session_report.clients.len() + self.catalog.ephemerals.total()
+    }
+
+    fn is_followed_lock(&self, path: &ZnodePath, now: Timestamp) -> bool {
+        let tenure = self.observations.tenures.get(path);
+        let is_long = tenure.is_some_and(|tenure| tenure.since.millis_until(now) >= LONG_HOLD_MS);
+
+        self.lock(path).is_some_and(|lock| {
+            let has_holders = !matches!(lock.kind, LockKind::Group | LockKind::Barrier);
+            has_holders && (is_long || lock.counts.waiter_count > 0)
+        })
+    }
+}
