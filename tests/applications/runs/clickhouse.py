@@ -22,7 +22,8 @@ SETTINGS = """\
 
 CREATE_MAP = "CREATE TABLE shop.stock (item String, amount UInt32) ENGINE = KeeperMap('/stock') PRIMARY KEY item"
 CREATE_DATABASE = "CREATE DATABASE reports ENGINE = Replicated('/olap/databases/reports', '{shard}', '{replica}')"
-CREATE_TABLE = "CREATE TABLE shop.events (id UInt32) ENGINE = ReplicatedMergeTree('/olap/tables/{shard}/events', '{replica}') ORDER BY id"
+TABLES = "/olap/tables/01"
+LOST_TABLES = ("clicks", "orders", "views")
 
 
 def start(name):
@@ -43,6 +44,10 @@ def query(process, statement):
     answer = ask(process, statement)
     assert not answer.startswith("failed"), answer
     return json.loads(answer)
+
+
+def create_table(process, table):
+    query(process, f"CREATE TABLE shop.{table} (id UInt32) ENGINE = ReplicatedMergeTree('{TABLES}/{table}', '{{replica}}') ORDER BY id")
 
 
 def use_map(writer, reader, amount):
@@ -70,7 +75,7 @@ with Run("ClickHouse", "26.9.2") as run:
 
     with run.fault("replica never becomes active", problem="inactive_member", names=first.name):
         assert "NO_ELEMENTS_IN_CONFIG" in ask(first, CREATE_DATABASE)
-        query(first, CREATE_TABLE)
+        create_table(first, "events")
         assert query(first, "SELECT is_readonly, active_replicas FROM system.replicas") == [[1, 0]]
         assert "TABLE_IS_READ_ONLY" in ask(first, "INSERT INTO shop.events SETTINGS insert_keeper_max_retries = 0 VALUES (1)")
 
@@ -80,5 +85,30 @@ with Run("ClickHouse", "26.9.2") as run:
     with run.healthy("table dropped", seconds=10):
         use_map(first, first, 101)
 
+    with run.fault("server with several tables is gone", problem="inactive_member", names="replica-3"):
+        third = start("replica-3")
+        for table in LOST_TABLES:
+            create_table(third, table)
+        third.kill()
+
+    new = start("replica-4")
+
+    # The short form drops a replica only from the tables of the server that runs it.
+    query(new, "SYSTEM DROP REPLICA 'replica-3'")
+    assert all(run.children(f"{TABLES}/{table}/replicas") == ["replica-3"] for table in LOST_TABLES)
+
+    create_table(new, "orders")
+    for table in LOST_TABLES:
+        query(new, f"SYSTEM DROP REPLICA 'replica-3' FROM ZKPATH '{TABLES}/{table}'")
+    assert run.children(TABLES) == ["orders"]
+    assert run.children(f"{TABLES}/orders/replicas") == [new.name]
+
+    query(new, "DROP TABLE shop.orders SYNC")
+    run.settle()
+
+    with run.healthy("replica dropped", seconds=5):
+        pass
+
     with run.healthy("stopped"):
         first.stop()
+        new.stop()

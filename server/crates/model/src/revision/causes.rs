@@ -1,10 +1,11 @@
 //! Groups the findings of a revision by their cause, and ranks the causes by harm.
 //!
 //! All findings of one lock or queue have one cause. The waits at a lock whose holder waits itself belong to the problem at the end of
-//! that chain.
+//! that chain. The faults that one process causes in the tables, topics or jobs of an application are one problem.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
 use zooscope_protocol::problem::{Cause, ProblemKey};
@@ -12,6 +13,7 @@ use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
 use super::Revision;
 use crate::findings::changes_hands;
+use crate::observations::ObservedSymptom;
 
 #[derive(Debug, Default)]
 pub(crate) struct Causes {
@@ -39,10 +41,8 @@ struct Subjects<'a> {
     /// In the order of [`precedence`].
     by_key: BTreeMap<ProblemKey, Vec<usize>>,
     deadlocks: BTreeMap<&'a ZnodePath, ProblemKey>,
-    /// The subtrees of applications whose queues stand still because of another problem.
-    stalled: Vec<(&'a ZnodePath, ProblemKey)>,
-    /// For the jobs and services of a process that is gone: the problem of its first one.
-    same_process: BTreeMap<ProblemKey, ProblemKey>,
+    /// See [`application_causes`].
+    application_causes: BTreeMap<ProblemKey, ProblemKey>,
 }
 
 impl Causes {
@@ -131,7 +131,6 @@ impl<'a> Subjects<'a> {
 
         let mut by_key: BTreeMap<ProblemKey, Vec<usize>> = BTreeMap::new();
         let mut deadlocks = BTreeMap::new();
-        let mut stalled = Vec::new();
         for (index, finding) in findings.iter().enumerate() {
             if !finding.paths().all(is_visible) {
                 continue;
@@ -140,7 +139,6 @@ impl<'a> Subjects<'a> {
             let key = ProblemKey::of(finding);
             let locks = finding.deadlocked_locks().into_iter();
             deadlocks.extend(locks.map(|lock| (lock, key.clone())));
-            stalled.extend(stalled_subtrees(revision, finding).map(|top| (top, key.clone())));
             by_key.entry(key).or_default().push(index);
         }
 
@@ -159,10 +157,9 @@ impl<'a> Subjects<'a> {
         Self {
             revision,
             findings,
-            same_process: same_process(revision, findings, &by_key),
+            application_causes: application_causes(revision, findings, &by_key),
             by_key,
             deadlocks,
-            stalled,
         }
     }
 
@@ -179,16 +176,12 @@ impl<'a> Subjects<'a> {
     }
 
     /// The other problem that explains the main finding of a lock: its deadlock, or the last problem in the chain of waiting holders. For
-    /// the queue of an application, the missing leader that would work it off.
+    /// an application, the fault behind this one.
     fn root_of(&self, finding: &Finding) -> Option<ProblemKey> {
         /// A longer chain may be a cycle that is no deadlock, or not yet.
         const MAX_CHAIN: usize = 64;
 
-        if let FindingScope::Directory(_) = &finding.about {
-            return self.same_process.get(&ProblemKey::of(finding)).cloned();
-        }
-        if let FindingScope::Queue(queue) = &finding.about {
-            let (_, cause) = self.stalled.iter().find(|(top, _)| queue.is_within(top))?;
+        if let Some(cause) = self.application_causes.get(&ProblemKey::of(finding)) {
             return Some(cause.clone());
         }
 
@@ -224,7 +217,7 @@ impl<'a> Subjects<'a> {
                 // A standby there may hold a lock here and hang by itself.
                 Some(main) if is_wait(main) && is_unsure(lock) && !is_unsure(start) => {}
                 Some(main) if is_wait(main) => root = Some(key),
-                Some(_) => return Some(key),
+                Some(_) => return Some(self.application_causes.get(&key).cloned().unwrap_or(key)),
                 None => {}
             }
         }
@@ -269,57 +262,73 @@ pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
     causes
 }
 
-fn same_process(
+/// Maps each problem of an application to the one that explains it: for a queue the fault that has stalled it, and otherwise the oldest
+/// problem of the same process. No value is also a key.
+fn application_causes(
     revision: &Revision,
     findings: &[Finding],
     by_key: &BTreeMap<ProblemKey, Vec<usize>>,
 ) -> BTreeMap<ProblemKey, ProblemKey> {
-    let symptoms = revision
-        .observations
-        .symptoms
-        .iter()
-        .map(|observed| &observed.symptom);
-    let processes = symptoms.filter_map(|symptom| {
-        Some((
-            &symptom.about,
-            (symptom.application, symptom.missing_process()?),
-        ))
-    });
-    let processes: BTreeMap<_, _> = processes.collect();
+    let observed = revision.observations.symptoms.iter();
+    let by_paths: BTreeMap<_, &ObservedSymptom> = observed
+        .map(|observed| {
+            (
+                (&observed.symptom.about, &observed.symptom.evidence),
+                observed,
+            )
+        })
+        .collect();
+    let symptom_of = |finding: &Finding| {
+        let paths = (finding.about.path()?, finding.members.first()?);
+        by_paths.get(&paths).copied()
+    };
 
-    let mut firsts = BTreeMap::new();
-    let mut others = BTreeMap::new();
+    let mut stalled = BTreeMap::new();
+    for (key, indexes) in by_key {
+        let symptoms = indexes
+            .iter()
+            .filter_map(|index| symptom_of(&findings[*index]));
+        let tops = symptoms.flat_map(|observed| &observed.symptom.stalled);
+        stalled.extend(tops.map(|top| (top, key)));
+    }
+    let stalled_by = |finding: &Finding| {
+        let FindingScope::Queue(queue) = &finding.about else {
+            return None;
+        };
+        let mut tops = successors(Some(queue.clone()), ZnodePath::parent);
+        tops.find_map(|top| stalled.get(&top).copied())
+    };
+
+    let mut queues = Vec::new();
+    let mut by_process: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, indexes) in by_key {
         let finding = &findings[indexes[0]];
-        if finding.profile().role != FindingRole::MissingProcess {
-            continue;
-        }
-        let Some(process) = finding.about.path().and_then(|path| processes.get(path)) else {
-            continue;
-        };
-
-        let first = *firsts.entry(process).or_insert(key);
-        if first != key {
-            others.insert(key.clone(), first.clone());
+        if let Some(cause) = stalled_by(finding) {
+            queues.push((key, cause));
+        } else if let Some(observed) = symptom_of(finding)
+            && let Some(process) = &observed.symptom.process
+        {
+            // The oldest one leads, so that the problem keeps its key while others join it.
+            let rank = (is_routine(finding), observed.first_seen, key);
+            let process = (observed.symptom.application, process);
+            by_process.entry(process).or_default().push(rank);
         }
     }
-    others
-}
 
-fn stalled_subtrees<'a>(
-    revision: &'a Revision,
-    finding: &Finding,
-) -> impl Iterator<Item = &'a ZnodePath> {
-    let lacks_leader = finding.profile().role == FindingRole::MissingLeader;
+    let mut causes = BTreeMap::new();
+    for mut ranks in by_process.into_values() {
+        ranks.sort_unstable();
+        let mut keys = ranks.into_iter().map(|(.., key)| key);
+        if let Some(first) = keys.next() {
+            causes.extend(keys.map(|key| (key.clone(), first.clone())));
+        }
+    }
 
-    let observed = revision
-        .observations
-        .symptoms
-        .iter()
-        .take_while(move |_| lacks_leader);
-    observed
-        .filter(|observed| finding.about.path() == Some(&observed.symptom.about))
-        .flat_map(|observed| &observed.symptom.stalled)
+    for (queue, cause) in queues {
+        let cause = causes.get(cause).unwrap_or(cause).clone();
+        causes.insert(queue.clone(), cause);
+    }
+    causes
 }
 
 fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {

@@ -377,5 +377,5 @@ fn registrations_without_a_session_are_reported() {
     assert_eq!(findings(&later(&stopped, 590)), []);
 
     let finding = expect_finding(&later(&stopped, 600), FindingCode::InactiveMember);
-    assert_contains(&finding.statement.to_string(), "system.replicas");
+    assert_contains(&finding.statement.to_string(), "SYSTEM DROP REPLICA");
 }

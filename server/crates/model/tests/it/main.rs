@@ -2,6 +2,7 @@
 
 mod acl_plans;
 mod annotations;
+mod application_causes;
 mod application_layouts;
 mod applications;
 mod candidates;

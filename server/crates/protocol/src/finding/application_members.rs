@@ -26,7 +26,7 @@ fact!(
 
 impl FindingType for NoLeader {
     const PROFILE: Profile = Profile {
-        role: FindingRole::MissingLeader,
+        role: FindingRole::Fault,
         evidence: Evidence::Changes(Threshold::Waiting),
         fix: None,
         figure: None,
@@ -204,7 +204,7 @@ fact!(
 
 impl FindingType for PartWithoutLeader {
     const PROFILE: Profile = Profile {
-        role: FindingRole::MissingLeader,
+        role: FindingRole::Fault,
         evidence: Evidence::Changes(Threshold::Waiting),
         fix: None,
         figure: None,
@@ -311,9 +311,10 @@ impl FindingType for InactiveMember {
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} is registered with {} but has had no session since at least {since:#}. {}",
+            "{} is registered with {} at {} but has had no session since at least {since:#}. {}",
             self.member.name(),
             self.application.text(),
+            self.member.text(),
             self.fix.text()
         )
     }
@@ -448,7 +449,7 @@ fact!(
 
 impl FindingType for NoProvider {
     const PROFILE: Profile = Profile {
-        role: FindingRole::MissingProcess,
+        role: FindingRole::Fault,
         evidence: Evidence::Changes(Threshold::Waiting),
         fix: None,
         figure: None,

@@ -212,7 +212,7 @@ fact!(
 
 impl FindingType for DeadMemberHasWork {
     const PROFILE: Profile = Profile {
-        role: FindingRole::MissingProcess,
+        role: FindingRole::Fault,
         evidence: Evidence::Changes(Threshold::Waiting),
         fix: None,
         figure: None,

@@ -34,10 +34,6 @@ pub enum FindingRole {
     LostServer,
     /// It belongs to a lost server, if there is one.
     FollowsLostServer,
-    /// A process of an application is gone. All findings about the same process are one problem.
-    MissingProcess,
-    /// An application lacks a leader. It explains the queues that only this leader works off.
-    MissingLeader,
     /// It is ranked by its severity alone.
     Fault,
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use percent_encoding::percent_decode_str;
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{QueueKind, Timestamp};
 
@@ -138,28 +139,46 @@ fn is_query(_: &str, znode: &Znode) -> bool {
     znode.data().starts_with(b"version: ") && znode.data_contains("\nquery: ")
 }
 
+/// Without `FROM ZKPATH`, the statement succeeds but skips the tables that the server which runs it lacks (26.9.2).
 const INACTIVE_REPLICA: Fault = Fault {
     name: "inactive replica",
     evidence: Evidence::Run,
     fix: Guidance::Untried {
-        known: "",
-        untried: "a fix",
-        check: "the table in system.replicas",
+        known: "If its server is gone for good, run `SYSTEM DROP REPLICA 'NAME' FROM ZKPATH 'PATH'` on another server, once for each \
+                table. PATH is the znode above `replicas`. Dropping the last replica also deletes the table from ZooKeeper.",
+        untried: "repairing a replica whose server still runs",
+        check: "the table in system.replicas on that server",
     },
 };
 
 /// A replica that is down keeps its znodes, except `is_active`. Its server creates `host` with them.
 fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     for (path, replica) in root.find("replicas/*") {
-        if replica.child("host").is_some() && replica.child("is_active").is_none() {
-            found.push(root.symptom(
+        let (Some(host), None) = (replica.child("host"), replica.child("is_active")) else {
+            continue;
+        };
+
+        // The servers of different shards may use the same name for their replicas.
+        let server = server_address(host).unwrap_or_else(|| path.name().to_owned());
+        found.push(Symptom {
+            process: Some(server),
+            stalled: vec![path.clone()],
+            ..root.symptom(
                 path.clone(),
                 path,
                 SymptomKind::InactiveMember,
                 &INACTIVE_REPLICA,
-            ));
-        }
+            )
+        });
     }
+}
+
+/// Such as `ch-1:9000`. The znode is empty until its replica has been active.
+fn server_address(host: &Znode) -> Option<String> {
+    let text = str::from_utf8(host.data()).ok()?;
+    let field = |label| text.lines().find_map(|line| line.strip_prefix(label));
+
+    Some(format!("{}:{}", field("host: ")?, field("tcp_port: ")?))
 }
 
 /// The first query that a host has not finished.
@@ -234,7 +253,10 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
             is_running: backlog.is_running,
             waiting: saturating_u32(backlog.waiting),
         };
-        found.push(root.symptom(root.path.clone(), query, kind, fault));
+        found.push(Symptom {
+            process: Some(percent_decode_str(host).decode_utf8_lossy().into_owned()),
+            ..root.symptom(root.path.clone(), query, kind, fault)
+        });
     }
 }
 

@@ -108,6 +108,7 @@ fn missing_provider(service: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let name = mapping.and_then(|mapping| displayable(str::from_utf8(mapping.data()).ok()?));
     found.push(Symptom {
         count,
+        process: name.clone(),
         name,
         ..symptom
     });

@@ -131,7 +131,10 @@ fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
                 return None;
             };
 
-            Some(job.symptom(job.path.clone(), path, kind, fault))
+            Some(Symptom {
+                process: Some(instance.to_owned()),
+                ..job.symptom(job.path.clone(), path, kind, fault)
+            })
         });
     found.extend(symptom);
 }

@@ -6,7 +6,7 @@ use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use super::{ApplicationRoots, Fault, KnownApplication, Leadership, Publication, pattern};
-use crate::members::{MemberIndexes, MemberKind, address_in};
+use crate::members::{MemberIndexes, MemberKind, address_in, decode_identity};
 use crate::saturating_u32;
 use crate::tree::{Tree, Znode};
 
@@ -29,6 +29,8 @@ pub(crate) struct Symptom {
     pub(crate) work: Arc<[ZnodePath]>,
     /// The subtrees whose queues stand still because of it.
     pub(crate) stalled: Vec<ZnodePath>,
+    /// Identifies the process that causes it, and is never shown. The symptoms of one process are one problem.
+    pub(crate) process: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,15 +72,6 @@ pub(crate) enum SymptomKind {
 }
 
 impl Symptom {
-    /// The process that is gone. Its jobs or services have one cause.
-    pub(crate) fn missing_process(&self) -> Option<&str> {
-        match &self.kind {
-            SymptomKind::DeadMemberHasWork { member } => Some(member),
-            SymptomKind::NoProvider => self.name.as_deref(),
-            _ => None,
-        }
-    }
-
     pub(crate) fn has_other_leader(&self) -> bool {
         matches!(self.kind, SymptomKind::OtherLeader { .. })
     }
@@ -173,6 +166,7 @@ impl<'a> ApplicationRoot<'a> {
             fix,
             work: Arc::default(),
             stalled: Vec::new(),
+            process: None,
         }
     }
 
@@ -260,6 +254,7 @@ impl<'a> ApplicationRoot<'a> {
                 let name = address_in(published.data()).map(str::to_owned);
                 found.push(Symptom {
                     name,
+                    process: Some(session.to_string()),
                     ..self.symptom_with_fix(election, path, kind, fix)
                 });
             }
@@ -300,17 +295,22 @@ impl<'a> ApplicationRoot<'a> {
             let mut persistent = directory
                 .children()
                 .filter(|(_, member)| member.is_persistent());
-            let Some(first) = persistent
+            let Some((first, znode)) = persistent
                 .next()
-                .and_then(|(name, _)| path.child(name).ok())
+                .and_then(|(name, znode)| Some((path.child(name).ok()?, znode)))
             else {
                 continue;
             };
+            let process = decode_identity(MemberKind::Ephemeral, first.name(), znode.data());
 
             let count = saturating_u32(persistent.count() + 1);
             let fix = self.application.unknown_mode("");
             let symptom = self.symptom_with_fix(path, first, SymptomKind::PersistentMembers, fix);
-            found.push(Symptom { count, ..symptom });
+            found.push(Symptom {
+                count,
+                process,
+                ..symptom
+            });
         }
     }
 }
