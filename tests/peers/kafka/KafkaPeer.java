@@ -4,16 +4,19 @@ import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Scanner;
 import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
+import org.apache.kafka.clients.admin.NewPartitionReassignment;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.Node;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
@@ -51,8 +54,13 @@ public final class KafkaPeer {
             case "status" -> {
                 return status();
             }
-            case "create" -> create(words[1], Arrays.stream(words).skip(2).map(Integer::valueOf).toList());
-            case "configure" -> configure(words[1], new ConfigEntry(words[2], words[3]));
+            case "reassignments" -> {
+                return admin.listPartitionReassignments().reassignments().get().keySet().stream().map(String::valueOf).sorted().toList();
+            }
+            case "create" -> create(words[1], brokers(words));
+            case "reassign" -> reassign(words[1], brokers(words));
+            case "configure" -> configure(ConfigResource.Type.TOPIC, words);
+            case "configure-broker" -> configure(ConfigResource.Type.BROKER, words);
             case "transfer" -> transfer(words[1]);
             case "delete" -> admin.deleteTopics(List.of(words[1])).all().get();
             default -> throw new IllegalArgumentException("unknown command: " + words[0]);
@@ -74,6 +82,10 @@ public final class KafkaPeer {
         return Map.of("controller", id(cluster.controller().get()), "brokers", brokers, "partitions", partitions);
     }
 
+    private static List<Integer> brokers(String[] words) {
+        return Arrays.stream(words).skip(2).map(Integer::valueOf).toList();
+    }
+
     private static int id(Node broker) {
         return broker == null ? -1 : broker.id();
     }
@@ -83,8 +95,15 @@ public final class KafkaPeer {
         admin.createTopics(List.of(new NewTopic(topic, Map.of(0, brokers)))).all().get();
     }
 
-    private void configure(String topic, ConfigEntry entry) throws Exception {
-        var resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+    /** Without brokers, it cancels the reassignment. */
+    private void reassign(String topic, List<Integer> brokers) throws Exception {
+        var target = Optional.of(brokers).filter(list -> !list.isEmpty()).map(NewPartitionReassignment::new);
+        admin.alterPartitionReassignments(Map.of(new TopicPartition(topic, 0), target)).all().get();
+    }
+
+    private void configure(ConfigResource.Type type, String[] words) throws Exception {
+        var resource = new ConfigResource(type, words[1]);
+        var entry = new ConfigEntry(words[2], words[3]);
         admin.incrementalAlterConfigs(Map.of(resource, List.of(new AlterConfigOp(entry, AlterConfigOp.OpType.SET)))).all().get();
     }
 

@@ -18,6 +18,7 @@ mod foreign_children;
 mod holder_check;
 mod hostile_input;
 mod item_plans;
+mod kafka;
 mod layout_tree;
 mod layouts;
 mod lock_plans;

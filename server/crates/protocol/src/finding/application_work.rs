@@ -38,7 +38,7 @@ impl FindingType for Backlog {
     };
     const MEANING: &str = "\
         An application has pending work, such as under-replicated ledgers, logs for a replication \
-        peer, messages for a participant, or topics to delete. This is informational at first, \
+        peer, messages for a participant, or topics to delete or reassign. This is informational at first, \
         and becomes a warning when nothing has been processed for 5 minutes (by default). To \
         change the limit, set `thresholds.queue_s`.";
     const FIX: &str = "\

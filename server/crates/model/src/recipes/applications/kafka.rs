@@ -1,5 +1,8 @@
 //! Apache Kafka before KRaft. The root is the chroot of `zookeeper.connect`, often `/`.
 
+use std::collections::BTreeMap;
+
+use serde_json::Value;
 use zooscope_protocol::fact::Guidance;
 
 use super::{
@@ -10,6 +13,12 @@ use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 use crate::saturating_u32;
 use crate::tree::Znode;
+
+/// The checks run once a second.
+const MAX_SCANNED: usize = 50_000;
+
+/// The directories of deletions and of reassignments.
+const QUEUES: &[&str] = &["admin/delete_topics", "brokers/topics"];
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Kafka",
@@ -51,7 +60,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         role: "controller",
         members: &["brokers/ids/*"],
         leader: &["controller"],
-        queues: &["admin/delete_topics"],
+        queues: QUEUES,
         fix: Guidance::Untried {
             known: "",
             untried: "a fix",
@@ -60,8 +69,12 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         ..Leadership::DEFAULT
     }],
     registries: &["brokers/ids"],
-    checks: &[pending_deletions, offline_partitions],
-    faults: &[&PENDING_DELETIONS, &OFFLINE_PARTITIONS],
+    checks: &[pending_deletions, stalled_reassignments, offline_partitions],
+    faults: &[
+        &PENDING_DELETIONS,
+        &STALLED_REASSIGNMENTS,
+        &OFFLINE_PARTITIONS,
+    ],
     ..KnownApplication::DEFAULT
 };
 
@@ -98,18 +111,135 @@ const PENDING_DELETIONS: Fault = Fault {
 
 /// The controller deletes a topic only when all brokers with its replicas are alive (3.9.1).
 fn pending_deletions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    for (path, directory) in root.find("admin/delete_topics") {
-        let topics = pattern::find(&path, directory, "*");
-        found.extend(root.backlog(
-            path,
-            topics,
-            SymptomKind::Backlog {
-                unit: "topic",
-                is_ordered: false,
-            },
-            &PENDING_DELETIONS,
-        ));
+    let Some((path, directory)) = root.find("admin/delete_topics").pop() else {
+        return;
+    };
+
+    let topics = pattern::find(&path, directory, "*");
+    let kind = SymptomKind::Backlog {
+        unit: "topic",
+        is_ordered: false,
+    };
+    let Some(backlog) = root.backlog(path, topics, kind, &PENDING_DELETIONS) else {
+        return;
+    };
+
+    let oldest = root
+        .find(&format!("brokers/topics/{}", backlog.evidence.name()))
+        .pop();
+    let missing = oldest.and_then(|(_, topic)| {
+        let assignment = json(topic)?;
+        let replicas = assignment["partitions"]
+            .as_object()?
+            .values()
+            .flat_map(brokers);
+        replicas.filter(|broker| is_missing(root, *broker)).min()
+    });
+    found.push(Symptom {
+        process: missing.map(|broker| process(root, broker)),
+        ..backlog
+    });
+}
+
+const STALLED_REASSIGNMENTS: Fault = Fault {
+    name: "reassignments that wait for a dead broker",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "That broker is not registered, and a reassignment cannot finish without it. Start the broker. \
+         `kafka-reassign-partitions --list` shows the partitions.",
+    ),
+};
+
+/// A reassignment ends when all brokers of its target are in sync. With live brokers it may take any time (3.9.1).
+fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
+    let Some((path, topics)) = root.find("brokers/topics").pop() else {
+        return;
+    };
+    // In a cluster that was stopped, no broker is missed.
+    if pattern::is_absent(root.znode, "brokers/ids/*") {
+        return;
     }
+
+    let request = root.find("admin/reassign_partitions").pop();
+    let request = request
+        .and_then(|(_, request)| json(request))
+        .unwrap_or_default();
+    let requested = request["partitions"].as_array().into_iter().flatten();
+    let requested = requested.filter_map(|partition| {
+        Some((
+            partition["topic"].as_str()?,
+            brokers(&partition["replicas"]).collect(),
+        ))
+    });
+    let started = topics.children().take(MAX_SCANNED);
+    let started = started.filter_map(|(name, topic)| Some((name, reassignment_targets(topic)?)));
+
+    let mut waiting = BTreeMap::new();
+    for (topic, targets) in requested.chain(started) {
+        let missing = targets
+            .into_iter()
+            .filter(|broker| is_missing(root, *broker));
+        waiting.extend(missing.min().map(|broker| (topic, broker)));
+    }
+
+    let work = waiting
+        .keys()
+        .filter_map(|name| Some((path.child(name).ok()?, topics.child(name)?)));
+    let kind = SymptomKind::Backlog {
+        unit: "topic reassignment",
+        is_ordered: false,
+    };
+    let Some(backlog) = root.backlog(path.clone(), work.collect(), kind, &STALLED_REASSIGNMENTS)
+    else {
+        return;
+    };
+
+    let broker = waiting.get(backlog.evidence.name());
+    found.push(Symptom {
+        name: broker.map(|broker| format!("broker {broker}")),
+        process: broker.map(|broker| process(root, *broker)),
+        ..backlog
+    });
+}
+
+/// The brokers on which the moving partitions of a topic will be. Until then, `partitions` has both the old and the new ones.
+fn reassignment_targets(topic: &Znode) -> Option<Vec<i64>> {
+    // The end of `adding_replicas` or `removing_replicas`, unless it is empty.
+    if !topic.data_contains("_replicas\":{\"") {
+        return None;
+    }
+    let assignment = json(topic)?;
+
+    let mut targets = Vec::new();
+    for (partition, replicas) in assignment["partitions"].as_object()? {
+        let removed = &assignment["removing_replicas"][partition];
+        if removed.is_array() || assignment["adding_replicas"][partition].is_array() {
+            let stays = |broker: &i64| !brokers(removed).any(|old| old == *broker);
+            targets.extend(brokers(replicas).filter(stays));
+        }
+    }
+    Some(targets)
+}
+
+fn is_missing(root: &ApplicationRoot<'_>, broker: i64) -> bool {
+    pattern::is_absent(root.znode, &format!("brokers/ids/{broker}"))
+}
+
+/// Other clusters have brokers with the same id.
+fn process(root: &ApplicationRoot<'_>, broker: i64) -> String {
+    format!("{} {broker}", root.path)
+}
+
+fn brokers(list: &Value) -> impl Iterator<Item = i64> {
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_i64)
+}
+
+/// `None` also if the data is longer than the mirror keeps.
+fn json(znode: &Znode) -> Option<Value> {
+    serde_json::from_slice(znode.data()).ok()
 }
 
 const OFFLINE_PARTITIONS: Fault = Fault {
@@ -123,9 +253,6 @@ const OFFLINE_PARTITIONS: Fault = Fault {
 
 /// The controller writes the leader -1 when no replica in sync is alive (3.9.1).
 fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    /// This runs once a second.
-    const MAX_SCANNED: usize = 50_000;
-
     // A cluster that was stopped has no leaders either.
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
@@ -170,8 +297,8 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     found.push(Symptom {
         count: saturating_u32(offline.count() + 1),
         name: Some(format!("{topic}-{number}")),
-        // A deletion waits for the same dead brokers.
-        stalled: root.paths(&["admin/delete_topics"]),
+        // Deletions and reassignments wait for the same dead brokers.
+        stalled: root.paths(QUEUES),
         ..root.symptom(path, first, kind, &OFFLINE_PARTITIONS)
     });
 }
