@@ -165,6 +165,7 @@ fn healthy_applications_side_by_side_have_one_row_each() {
             "HBase",
             "Helix",
             "Kafka",
+            "Kafka",
             "BookKeeper and Pulsar",
             "ShedLock",
             "Solr",

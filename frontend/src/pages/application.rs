@@ -88,7 +88,12 @@ const MEMBERS: Part<Process> = Part {
     headings: &["Process", "Connects from", "Present for"],
     rows: |detail| &detail.members,
     total: |detail| detail.application.members,
-    key: |process| process.session.to_string(),
+    key: |process| {
+        process
+            .session
+            .map(|session| session.to_string())
+            .unwrap_or_default()
+    },
     page: Page::Session,
     level: |_| Level::Ok,
     label: |process, _| text_of(process, text::process_name).into_any(),
@@ -171,6 +176,11 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
         view! { <p class="aside section" data-testid="protection"><span class="strong">"Protected:"</span> " " {prose(&reason)}</p> }
     };
 
+    let mode = Memo::new(move |_| Some(detail.read().as_ref()?.mode_text()?.to_owned()));
+    let mode_note = |text: String| {
+        view! { <p class="aside section" data-testid="mode">{prose(&text)}</p> }
+    };
+
     let has_no_members = move || {
         detail
             .read()
@@ -187,6 +197,7 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
 
     view! {
         {dynamic(move || problem_list(problems.read().as_deref()?))}
+        {dynamic(move || mode.get().map(mode_note))}
         {part(&ELECTIONS, detail, root)}
         {part(&MEMBERS, detail, root)}
         {when(has_no_members, no_members)}

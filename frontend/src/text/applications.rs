@@ -34,5 +34,6 @@ pub fn application_subtitle(application: &Application) -> String {
 pub fn process_name(process: &Process) -> String {
     identity_name(process.name.as_deref())
         .or_else(|| process.client.clone())
-        .unwrap_or_else(|| short_session(process.session))
+        .or_else(|| process.session.map(short_session))
+        .unwrap_or_default()
 }

@@ -194,10 +194,10 @@ class Run:
         class_path = f"classes:{DOWNLOADS / (jars or self.name)}/lib/*"
         return self.start(name, "java", *JVM, "-cp", class_path, *arguments, env=env)
 
-    def compile(self, jars=None):
-        """Compiles the drivers in tests/peers/NAME."""
+    def compile(self, jars=None, drivers=None):
+        """Compiles the drivers in tests/peers/NAME. `drivers` is that name, by default the run's."""
         options = [f"-J{option}" for option in JVM] + ["-proc:none", "-nowarn", "-d", "classes"]
-        sources = sorted((PEERS / self.name).glob("*.java"))
+        sources = sorted((PEERS / (drivers or self.name)).glob("*.java"))
         self.start("javac", "javac", *options, "-cp", f"{DOWNLOADS / (jars or self.name)}/lib/*", *sources).finish()
 
     def children(self, path):
@@ -290,12 +290,12 @@ class Run:
         if changes := {key: value for key, value in frame.items() if value}:
             self.lines.append({"at": now_ms(), **changes})
 
-        programs = ask_console("programs").get("items", [])
-        details = [ask_console("programs/at", key=program["key"]) for program in programs]
+        applications = ask_console("applications").get("items", [])
+        details = [ask_console("applications/at", key=application["key"]) for application in applications]
         answers = {
             "problems": ask_console("problems", open="true"),
-            # A program may be gone since the list.
-            "programs": [detail for detail in details if "program" in detail],
+            # An application may be gone since the list.
+            "applications": [detail for detail in details if "application" in detail],
             "at": now_ms(),
         }
         with open("answers.jsonl", "a") as file:

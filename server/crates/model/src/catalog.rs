@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::{Confidence, RecipeNames, ZnodePath, Zxid};
+use zooscope_protocol::{Confidence, RecipeNames, Timestamp, ZnodePath, Zxid};
 
 use crate::members::{
     Declarations, Directory, INNER_LOCK_SUFFIX, MemberIndex, MemberIndexes, WatchEvidence,
@@ -275,7 +275,7 @@ impl Catalog {
         Directory::at(tree, &self.member_indexes, path)
     }
 
-    pub(crate) fn symptoms(&self, tree: &Tree) -> Vec<Symptom> {
+    pub(crate) fn symptoms(&self, tree: &Tree, at: Timestamp) -> Vec<Symptom> {
         let leader_session = |election: &ZnodePath| {
             let lock = self.locks.get(election)?;
             let directory = self.directory(tree, election)?;
@@ -286,6 +286,7 @@ impl Catalog {
             tree,
             &self.applications,
             &self.member_indexes,
+            at,
             leader_session,
         )
     }

@@ -136,7 +136,7 @@ impl Revision {
             return None;
         }
 
-        let symptoms = self.catalog.symptoms(&self.tree);
+        let symptoms = self.catalog.symptoms(&self.tree, at);
         let has_symptoms = !symptoms.is_empty() || !self.observations.symptoms.is_empty();
 
         // The leases of a semaphore may be persistent, which matters once they are old.

@@ -3,7 +3,7 @@
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
 use zooscope_protocol::finding::application_members::{
     InactiveMember, NoLeader, NoProvider, PartWithoutLeader, PersistentRegistration,
-    PublishedLeaderDiffers,
+    PublishedLeaderDiffers, SecondLeader,
 };
 use zooscope_protocol::finding::application_work::{
     Backlog, BlockedQueue, DeadMemberHasWork, JobBlocked,
@@ -53,6 +53,7 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
         SymptomKind::OtherLeader { .. } => {
             (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
         }
+        SymptomKind::SecondLeader { .. } => Some(Severity::Critical),
         SymptomKind::NoLeader { grace_seconds, .. } => {
             let severity = thresholds.waiting.severity(seconds);
             severity.filter(|severity| *severity > Severity::Info && seconds >= grace_seconds)
@@ -114,6 +115,9 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
                 since: first_seen,
                 fix,
             })
+        }
+        SymptomKind::SecondLeader { role } => {
+            second_leader(state, symptom, role, first_seen).into()
         }
         SymptomKind::BlockedQueue {
             host,
@@ -188,5 +192,25 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             since: first_seen,
             fix,
         }),
+    }
+}
+
+fn second_leader(
+    state: &ClusterState,
+    symptom: &Symptom,
+    role: &str,
+    first_seen: Timestamp,
+) -> SecondLeader {
+    let elected = state.contender(&symptom.about).map(|(.., member)| member);
+
+    SecondLeader {
+        application: Verbatim::new(symptom.application),
+        role: Verbatim::new(role),
+        elected: elected
+            .as_ref()
+            .map_or_else(|| Client::new(&symptom.about, None, None), Client::of),
+        previous: Excerpt::new(&symptom.evidence, symptom.name.clone().unwrap_or_default()),
+        since: elected.map_or(first_seen, |member| member.created),
+        fix: RecipeText::new(symptom.fix),
     }
 }

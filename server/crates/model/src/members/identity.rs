@@ -191,7 +191,13 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     let json: Value = serde_json::from_str(text).ok()?;
     // Kafka's `/controller`.
     if let Some(broker) = json.get("brokerid").and_then(Value::as_i64) {
-        return Some(format!("broker {broker}"));
+        let is_kraft = json["kraftControllerEpoch"].as_i64() >= Some(0);
+        let role = if is_kraft {
+            "KRaft controller"
+        } else {
+            "broker"
+        };
+        return Some(format!("{role} {broker}"));
     }
     // A member of Patroni, whose znode has its name.
     if json.get("conn_url").is_some() {

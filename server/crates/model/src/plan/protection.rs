@@ -140,7 +140,10 @@ pub(super) fn other_application(state: &ClusterState, znode: &ZnodePath) -> Opti
 /// The warning for a path in the subtree of a known application, with the application's fix, or in one whose actions are switched off. The
 /// znode need not exist.
 pub fn application_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
-    let of_application = state.catalog.applications.protection(&state.tree, path);
+    let of_application = state
+        .catalog
+        .applications
+        .protection(&state.tree, path, state.at);
     let protection = of_application.or_else(|| state.declarations().actions_off(path))?;
 
     Some(Warning::Protection { protection })

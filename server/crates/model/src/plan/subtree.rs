@@ -312,7 +312,7 @@ fn contained_applications(state: &ClusterState, top: &ZnodePath) -> Vec<Protecti
 
     let protections = others.map(|(root, application)| Protection::ContainsProtected {
         path: root.into(),
-        protection: Box::new(application.protection()),
+        protection: Box::new(application.protection(application.mode(&state.tree, root, state.at))),
     });
     protections.take(MAX_NAMED).collect()
 }

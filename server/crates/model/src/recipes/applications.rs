@@ -5,9 +5,9 @@
 
 use super::{Evidence, Recipe};
 use crate::tree::{Tree, Znode};
-use zooscope_protocol::ZnodePath;
 use zooscope_protocol::fact::{Guidance, RecipeText, Verbatim};
 use zooscope_protocol::protection::Protection;
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 mod pattern;
 mod roots;
@@ -105,6 +105,8 @@ pub(crate) struct KnownApplication {
     pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
+    /// The ways of running in which `fix` does not hold. The first that applies counts.
+    pub(super) modes: &'static [Mode],
     /// Further checks. They run once a second for each root.
     checks: &'static [fn(&ApplicationRoot<'_>, &mut Vec<Symptom>)],
     /// All faults that `checks` report.
@@ -161,6 +163,18 @@ pub(super) struct Publication {
     pub(super) fix: Guidance,
 }
 
+/// An unusual way in which an application runs, such as a migration.
+pub(crate) struct Mode {
+    /// Gets the root and the time.
+    applies: fn(&Znode, Timestamp) -> bool,
+    /// What the mode is, and what the console cannot see in it.
+    pub(crate) summary: Guidance,
+    /// Replaces the application's `fix`. For an unknown mode, it also replaces the advice on each fault.
+    pub(super) fix: Guidance,
+    /// Whether the process that the leader's znode names is alive, although that znode is persistent.
+    pub(crate) has_leader: bool,
+}
+
 /// A fault that a check reports.
 #[derive(PartialEq)]
 pub(super) struct Fault {
@@ -189,6 +203,7 @@ impl KnownApplication {
         leaderships: &[],
         publications: &[],
         registries: &[],
+        modes: &[],
         checks: &[],
         faults: &[],
     };
@@ -250,8 +265,19 @@ impl KnownApplication {
         Some(pattern::paths(tree, root, self.leaderships.first()?.leader))
     }
 
-    pub(crate) fn protection(&self) -> Protection {
-        self.protection_with(self.fix)
+    /// `None` in its usual mode.
+    pub(crate) fn mode(
+        &self,
+        tree: &Tree,
+        root: &ZnodePath,
+        at: Timestamp,
+    ) -> Option<&'static Mode> {
+        let root = tree.get(root)?;
+        self.modes.iter().find(|mode| (mode.applies)(root, at))
+    }
+
+    pub(crate) fn protection(&self, mode: Option<&Mode>) -> Protection {
+        self.protection_with(mode.map_or(self.fix, |mode| mode.fix))
     }
 
     fn protection_with(&self, fix: Guidance) -> Protection {

@@ -225,6 +225,11 @@ impl DetectedLock {
     /// Whether the directory has no members. The companion that some recipes create beside them may remain: the last participant of a
     /// Curator double barrier deletes `ready` after its own znode.
     pub(crate) fn is_empty(&self, directory: &Znode) -> bool {
+        // The znode of such an election is its own leader.
+        if self.kind == LockKind::Election && matches!(self.rule, HolderRule::Znode { .. }) {
+            return false;
+        }
+
         let companion = self.rule.companion_name();
         let companion = companion.and_then(|name| directory.child(name));
         directory.child_count() == usize::from(companion.is_some())

@@ -58,6 +58,10 @@ fn recipes_have_sentences() {
     for application in APPLICATIONS {
         listing.start(application.name);
         listing.add("fix", application.fix);
+        for mode in application.modes {
+            listing.add("mode", mode.summary);
+            listing.add("fix in that mode", mode.fix);
+        }
         for leadership in application.leaderships {
             listing.add(&format!("no {}", leadership.role), leadership.fix);
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use zooscope_protocol::address::host_of;
+use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     Application, ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery, Process,
@@ -17,7 +18,8 @@ use super::locks::lock;
 use super::processes::process_name;
 use super::queues::{all_queues, queue};
 use crate::applications::{Applications, DetectedApplication};
-use crate::members::address_in;
+use crate::members::{MemberKind, address_in, decode_identity};
+use crate::recipes::Mode;
 use crate::revision::Revision;
 use crate::saturating_u32;
 
@@ -95,9 +97,11 @@ impl Query for ApplicationQuery<'_> {
         let queues =
             first_rows(revision, &contents.queues).filter_map(|path| queue(revision, path));
 
+        let mode = mode(revision, application);
         Some(ApplicationDetail {
             application: summary(revision, self.0, application, &contents),
-            protection: application.known.map(|known| known.protection().into()),
+            mode: mode.map(|mode| RecipeText::new(mode.summary)),
+            protection: application.known.map(|known| known.protection(mode).into()),
             problems: contents
                 .problems
                 .iter()
@@ -267,13 +271,34 @@ fn leader(
         None => znode,
     };
 
-    let stat = revision.tree.get(&znode)?.stat();
+    let record = revision.tree.get(&znode)?;
+    let stat = record.stat();
+    if mode(revision, application).is_some_and(|mode| mode.has_leader) {
+        return Some(Process {
+            session: None,
+            name: Some(decode_identity(
+                MemberKind::Ephemeral,
+                znode.name(),
+                record.data(),
+            )?),
+            client: None,
+            since: stat.ctime,
+        });
+    }
+
     Some(process(revision, stat.owner()?, stat.ctime))
+}
+
+fn mode(revision: &Revision, application: &DetectedApplication) -> Option<&'static Mode> {
+    let root = application.roots.first()?;
+    application
+        .known?
+        .mode(&revision.full().tree, root, revision.at)
 }
 
 fn process(revision: &Revision, session: SessionId, since: Timestamp) -> Process {
     Process {
-        session,
+        session: Some(session),
         name: process_name(revision, session),
         client: revision
             .session_report

@@ -13,7 +13,11 @@ pub(super) fn backlog_paths(revision: &Revision) -> impl Iterator<Item = &ZnodeP
 
 pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     let backlog = backlogs(revision).find(|backlog| backlog.about == *path)?;
-    let protection = revision.catalog.applications.owner(path)?.protection();
+    let protection =
+        revision
+            .catalog
+            .applications
+            .protection(&revision.full().tree, path, revision.at)?;
     let oldest = pieces(revision, backlog).next();
 
     // Those that are not listed may be hidden.

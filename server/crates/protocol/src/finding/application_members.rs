@@ -186,6 +186,88 @@ impl FindingType for PublishedLeaderDiffers {
 }
 
 fact!(
+    /// The previous leader of an application has kept working after another one was elected.
+    pub struct SecondLeader {
+        pub application: Verbatim,
+        /// The application's name for its leader.
+        pub role: Verbatim,
+        pub elected: Client,
+        pub previous: Excerpt,
+        /// The time of the election.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for SecondLeader {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::DoubtsHolders,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "second leader",
+        plural: "second leaders",
+        label: "the previous leader kept working",
+    };
+    const MEANING: &str = "\
+        A new leader was elected, but the previous one has written to ZooKeeper since then. In \
+        Kafka, this happens if `controller` is deleted during a migration to KRaft.";
+    const FIX: &str = "\
+        Follow the advice for this application in the problem's description before you restart \
+        either leader.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} elected {} as a second {} at {since:#}, and {} has kept working. {}",
+            self.application.text(),
+            self.elected.label_in_sentence(&[]),
+            self.role.text(),
+            self.previous.text(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "{} has a second {}.",
+            self.application.text(),
+            self.role.text()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} had a second {}.",
+            self.application.text(),
+            self.role.text()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: kafka(),
+            role: Verbatim::new("controller"),
+            elected: client(),
+            previous: client_name(),
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+fact!(
     /// Parts of a running application have no leader, because none of their replicas is alive.
     pub struct PartWithoutLeader {
         pub application: Verbatim,

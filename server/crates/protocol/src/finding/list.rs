@@ -156,6 +156,7 @@ findings! {
     holders::ReleasedHolderAlive,
     load::RequestsPileUp,
     load::RequestsThrottled,
+    application_members::SecondLeader,
     deadlocks::SelfWait,
     ensemble::SeparateServers,
     directories::SequenceEnd,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::Statement;
+use crate::fact::{RecipeText, Statement};
 use crate::protection::Protection;
 use crate::redact::{Reader, Redact, already_restricted};
 use crate::{Finding, Lock, Queue, SessionId, Severity, Timestamp, ZnodePath};
@@ -66,11 +66,12 @@ pub struct Usage {
     pub changes_per_second: Option<f64>,
 }
 
-/// A process, known by an ephemeral znode.
+/// A process, known by a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Process {
-    pub session: SessionId,
+    /// `None` for a leader whose znode is persistent.
+    pub session: Option<SessionId>,
     /// From its znodes, with host and port if they have them.
     pub name: Option<String>,
     /// The address from which it connects, if a server reported it.
@@ -84,6 +85,8 @@ pub struct Process {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApplicationDetail {
     pub application: Application,
+    /// If it runs in an unusual mode: which one, and what the console cannot see in it.
+    pub mode: Option<RecipeText>,
     /// Why its znodes must not be changed, and what to do instead.
     pub protection: Option<Statement<Protection>>,
     /// The cause of each open problem, the worst first.
@@ -100,6 +103,10 @@ pub struct ApplicationDetail {
 
 impl ApplicationDetail {
     pub const MAX_ROWS: usize = 200;
+
+    pub fn mode_text(&self) -> Option<&str> {
+        self.mode.as_ref().map(RecipeText::text)
+    }
 }
 
 impl Application {
@@ -113,7 +120,8 @@ impl Process {
     /// Its name, its address or its session.
     pub fn label(&self) -> String {
         let known = self.name.as_ref().or(self.client.as_ref());
-        known.cloned().unwrap_or_else(|| self.session.to_string())
+        let session = || self.session.map(|session| session.to_string());
+        known.cloned().or_else(session).unwrap_or_default()
     }
 }
 
@@ -123,6 +131,7 @@ impl Redact for ApplicationDetail {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
             application: _,
+            mode: _,
             protection,
             problems,
             members: _,

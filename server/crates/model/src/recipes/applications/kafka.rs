@@ -1,4 +1,4 @@
-//! Apache Kafka before KRaft. The root is the chroot of `zookeeper.connect`, often `/`.
+//! Apache Kafka with ZooKeeper, and in its [migration] to KRaft. The root is the chroot of `zookeeper.connect`, often `/`.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,8 @@ use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 use crate::saturating_u32;
 use crate::tree::Znode;
+
+mod migration;
 
 /// The checks run once a second.
 const MAX_SCANNED: usize = 50_000;
@@ -69,11 +71,20 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         ..Leadership::DEFAULT
     }],
     registries: &["brokers/ids"],
-    checks: &[pending_deletions, stalled_reassignments, offline_partitions],
+    modes: migration::MODES,
+    checks: &[
+        pending_deletions,
+        stalled_reassignments,
+        offline_partitions,
+        migration::silent_controller,
+        migration::second_controller,
+    ],
     faults: &[
         &PENDING_DELETIONS,
         &STALLED_REASSIGNMENTS,
         &OFFLINE_PARTITIONS,
+        &migration::SILENT_CONTROLLER,
+        &migration::SECOND_CONTROLLER,
     ],
     ..KnownApplication::DEFAULT
 };
@@ -84,7 +95,8 @@ const KAFKA_CONTROLLER: Recipe = Recipe {
     evidence: Evidence::Run,
     layout: "`controller` ephemeral beside `controller_epoch`, with the broker as JSON: its creator is the controller.",
     protection: Some(Guidance::Tried(
-        "Its owner is Kafka's controller. Deleting it forces an election. Restart that broker instead.",
+        "Its owner is the broker that acts as Kafka's controller. Unless Kafka is migrating to KRaft, the brokers elect a new controller \
+         when that broker stops or this znode is deleted.",
     )),
     ..LEADER_ZNODE
 };
@@ -96,7 +108,8 @@ const KAFKA_BROKERS: Recipe = Recipe {
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`brokers/ids/<id>` ephemeral, data JSON with host and port.",
     protection: Some(Guidance::Tried(
-        "A Kafka broker whose znode is deleted is considered dead. Stop the broker instead.",
+        "A Kafka broker keeps running if its znode is deleted. A controller that is a broker then treats it as dead, but under a KRaft \
+         controller it keeps leading its partitions.",
     )),
     ..Recipe::DEFAULT
 };
@@ -155,8 +168,8 @@ fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
     };
-    // In a cluster that was stopped, no broker is missed.
-    if pattern::is_absent(root.znode, "brokers/ids/*") {
+    // A stopped cluster misses no broker, and a broker in KRaft mode has no znode.
+    if pattern::is_absent(root.znode, "brokers/ids/*") || migration::has_begun(root.znode) {
         return;
     }
 
@@ -257,7 +270,8 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
     };
-    if pattern::is_absent(root.znode, "brokers/ids/*") {
+    if pattern::is_absent(root.znode, "brokers/ids/*") && !migration::is_active(root.znode, root.at)
+    {
         return;
     }
 

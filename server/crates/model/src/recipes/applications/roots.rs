@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::protection::Protection;
-use zooscope_protocol::{LockKind, PathPattern, ZnodePath};
+use zooscope_protocol::{LockKind, PathPattern, Timestamp, ZnodePath};
 
 use super::{APPLICATIONS, KnownApplication, Mark, pattern};
 use crate::holders::HolderRule;
@@ -236,9 +236,18 @@ impl ApplicationRoots {
             .map(|(application, _)| application)
     }
 
-    /// Why the [owner](Self::owner) of a path protects it.
-    pub(crate) fn protection(&self, tree: &Tree, path: &ZnodePath) -> Option<Protection> {
+    /// Why the [owner](Self::owner) of a path protects it, in its present mode.
+    pub(crate) fn protection(
+        &self,
+        tree: &Tree,
+        path: &ZnodePath,
+        at: Timestamp,
+    ) -> Option<Protection> {
         let application = self.owner(path)?;
+        let mut roots = self.around(path);
+        let root = roots.find(|(root, below, other)| other.owns(root, below));
+        let mode = root.and_then(|(root, ..)| application.mode(tree, &root, at));
+
         let is_leader_znode = |(_, recipe): (_, &Recipe)| {
             matches!(
                 recipe.structure,
@@ -248,11 +257,11 @@ impl ApplicationRoots {
 
         let is_persistent = tree.get(path).is_some_and(Znode::is_persistent);
         Some(
-            if is_persistent && self.recipes_at(path).any(is_leader_znode) {
+            if mode.is_none() && is_persistent && self.recipes_at(path).any(is_leader_znode) {
                 let known = "It names the leader of its application, but it is persistent instead of ephemeral.";
                 application.protection_with(application.unknown_mode(known))
             } else {
-                application.protection()
+                application.protection(mode)
             },
         )
     }

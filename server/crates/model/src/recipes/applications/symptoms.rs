@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_protocol::fact::Guidance;
-use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::{ApplicationRoots, Fault, KnownApplication, Leadership, Publication, pattern};
 use crate::members::{MemberIndexes, MemberKind, address_in, decode_identity};
@@ -31,6 +31,8 @@ pub(crate) struct Symptom {
     pub(crate) stalled: Vec<ZnodePath>,
     /// Identifies the process that causes it, and is never shown. The symptoms of one process are one problem.
     pub(crate) process: Option<String>,
+    /// The last write of a process that seems to be silent. The console's clock may be ahead, so the next write restarts the symptom.
+    pub(crate) heartbeat: Option<Zxid>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +47,8 @@ pub(crate) enum SymptomKind {
         role: &'static str,
         session: SessionId,
     },
+    /// The holder of the election is not the only leader. The evidence is a znode that the other one has written since.
+    SecondLeader { role: &'static str },
     /// The evidence is the first item that the host has not finished.
     BlockedQueue {
         host: String,
@@ -76,10 +80,10 @@ impl Symptom {
         matches!(self.kind, SymptomKind::OtherLeader { .. })
     }
 
-    /// Whether a backlog has made progress.
+    /// Whether a backlog or a silent process has made progress.
     pub(crate) fn has_moved_since(&self, earlier: &Self) -> bool {
         let SymptomKind::Backlog { is_ordered, .. } = self.kind else {
-            return false;
+            return self.heartbeat != earlier.heartbeat;
         };
         self.evidence != earlier.evidence || !is_ordered && self.count < earlier.count
     }
@@ -90,6 +94,7 @@ pub(super) struct ApplicationRoot<'a> {
     pub(super) tree: &'a Tree,
     pub(super) path: &'a ZnodePath,
     pub(super) znode: &'a Znode,
+    pub(super) at: Timestamp,
     application: &'static KnownApplication,
 }
 
@@ -98,6 +103,7 @@ pub(crate) fn symptoms(
     tree: &Tree,
     applications: &ApplicationRoots,
     member_indexes: &MemberIndexes,
+    at: Timestamp,
     leader_session: impl Fn(&ZnodePath) -> Option<SessionId> + Copy,
 ) -> Vec<Symptom> {
     let top = ZnodePath::root();
@@ -110,8 +116,10 @@ pub(crate) fn symptoms(
             tree,
             path,
             znode,
+            at,
             application,
         };
+        let first_of_root = found.len();
 
         for leadership in application.leaderships {
             root.missing_leaders(leadership, &mut found);
@@ -124,6 +132,13 @@ pub(crate) fn symptoms(
         }
         for check in application.checks {
             check(&root, &mut found);
+        }
+
+        let fix = application.mode(tree, path, at).map(|mode| mode.fix);
+        if let Some(fix @ Guidance::UnknownMode { .. }) = fix {
+            for symptom in found.iter_mut().skip(first_of_root) {
+                symptom.fix = fix;
+            }
         }
     }
     found
@@ -167,6 +182,7 @@ impl<'a> ApplicationRoot<'a> {
             work: Arc::default(),
             stalled: Vec::new(),
             process: None,
+            heartbeat: None,
         }
     }
 
