@@ -49,7 +49,7 @@ impl Wording for Warning {
                  processing the item. It would then be processed twice.".into(),
             Self::UnknownConsumers => "The application may depend on the item's name or position. The console knows only the layout of \
                  this queue, not its producers and consumers.".into(),
-            Self::LockMayBeReused => "A running kazoo client that takes one of these locks again fails until it restarts.".into(),
+            Self::LockMayBeReused => "A running kazoo client that reuses its object for one of these locks fails until it creates a new one.".into(),
             Self::ItemConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
             Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
             Self::ProcessedAgain { reason } => processed_again(reason.text()),
