@@ -1,6 +1,7 @@
 //! `make test-ecosystem`: the console with Curator, Spark, Zuul, reverse proxies, Prometheus, Schemathesis and libfaketime.
 
 mod clock_jumps;
+mod curator_containers;
 mod curator_fixes;
 mod curator_items;
 mod curator_queues;

@@ -19,7 +19,7 @@
 //! | `report` | for each object `client`, `session`, `state` ([`ObjectState`]) and `holds` |
 //! | `describe` *object* | what the library reports: `contenders`, `members`, `leader`, `length`, `value` … |
 //! | `put`, `take`, `finish`, `give_back`, `length`, `shards` *queue* | queues |
-//! | `close`, `open` *barrier*; `downgrade`, `revoke`, `resize`, `add` *object* | for single recipes |
+//! | `close`, `open` *barrier*; `attempt`, `downgrade`, `revoke`, `resize`, `add` *object* | for single recipes |
 
 pub(crate) mod java;
 

@@ -1,6 +1,7 @@
 import com.fasterxml.jackson.databind.JsonNode;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.recipes.locks.InterProcessLock;
@@ -98,6 +99,8 @@ final class Locks {
             lease[0] = null;
         };
         recipe.holds = () -> lease[0] != null;
+        recipe.commands.put("attempt", attempt ->
+                lease[0] = semaphore.acquire(attempt.get("ms").asLong(), TimeUnit.MILLISECONDS));
         recipe.describe = reply -> semaphore.getParticipantNodes().forEach(reply.putArray("participants")::add);
     }
 }

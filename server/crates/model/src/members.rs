@@ -387,15 +387,17 @@ impl<'a> Directory<'a> {
         self.tree.get(&path).map(|znode| (path, znode))
     }
 
-    /// Counts the members and the other children in both subdirectories of a recipe. `None` if one is missing or has only foreign
-    /// children, or if both are empty and have further siblings.
+    /// Counts the members and the other children in a subdirectory of a recipe. `None` if it is missing or has only foreign children.
+    pub(crate) fn part(&self, name: &str, kind: MemberKind) -> Option<(usize, usize)> {
+        let (path, part) = self.child(name)?;
+        let members = self.other(&path)?.member_count(kind);
+        let others = part.child_count() - members;
+        (members > 0 || others == 0).then_some((members, others))
+    }
+
+    /// Both [parts](Self::part) of a recipe. Also `None` if both are empty and have further siblings.
     pub(crate) fn parts(&self, parts: [(&str, MemberKind); 2]) -> Option<[(usize, usize); 2]> {
-        let [first, second] = parts.map(|(name, kind)| {
-            let (path, part) = self.child(name)?;
-            let members = self.other(&path)?.member_count(kind);
-            let others = part.child_count() - members;
-            (members > 0 || others == 0).then_some((members, others))
-        });
+        let [first, second] = parts.map(|(name, kind)| self.part(name, kind));
 
         let parts = [first?, second?];
         let is_idle = parts.iter().all(|(members, _)| *members == 0);

@@ -12,7 +12,7 @@ use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
-use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom};
+use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom, outer_directory};
 use crate::thresholds::Thresholds;
 use crate::tree::{Difference, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
@@ -254,8 +254,16 @@ impl Observations {
         } = *change;
         let is_known = catalog.locks.contains_key(path) || catalog.queues.contains_key(path);
 
+        // The inner lock of a Curator semaphore looks like a mutex until its first client has created `leases`.
+        let is_part = outer_directory(path).is_some_and(|outer| {
+            let lock = catalog.locks.get(&outer);
+            lock.is_some_and(|lock| lock.rule.directories(&outer).contains(path))
+        });
+
         // A directory that the console may not read only seems to be empty.
-        let znode = tree.get(path).filter(|znode| !is_known && znode.readable());
+        let znode = tree
+            .get(path)
+            .filter(|znode| !is_known && !is_part && znode.readable());
 
         // A declared directory is recognised even if it is empty.
         let lock = before

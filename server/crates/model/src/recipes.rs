@@ -425,7 +425,8 @@ fn is_part(directory: &Directory<'_>) -> bool {
     let outer = outer_directory(directory.path);
     let outer = outer.as_ref().and_then(|path| directory.other(path));
     outer.is_some_and(|outer| match directory.path.name() {
-        "locks" | "leases" => curator::is_semaphore(&outer),
+        "leases" => curator::is_semaphore(&outer),
+        "locks" => curator::has_inner_lock(&outer),
         "entries" | "taken" => kazoo::is_locking_queue(&outer),
         _ => kazoo::is_semaphore(&outer),
     })

@@ -54,18 +54,19 @@ impl<'a> Semaphore<'a> {
     }
 
     /// The first waiter's lease before it is granted. It is the newest lease of that session, created after the waiter queued.
+    ///
+    /// Curator creates a lease as soon as it is first in the queue. kazoo does so only when one is free, so all its leases are held.
     fn pending(&self) -> Option<&Position> {
-        let leases = self.leases.as_ref()?;
+        let leases = self.leases.as_ref().filter(|_| self.has_pending_leases)?;
         let first = self.first_queued()?;
         let newest = leases.members.ordered.get_max()?;
         let newest_stat = leases.znode.child(&newest.name)?.stat();
         if !first.is_known() || !newest_stat.is_known() {
-            // Curator creates a lease as soon as it is first in the queue, and kazoo only when the lease is free.
             let is_foreign = first
                 .owner()
                 .zip(newest_stat.owner())
                 .is_some_and(|(waiter, owner)| waiter != owner);
-            return (self.has_pending_leases && !is_foreign).then_some(newest);
+            return (!is_foreign).then_some(newest);
         }
 
         let lease = leases.members.owned_by(first.owner()?).next_back()?;

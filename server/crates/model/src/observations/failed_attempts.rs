@@ -67,7 +67,7 @@ impl FailedAttempts {
         }
 
         let has_failed = match evidence {
-            Evidence::Deletions(directory) => deletions(&directory, change)? > 0,
+            Evidence::Deletions(directory) => deletions(&directory, change) > 0,
             Evidence::SeenWaiters { min_wait_ms } => waits.iter().any(|wait| *wait >= min_wait_ms),
         };
         let is_too_close =
@@ -137,12 +137,17 @@ fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Optio
             (is_full() && has_same_holders(path, change)).then(own_deletions)
         }
         HolderRule::KazooSemaphore => {
-            let is_unchanged =
-                change.old_tree.get(path)?.stat().cversion == directory.znode.stat().cversion;
-            if !is_full() || !is_unchanged {
-                return None;
-            }
-            inner_lock_path(path).map(Evidence::Deletions)
+            let before = change.old_tree.get(path)?.stat();
+            let is_unchanged = before.cversion == directory.znode.stat().cversion;
+
+            // A client that has just created its lease leaves the inner lock, too.
+            let inner = inner_lock_path(path)?;
+            let is_acquiring = change
+                .old_tree
+                .get(&inner)
+                .is_some_and(|inner| inner.child_count() > 0 && inner.stat().pzxid < before.pzxid);
+
+            (is_full() && is_unchanged && !is_acquiring).then_some(Evidence::Deletions(inner))
         }
         // Its capacity is not stored, and each attempt creates a lease.
         HolderRule::CuratorSemaphore => {
@@ -192,9 +197,15 @@ fn ended_waits_ms(path: &ZnodePath, change: &Change<'_>) -> Vec<u64> {
 }
 
 fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> Vec<ZnodePath> {
-    let before = change.old_tree.get(directory);
-    let Some((before, after)) = before.zip(change.tree.get(directory)) else {
+    let Some(before) = change.old_tree.get(directory) else {
         return Vec::new();
+    };
+    // The server may have deleted a container together with its last child.
+    let Some(after) = change.tree.get(directory) else {
+        let names = before.children().map(|(name, _)| name);
+        return names
+            .filter_map(|name| directory.child(name).ok())
+            .collect();
     };
 
     let differences = before.child_map().diff(after.child_map());
@@ -205,15 +216,14 @@ fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> Vec<ZnodePath
     deleted.collect()
 }
 
-/// How many children were deleted in a change. `None` if the directory was created in it.
-fn deletions(directory: &ZnodePath, change: &Change<'_>) -> Option<u32> {
+/// How many children were deleted in a change, as far as the directory's counter shows it.
+fn deletions(directory: &ZnodePath, change: &Change<'_>) -> u32 {
     let stat = |tree: &Tree| tree.get(directory).map(|znode| *znode.stat());
-    let before = stat(change.old_tree)?;
-    let after = stat(change.tree).filter(|after| after.czxid == before.czxid)?;
+    let Some(after) = stat(change.tree) else {
+        return 0;
+    };
 
-    Some(
-        after
-            .children_deleted()
-            .saturating_sub(before.children_deleted()),
-    )
+    let before = stat(change.old_tree).filter(|before| before.czxid == after.czxid);
+    let earlier = before.map_or(0, |before| before.children_deleted());
+    after.children_deleted().saturating_sub(earlier)
 }

@@ -161,15 +161,29 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
 
 /// Counts Curator's znodes and other children, first in `leases`, then in `locks`. A semaphore may have other children: if it were not
 /// recognised, its inner lock could be released by mistake.
+///
+/// Both directories are containers, and `locks` is empty while nobody waits. The server then deletes it within a minute, so a lease
+/// alone shows a semaphore.
 fn semaphore_parts(directory: &Directory<'_>) -> Option<[(usize, usize); 2]> {
-    directory.parts([
-        ("leases", MemberKind::CuratorLease),
-        ("locks", MemberKind::CuratorLock),
-    ])
+    let leases = ("leases", MemberKind::CuratorLease);
+    let held = || {
+        let (count, others) = directory.part(leases.0, leases.1)?;
+        let foreign = directory.znode.child("locks").map_or(0, Znode::child_count);
+        (count > 0).then_some([(count, others), (0, foreign)])
+    };
+
+    directory
+        .parts([leases, ("locks", MemberKind::CuratorLock)])
+        .or_else(held)
 }
 
 pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
     semaphore_parts(directory).is_some()
+}
+
+/// Whether `locks` in a directory is the inner lock of a semaphore. With only foreign children it may be a lock of its own.
+pub(super) fn has_inner_lock(directory: &Directory<'_>) -> bool {
+    semaphore_parts(directory).is_some_and(|[_, inner]| !matches!(inner, (0, 1..)))
 }
 
 /// `DistributedDoubleBarrier`. The data of a participant is its address.

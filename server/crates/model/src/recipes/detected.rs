@@ -230,6 +230,12 @@ impl DetectedLock {
             return false;
         }
 
+        if self.rule == HolderRule::CuratorSemaphore {
+            let mut children = directory.children();
+            return children
+                .all(|(name, part)| matches!(name, "leases" | "locks") && part.child_count() == 0);
+        }
+
         let companion = self.rule.companion_name();
         let companion = companion.and_then(|name| directory.child(name));
         directory.child_count() == usize::from(companion.is_some())

@@ -79,7 +79,12 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
         ),
         ..ReleaseRule::COMMON
     },
-    matches: |directory| !has_persistent_leases(directory) && is_semaphore(directory),
+    matches: |directory| {
+        // The inner lock is empty while nobody waits, so a job that cleans up unused locks may have deleted it.
+        let is_held =
+            || kazoo_limit(directory.znode).is_some() && directory.all_are(MemberKind::KazooLease);
+        !has_persistent_leases(directory) && (is_semaphore(directory) || is_held())
+    },
     // Other children may be leases that another application created, or the directory also serves another purpose.
     is_certain: |directory| {
         directory.member_count(MemberKind::KazooLease) == directory.znode.child_count()

@@ -67,7 +67,7 @@ impl Recording {
     }
 }
 
-fn revision(name: &str) -> Revision {
+pub(crate) fn revision(name: &str) -> Revision {
     Recording::load(name).revision()
 }
 

@@ -6,7 +6,7 @@ use zooscope_model::{Revision, built_in_recipes};
 use zooscope_protocol::recipe::{DeclaredKind, RecipeKind};
 use zooscope_protocol::{Declaration, FindingCode, LockKind};
 
-use crate::support::{all_locks, declaration, declarations, find};
+use crate::support::{all_locks, at, declaration, declarations, find};
 use crate::test_tree::{TestTree, guid, hex};
 
 /// The failed attempts that are reported.
@@ -270,6 +270,34 @@ fn attempts_are_reported_where_they_leave_a_trace() {
 
     let wrong: Vec<_> = CASES.iter().filter(is_wrong).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn attempts_are_reported_without_empty_directories() {
+    // Without its inner lock, Salt's semaphore could be anything. kazoo creates no containers.
+    let cases = CASES
+        .iter()
+        .filter(|case| case.recipe != "salt.zk_concurrency");
+    for case in cases {
+        let mut scene = Scene::new(*case);
+        for _ in 0..20 {
+            let znodes = scene.join();
+            scene.publish();
+            scene.leave(&znodes);
+
+            let directory = at(&znodes[0]).parent().unwrap();
+            if scene.zk.tree.get(&directory).unwrap().child_count() == 0 {
+                scene.leave(&[directory.to_string()]);
+            }
+            scene.zk.advance(5);
+        }
+
+        assert_eq!(
+            scene.is_reported(),
+            case.reported != Reported::Never,
+            "{case:?}"
+        );
+    }
 }
 
 #[test]

@@ -15,6 +15,7 @@ mod failed_attempts;
 mod findings;
 mod fixture;
 mod foreign_children;
+mod held_locks;
 mod holder_check;
 mod hostile_input;
 mod item_plans;
