@@ -207,12 +207,11 @@ impl Observations {
             ..
         } = *change;
 
+        // Some queues are known to have claims only while there is one.
         let queue_at = |path: &ZnodePath| {
-            let queue = catalog
-                .queues
-                .get(path)
-                .or_else(|| old_catalog.queues.get(path));
-            queue.or_else(|| self.idle_queues.get(path)).cloned()
+            let known = [&catalog.queues, &old_catalog.queues, &self.idle_queues];
+            let known = known.into_iter().filter_map(|queues| queues.get(path));
+            known.min_by_key(|queue| queue.claims.is_none()).cloned()
         };
 
         let queues: Vec<_> = changed
@@ -225,10 +224,11 @@ impl Observations {
 
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
-            // Applications requeue at their own pace, and dead letters are meant to stay. Claims among the items look like items.
-            let is_ignored = queue.recipe.is_protected()
-                || queue.kind == QueueKind::DeadLetter
-                || queue.has_claims_beside_items();
+            // Applications requeue at their own pace: each launcher of Nodepool locks a request before it declines it. Dead letters are
+            // meant to stay.
+            let is_ignored = (queue.recipe.is_protected() && !queue.has_claims_beside_items())
+                || queue.recipe.application.is_some()
+                || queue.kind == QueueKind::DeadLetter;
             if is_ignored || tree.get(&queue.items).is_none() {
                 set_entry(&mut self.returning_items, path, None);
                 continue;

@@ -10,7 +10,7 @@ use zooscope_protocol::{
 
 use crate::members::{
     CLAIM_SUFFIXES, ClassifiedChild, ItemNameShape, MemberIndex, MemberIndexes, MemberKind,
-    Members, Position, claimed_item, displayable, request_priority,
+    Members, Position, displayable, request_priority,
 };
 use crate::recipes::{DetectedQueue, item_lock_holder};
 use crate::tree::{Name, Tree, Znode};
@@ -187,18 +187,9 @@ impl<'a> QueueItems<'a> {
         &self,
         limit: usize,
     ) -> impl Iterator<Item = (ZnodePath, ZnodePath, &'a Stat)> {
-        let is_beside = self.queue.has_claims_beside_items();
-        let item = move |claim: &'a str| {
-            if is_beside {
-                claimed_item(claim)
-            } else {
-                Some(claim)
-            }
-        };
-
         let claims = self.claims.into_iter().flat_map(Znode::children);
         let claims = claims
-            .filter_map(move |(name, claim)| Some((item(name)?, name, claim)))
+            .filter_map(move |(name, claim)| Some((self.queue.item_of_claim(name)?, name, claim)))
             .take(limit);
 
         claims

@@ -48,6 +48,8 @@ pub(crate) struct ReturningItem {
     pub(crate) away_since: Option<Timestamp>,
     /// Its data, if it is recognised by that.
     pub(crate) data: Option<Arc<[u8]>>,
+    /// Whether its claims were beside it. The queue shows that only while there is a claim.
+    pub(crate) has_claims_beside: bool,
     /// Its most recent znodes.
     znodes: VecDeque<ZnodeId>,
     pub(crate) times: u32,
@@ -100,7 +102,8 @@ impl ReturningItems {
         };
 
         let mut created = Vec::new();
-        for name in names(&queue.items) {
+        let is_item = |name: &&str| queue.item_of_claim(name).is_none_or(|item| item == *name);
+        for name in names(&queue.items).filter(is_item) {
             let old = child(old_items, name);
             let new = child(new_items, name);
             if old.as_ref().map(|(id, _)| id) == new.as_ref().map(|(id, _)| id) {
@@ -121,16 +124,20 @@ impl ReturningItems {
 
         let claim = |tree: &Tree, name: &str| Some(tree.get(claims)?.child(name)?.stat().czxid);
         for name in names(claims) {
-            let Some(old) = claim(before, name) else {
+            let Some((old, item)) = claim(before, name).zip(queue.item_of_claim(name)) else {
                 continue;
             };
 
             if claim(after, name) != Some(old)
                 && let (Some((item, _)), Some((same, _))) =
-                    (child(old_items, name), child(new_items, name))
+                    (child(old_items, item), child(new_items, item))
                 && item == same
             {
-                self.item_returned(ItemKey::Znode(item.clone()), item, None, at, true);
+                let key = ItemKey::Znode(item.clone());
+                self.item_returned(key.clone(), item, None, at, true);
+                if let Some(item) = self.returned.get_mut(&key) {
+                    Arc::make_mut(item).has_claims_beside = queue.has_claims_beside_items();
+                }
             }
         }
     }

@@ -80,10 +80,9 @@ pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
     let target = followed_target(action)?;
     let item = state.returning_item(&target.path, target.czxid)?;
     let (_, queue) = queue_with_items(state, &target.path.parent()?)?;
-    let claim = queue
-        .claims
-        .as_ref()
-        .and_then(|claims| state.tree.get(claims)?.child(&item.znode.name));
+    let claim = state
+        .items(queue)
+        .and_then(|items| items.claim(&item.znode.name));
     Some(item.away_since.is_none() && claim.is_none())
 }
 

@@ -289,6 +289,15 @@ impl DetectedQueue {
         self.claims.as_ref() == Some(&self.items)
     }
 
+    /// The name of the item that a child of [`Self::claims`] claims. `None` for a child that is no claim.
+    pub(crate) fn item_of_claim<'a>(&self, claim: &'a str) -> Option<&'a str> {
+        if self.has_claims_beside_items() {
+            claimed_item(claim)
+        } else {
+            Some(claim)
+        }
+    }
+
     /// The name of an item without its sequence number.
     pub(crate) fn item_prefix<'a>(&self, name: &'a str) -> Option<&'a str> {
         match &self.recipe.declared {

@@ -2,12 +2,14 @@
 
 use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, QueueEnd, Requeue};
+use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, DeadLetterOrigin, FindingCode, Plan, RefusalCode, Severity, Step, Target, Timestamp,
 };
 
 use crate::support::{
-    after_seconds, assert_contains, at, expect_finding, find, findings, framed, item, try_plan,
+    after_seconds, assert_contains, at, declaration, declarations, expect_finding, find, findings,
+    framed, item, try_plan,
 };
 use crate::test_tree::TestTree;
 
@@ -357,4 +359,102 @@ fn item_is_followed_in_a_queue_named_entries() {
     }
     let action = Action::Requeue(Target::from(&item(&now, "/log/entries", 0)).into());
     assert_eq!(is_item_free(&now, &action), Some(true));
+}
+
+/// A queue with claims: its directory, its items and its claims, with `{n}` for a number, and the data of an item.
+struct ClaimedQueue {
+    path: &'static str,
+    item: &'static str,
+    claim: &'static str,
+    data: Vec<u8>,
+}
+
+impl ClaimedQueue {
+    fn all() -> Vec<Self> {
+        let queue = |path, item, claim, data: &[u8]| Self {
+            path,
+            item,
+            claim,
+            data: data.to_vec(),
+        };
+
+        vec![
+            queue(
+                "/q",
+                "/q/entries/entry-100-{n}",
+                "/q/taken/entry-100-{n}",
+                b"",
+            ),
+            queue("/q", "/q/queue-{n}", "/q-locks/queue-{n}", &framed(b"")),
+            queue("/q", "/q/job{n}", "/q/job{n}.lock", br#"{"uuid": "a"}"#),
+            queue("/q", "/q/entry-{n}", "/q/entry-{n}-processing", b""),
+            queue("/q", "/q/task-{n}", "/q/task-{n}.processing", b""),
+            queue("/q", "/q/task-{n}", "/q/task-{n}-lock", b""),
+            queue("/q", "/q/task-{n}", "/q/task-{n}_lock", b""),
+            queue("/q", "/q/task-{n}", "/q/task-{n}-claim", b""),
+            queue("/declared", "/declared/w-{n}", "/declared/w-{n}.lock", b""),
+        ]
+    }
+
+    /// The revision after a consumer has claimed these items in turn. It deletes an item if it is not the next one, too.
+    fn after_claims(&self, numbers: &[u32]) -> Revision {
+        let path = |pattern: &str, number: u32| pattern.replace("{n}", &format!("{number:010}"));
+        let declared = declaration(
+            "work",
+            "/declared",
+            DeclaredKind::Queue,
+            r"w-(?<sequence>\d+)",
+        );
+
+        let mut zk = TestTree::default();
+        (0..10).for_each(|number| zk.create(&path(self.item, number), 0, &self.data));
+        let mut now = zk
+            .revision()
+            .with_declarations(declarations([declared]), zk.now());
+
+        for pair in numbers.windows(2) {
+            let claim = path(self.claim, pair[0]);
+            zk.create(&claim, 7, b"worker-7");
+            now = zk.after(&now);
+            zk.delete(&claim);
+            now = zk.after(&now);
+
+            if pair[0] != pair[1] {
+                zk.delete(&path(self.item, pair[0]));
+                now = zk.after(&now);
+            }
+        }
+        now
+    }
+}
+
+#[test]
+fn poison_item_is_found_by_any_kind_of_claim() {
+    for queue in ClaimedQueue::all() {
+        assert_eq!(
+            find(&queue.after_claims(&[0; 5]), CODE),
+            None,
+            "{}",
+            queue.claim
+        );
+
+        let finding = expect_finding(&queue.after_claims(&[0; 6]), CODE);
+        assert_eq!(finding.about.path(), Some(&at(queue.path)));
+        assert_eq!(
+            finding.members,
+            [at(&queue.item.replace("{n}", "0000000000"))]
+        );
+
+        let is_movable = !queue.claim.starts_with(queue.item);
+        let sentence = finding.statement.to_string();
+        assert_eq!(sentence.contains("dead-letter"), is_movable, "{sentence}");
+    }
+}
+
+#[test]
+fn items_that_are_done_after_a_retry_are_not_reported() {
+    for queue in ClaimedQueue::all() {
+        let now = queue.after_claims(&[0, 0, 1, 2, 2, 3, 4, 5, 6, 7, 7, 8]);
+        assert_eq!(find(&now, CODE), None, "{}", queue.claim);
+    }
 }

@@ -330,7 +330,7 @@ impl FindingType for PoisonLoop {
             min_retries, since, ..
         } = *self;
         let (verdict, reason) = match self.evidence {
-            RetryEvidence::Claims => ("is", ""),
+            RetryEvidence::Claims | RetryEvidence::ClaimsBesideItem => ("is", ""),
             RetryEvidence::SameDataAtOnce => (
                 "is likely",
                 " The same data comes back each time it leaves.",
@@ -341,11 +341,16 @@ impl FindingType for PoisonLoop {
                  adds the same data.",
             ),
         };
+        let advice = match self.evidence {
+            RetryEvidence::ClaimsBesideItem => {
+                "Check its data and the consumer's log. The console does not move the items of this queue."
+            }
+            _ => "Check its data, and move it to the dead-letter queue if it cannot be processed.",
+        };
 
         format!(
             "{} {verdict} a poison item: it has been retried at least {min_retries} times since \
-             {since:#}.{reason} Check its data, and move it to the dead-letter queue if it cannot \
-             be processed.",
+             {since:#}.{reason} {advice}",
             self.item.name()
         )
     }
@@ -353,7 +358,7 @@ impl FindingType for PoisonLoop {
     fn summary(&self) -> String {
         let min_retries = self.min_retries;
         match self.evidence {
-            RetryEvidence::Claims => format!(
+            RetryEvidence::Claims | RetryEvidence::ClaimsBesideItem => format!(
                 "{} has been retried at least {min_retries} times.",
                 self.item.name()
             ),
@@ -393,6 +398,7 @@ impl FindingType for PoisonLoop {
 
         vec![
             example(RetryEvidence::Claims),
+            example(RetryEvidence::ClaimsBesideItem),
             example(RetryEvidence::SameDataAtOnce),
             example(RetryEvidence::SameDataLater),
         ]
@@ -405,6 +411,8 @@ fact!(
     pub enum RetryEvidence {
         /// The same znode was claimed again.
         Claims,
+        /// The same, with claims in the directory of the items. The console does not move the items of such a queue.
+        ClaimsBesideItem,
         /// An item with the same data was added right after it had left.
         SameDataAtOnce,
         /// An item with the same data was added some time after it had left.
