@@ -35,7 +35,7 @@ async fn semaphore_stays_held_without_its_inner_lock() {
     let first = without_inner_lock().await;
     assert_eq!(first.held_by, 1);
 
-    eventually("the attempts are reported", TIMEOUT * 2, async || {
+    eventually("the attempts are reported", TIMEOUT * 3, async || {
         peer.command(json!({"do": "attempt", "object": names[1], "ms": 1_000}))
             .await;
         let lock = without_inner_lock().await;

@@ -447,6 +447,26 @@ async fn downgraded_writer_holds_twice() {
 }
 
 #[tokio::test]
+async fn downgrade_keeps_an_earlier_writer_waiting() {
+    let fixture = fixture().await;
+    let path = "/curator/downgrade-before-writer";
+    let names = fixture
+        .queue_contenders(path, &["WriteLock"; 2], json!({}))
+        .await;
+    fixture
+        .peer
+        .command(json!({"do": "downgrade", "object": names[0]}))
+        .await;
+    fixture.peer.release(&names[0]).await.unwrap();
+
+    fixture
+        .wait_for_order(path, &[&names[0]], &[&names[1]])
+        .await;
+    let lock = fixture.verified_lock(path).await;
+    assert_eq!((lock.holders[0].mode, lock.held_by), (LockMode::Read, 1));
+}
+
+#[tokio::test]
 async fn multi_lock_is_shown_at_each_path() {
     let fixture = fixture().await;
     let peer = &fixture.peer;

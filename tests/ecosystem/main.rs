@@ -14,4 +14,5 @@ mod release_curator;
 mod restored_recipes;
 mod reverse_proxies;
 mod spark;
+mod two_holders;
 mod zuul;

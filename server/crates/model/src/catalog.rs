@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use imbl::OrdMap;
-use zooscope_protocol::{Confidence, RecipeNames, Timestamp, ZnodePath, Zxid};
+use imbl::{OrdMap, OrdSet};
+use zooscope_protocol::{Confidence, LockKind, RecipeNames, Timestamp, ZnodePath, Zxid};
 
 use crate::members::{
     Declarations, Directory, INNER_LOCK_SUFFIX, MemberIndex, MemberIndexes, WatchEvidence,
@@ -56,19 +56,41 @@ impl Catalog {
     }
 
     /// Builds the catalogue of a recorded tree, which has only znodes of locks and sessions. `locks` are the locks with the names of their
-    /// recipes.
+    /// recipes. `has_held` says whether a znode was recorded as a holder, which it may be out of turn.
     pub(crate) fn recorded<'a>(
         tree: &Tree,
         declarations: Arc<Declarations>,
         locks: impl IntoIterator<Item = (&'a ZnodePath, &'a RecipeNames, Confidence)>,
+        has_held: impl Fn(&ZnodePath) -> bool,
     ) -> Self {
+        const MAX_WAITERS: usize = 1_000;
+
         let (mut catalog, _) = Self::indexed(tree, declarations);
         for (path, names, confidence) in locks {
-            let directory = Directory::at(tree, &catalog.member_indexes, path);
-            let lock = directory.and_then(|directory| {
+            let detect = |catalog: &Self| {
+                let directory = catalog.directory(tree, path)?;
                 let lock = lock_by_recipe(&directory, names, confidence)?;
                 Some(lock.judged(&catalog.declarations, &directory))
-            });
+            };
+            let mut lock = detect(&catalog);
+
+            let waiters = match (&lock, catalog.directory(tree, path)) {
+                (Some(lock), Some(directory)) if lock.kind == LockKind::ReadWrite => {
+                    lock.rule.waiters(&directory, MAX_WAITERS)
+                }
+                _ => Vec::new(),
+            };
+            let holders = waiters.iter().filter(|waiter| has_held(&waiter.path));
+            let holders: OrdSet<Name> = holders
+                .map(|holder| Name::from(holder.name.as_str()))
+                .collect();
+            if !holders.is_empty()
+                && let Some(index) = catalog.member_indexes.get_mut(path)
+            {
+                Arc::make_mut(index).evidence.holders_out_of_turn = holders;
+                lock = detect(&catalog);
+            }
+
             store(&mut catalog.locks, path, lock);
         }
         catalog

@@ -24,6 +24,7 @@ mod libraries;
 mod locks;
 mod queues;
 mod sizes;
+mod two_holders;
 mod watches;
 
 pub(crate) use locks::{changes_hands, contended_locks};
@@ -38,6 +39,7 @@ const CHECKS: &[&[Check]] = &[
     locks::CHECKS,
     queues::CHECKS,
     sizes::CHECKS,
+    two_holders::CHECKS,
     watches::CHECKS,
     &[left_over_directories, rollback],
 ];

@@ -20,6 +20,7 @@ use semaphore::Semaphore;
 pub(crate) use lease::lease_end;
 pub(crate) use libraries::{SeveralLibraries, library_kinds};
 pub(crate) use list::is_holder_list;
+pub(crate) use read_write::blocks;
 pub(crate) use semaphore::kazoo_limit;
 
 /// How a recipe decides which members hold.

@@ -10,6 +10,7 @@ mod limits;
 mod lock_candidates;
 mod members;
 mod observations;
+mod out_of_turn;
 mod plan;
 mod private_znodes;
 mod queue_items;

@@ -42,6 +42,8 @@ pub(crate) struct WatchEvidence {
     pub(crate) watched_znodes: OrdSet<Name>,
     /// The contenders that watched an earlier contender of another library.
     pub(crate) waiters_across_libraries: OrdSet<Name>,
+    /// The contenders of a read/write lock that hold although an earlier one should block them.
+    pub(crate) holders_out_of_turn: OrdSet<Name>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -553,6 +555,12 @@ impl<'a> MemberDirectory<'a> {
             self.member_index
                 .classify(&self.path, name, child.znode())?;
         (kind == self.kind).then_some(position)
+    }
+
+    /// See [`WatchEvidence::holders_out_of_turn`].
+    pub(crate) fn holders_out_of_turn(&self) -> impl Iterator<Item = Position> {
+        let names = self.member_index.evidence.holders_out_of_turn.iter();
+        names.filter_map(|name| self.position(&self.path.child(name).ok()?))
     }
 
     pub(crate) fn path_of(&self, position: &Position) -> Option<ZnodePath> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::{
     Confidence, DeadLetterOrigin, MemberState, QueueKind, Timestamp, ZnodePath, Zxid,
 };
@@ -14,11 +14,12 @@ use crate::members::Directory;
 use crate::queue_items::QueueItems;
 use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom, outer_directory};
 use crate::thresholds::Thresholds;
-use crate::tree::{Difference, Tree, names_by_parent};
+use crate::tree::{Difference, Name, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
 use crate::{saturating_u32, set_entry};
 
 mod change_counts;
+mod downgrades;
 mod failed_attempts;
 mod holds;
 mod missing_sessions;
@@ -47,6 +48,8 @@ pub(crate) struct Observations {
     pub(crate) stalled_waiters: OrdMap<ZnodePath, StalledWaiter>,
     /// By lock.
     pub(crate) failed_attempts: OrdMap<ZnodePath, FailedAttempts>,
+    /// By lock: the readers that may hold it behind a writer.
+    pub(crate) possible_downgrades: OrdMap<ZnodePath, OrdSet<Name>>,
     pub(crate) missing_sessions: Arc<MissingSessions>,
     /// By queue, with the time when each was first seen.
     pub(crate) orphans: OrdMap<ZnodePath, Arc<Vec<(OrphanedClaim, Timestamp)>>>,
@@ -155,6 +158,7 @@ impl Observations {
             self.observe_stall(path, change);
             self.observe_holder(path, change, was_followed);
             self.observe_attempts(path, change, old_holder);
+            self.observe_downgrades(path, change);
             self.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
 
             if !catalog.queues.contains_key(path) && !self.idle_queues.contains_key(path) {

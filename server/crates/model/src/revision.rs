@@ -1,6 +1,6 @@
 //! A revision: one published state of a cluster, with its findings and its wait analysis, which are computed on demand.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -15,8 +15,9 @@ use crate::catalog::Catalog;
 use crate::findings::Findings;
 use crate::holders::HolderRule;
 use crate::lock_candidates::new_evidence;
-use crate::members::Declarations;
+use crate::members::{Declarations, WatchEvidence};
 use crate::observations::Change;
+use crate::out_of_turn::evidence_of_holders;
 use crate::recipes::DetectedLock;
 use crate::released_holders::ReleasedHolder;
 use crate::saturating_u32;
@@ -180,11 +181,7 @@ impl Revision {
     pub fn with_session_report(&self, report: Arc<SessionReport>, at: Timestamp) -> Self {
         let mut next = self.successor(at);
         let evidence = new_evidence(&self.tree, &self.catalog, &report, self.info.session);
-        if !evidence.is_empty() {
-            let changed = next.state.catalog.set_evidence(&self.tree, evidence);
-            next.update_observations(self, &changed, &[], false);
-            next.wait_analysis.take();
-        }
+        next.add_evidence(self, evidence);
 
         let analysis =
             self.watch_analysis
@@ -201,7 +198,19 @@ impl Revision {
         next.state.released_holders = Arc::new(released.collect());
 
         next.state.session_report = report;
+        let evidence = evidence_of_holders(&next);
+        next.add_evidence(self, evidence);
         next
+    }
+
+    fn add_evidence(&mut self, old: &ClusterState, evidence: BTreeMap<ZnodePath, WatchEvidence>) {
+        if evidence.is_empty() {
+            return;
+        }
+
+        let changed = self.state.catalog.set_evidence(&old.tree, evidence);
+        self.update_observations(old, &changed, &[], false);
+        self.wait_analysis.take();
     }
 
     /// The next revision, with other declared recipes. Examines only the directories that they match.

@@ -121,6 +121,38 @@ impl ClusterState {
             .map(|(path, _)| path)
     }
 
+    /// The locks at which a reader may have held behind a writer for some seconds. Only the servers' watches show whether it does.
+    pub fn locks_with_possible_downgrade(&self) -> impl Iterator<Item = &ZnodePath> {
+        /// Most such readers wait, and not for long.
+        const MIN_AGE_S: u64 = 3;
+
+        let locks = self.observations.possible_downgrades.keys();
+        locks.filter(|lock| {
+            self.possible_downgrades(lock)
+                .any(|reader| self.seconds_since(reader.created) >= MIN_AGE_S)
+        })
+    }
+
+    /// The readers of a lock that may hold it behind a writer.
+    pub(crate) fn possible_downgrades(&self, lock: &ZnodePath) -> impl Iterator<Item = Member> {
+        let names = self
+            .observations
+            .possible_downgrades
+            .get(lock)
+            .into_iter()
+            .flatten();
+        names.filter_map(|name| Some(self.contender(&lock.child(name).ok()?)?.2))
+    }
+
+    /// The znodes that the watches have shown to hold a lock although an earlier contender should block them.
+    pub(crate) fn holders_out_of_turn(&self, lock: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
+        let index = self.catalog.member_indexes.get(lock);
+        let names = index
+            .into_iter()
+            .flat_map(|index| &index.evidence.holders_out_of_turn);
+        names.filter_map(|name| lock.child(name).ok())
+    }
+
     /// The znodes whose stat changes when a known lock or queue does, also an idle one: mostly their directories. Linear in the number of
     /// locks and queues.
     pub fn coordination_paths(&self) -> BTreeSet<ZnodePath> {

@@ -12,8 +12,8 @@ use zooscope_protocol::{
 };
 
 use crate::catalog::{Catalog, EphemeralIndex};
-use crate::holders::{HolderRule, SeveralLibraries};
-use crate::members::{Directory, MemberKind};
+use crate::holders::{HolderRule, SeveralLibraries, blocks};
+use crate::members::{Directory, MemberKind, Position};
 use crate::recipes::DetectedLock;
 use crate::session_report::{LockWatches, SessionReport};
 use crate::tree::Tree;
@@ -58,6 +58,7 @@ struct WatchProblems {
     waiting_holders: BTreeSet<(ZnodePath, Zxid)>,
     /// The first contenders of several libraries that would watch another contender if they waited, but do not.
     unblocked_heads: BTreeSet<(ZnodePath, Zxid)>,
+    unblocked: BTreeSet<Unblocked>,
     /// The result of this report alone for each holder.
     holder_checks: BTreeMap<(ZnodePath, Zxid), HolderCheck>,
 }
@@ -68,6 +69,13 @@ struct WatchProblems {
 pub(crate) struct StuckReader {
     reader: (ZnodePath, Zxid),
     writer: (ZnodePath, Zxid),
+}
+
+/// A contender of a read/write lock that does not watch the earlier one which should block it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Unblocked {
+    pub(crate) contender: ZnodePath,
+    pub(crate) blocker: ZnodePath,
 }
 
 /// A waiter that watches neither its predecessor nor another contender before it.
@@ -184,6 +192,10 @@ impl WatchAnalysis {
         lock: &ZnodePath,
     ) -> impl Iterator<Item = &(ZnodePath, Zxid)> {
         self.in_both(lock, |problems| &problems.unblocked_heads)
+    }
+
+    pub(crate) fn unblocked(&self, lock: &ZnodePath) -> impl Iterator<Item = &Unblocked> {
+        self.in_both(lock, |problems| &problems.unblocked)
     }
 
     pub(crate) fn phantoms(
@@ -334,6 +346,8 @@ impl<'a> WatchedLock<'a> {
         ) {
             problems.stuck_readers = self.find_stuck_readers();
         }
+
+        problems.unblocked = self.find_unblocked();
 
         problems
     }
@@ -499,6 +513,79 @@ impl<'a> WatchedLock<'a> {
             .filter(|(kind, head)| kind.watches_predecessor() && watches_nothing(head))
             .map(|(_, head)| (head.path, head.czxid))
             .collect()
+    }
+
+    /// Curator's readers behind a writer, and kazoo's first writer behind a reader, unless they watch a contender that blocks them.
+    fn find_unblocked(&self) -> BTreeSet<Unblocked> {
+        let (kind, mode) = match self.lock.rule {
+            HolderRule::ReadWrite {
+                members: kind @ MemberKind::CuratorReadWrite,
+                ..
+            } => (kind, LockMode::Read),
+            HolderRule::ReadWrite {
+                members: kind @ MemberKind::KazooLock,
+                ..
+            } => (kind, LockMode::Write),
+            _ => return BTreeSet::new(),
+        };
+        let members = self.directory.members(kind);
+        let Some((members, writer)) =
+            members.and_then(|members| Some((members, members.first_writer()?)))
+        else {
+            return BTreeSet::new();
+        };
+
+        let pairs: Vec<(&Position, &Position)> = if mode == LockMode::Read {
+            let later = members.ordered.range(writer.clone()..).take(MAX_SCANNED);
+            let readers =
+                later.filter(|later| later.mode == mode && later.sequence > writer.sequence);
+            readers.map(|reader| (reader, writer)).collect()
+        } else {
+            let reader = members.predecessor(writer);
+            reader.map(|reader| (writer, reader)).into_iter().collect()
+        };
+
+        let by_session = self.watches_by_session();
+        let unblocked = |(contender, blocker): (&Position, &Position)| {
+            let path = |position: &Position| self.directory.path.child(&position.name).ok();
+            let member = self.member(&path(contender)?)?;
+            let session = member.session?;
+
+            let is_known =
+                self.watches.covers(session, member.czxid) && member.created < self.watches.at;
+            let mut watched = by_session.get(&session).into_iter().flatten();
+            // A deleted znode may have been a blocker.
+            let may_wait = watched.any(|path| {
+                self.member(path)
+                    .is_none_or(|other| blocks(&other, &member))
+            });
+
+            (is_known && !may_wait).then_some(Unblocked {
+                contender: member.path,
+                blocker: path(blocker)?,
+            })
+        };
+        pairs.into_iter().filter_map(unblocked).collect()
+    }
+
+    /// Whether a contender of a read/write lock certainly watches one that blocks it.
+    pub(crate) fn watches_blocker(&self, member: &Member) -> bool {
+        let Some(session) = member
+            .session
+            .filter(|session| self.only_member(*session).is_some())
+        else {
+            return false;
+        };
+
+        let mut watched = self
+            .watches
+            .by_path
+            .iter()
+            .filter(|(_, sessions)| sessions.contains(&session));
+        watched.any(|(path, _)| {
+            self.member(path)
+                .is_some_and(|other| blocks(&other, member))
+        })
     }
 
     fn find_stuck_readers(&self) -> BTreeSet<StuckReader> {

@@ -82,6 +82,7 @@ struct Sampling {
     live_since: Option<Timestamp>,
     saved_at: Option<Instant>,
     demanded_at: Option<Instant>,
+    downgrades_demanded_at: Option<Instant>,
     saved_holds: UsualHolds,
     saved_released: Arc<Vec<ReleasedHolder>>,
 }
@@ -201,6 +202,15 @@ impl Monitor {
         {
             self.demand
                 .request_watches(&locks, Timestamp::default(), now.instant);
+        }
+
+        // Two holders should not wait for an incident, or for the next request above.
+        let downgrades = revision.locks_with_possible_downgrade();
+        let locks: Vec<&ZnodePath> = downgrades.take(MAX_WATCHED_LOCKS).collect();
+        let demanded_at = &mut sampling.downgrades_demanded_at;
+        if !locks.is_empty() && is_due(demanded_at, SESSION_INFO_INTERVAL, now.instant) {
+            self.demand
+                .request_watches(locks, Timestamp::default(), now.instant);
         }
     }
 

@@ -429,9 +429,12 @@ fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     let keeps_data = after.lock.is_none() && after.recipe.is_none() && !old.data.is_empty();
     let has_recovered =
         before.stalled_since.is_some() && before.stalled_since != after.stalled_since;
+    let has_stopped_holding =
+        before.held_since.is_some() && after.held_since.is_none() && after.lock.is_some();
 
     is_same_znode
         && !has_recovered
+        && !has_stopped_holding
         && before.recipe == after.recipe
         && (keeps_data
             || (old.stat.version, &old.data, old.readable)

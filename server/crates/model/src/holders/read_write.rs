@@ -1,4 +1,6 @@
-//! Read/write locks: the readers before the first writer hold, or that writer alone.
+//! Read/write locks: the readers before the first writer hold, or that writer alone. Some contenders hold out of turn.
+
+use std::collections::BTreeSet;
 
 use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
 
@@ -9,6 +11,12 @@ use crate::saturating_u32;
 pub(super) struct ReadWrite<'a> {
     pub(super) directory: MemberDirectory<'a>,
     pub(super) readers: ReaderRule,
+}
+
+/// Whether one contender keeps another from holding, by their order and their modes.
+pub(crate) fn blocks(blocker: &Member, contender: &Member) -> bool {
+    let are_readers = blocker.mode == LockMode::Read && contender.mode == LockMode::Read;
+    blocker.order(contender).is_lt() && !are_readers
 }
 
 impl<'a> ReadWrite<'a> {
@@ -49,31 +57,37 @@ impl<'a> ReadWrite<'a> {
             .nth(1);
         let same_number = next.filter(|next| next.sequence == writer.sequence);
 
-        let mut readers: Vec<_> = same_number
+        same_number
             .into_iter()
             .chain(own)
             .filter(|position| position.mode == LockMode::Read)
-            .collect();
-        readers.dedup();
-        readers
+            .collect()
     }
 
-    fn holds(&self, position: &Position, downgraded: &[&Position]) -> bool {
+    fn has_turn(&self, position: &Position) -> bool {
         let members = self.directory.members;
         match position.mode {
-            LockMode::Read => {
-                members
-                    .first_writer()
-                    .is_none_or(|writer| position < writer)
-                    || downgraded.binary_search(&position).is_ok()
-            }
+            LockMode::Read => members
+                .first_writer()
+                .is_none_or(|writer| position < writer),
             _ => members.first() == Some(position),
         }
     }
 
-    fn to_member(&self, position: &Position, downgraded: &[&Position]) -> Option<Member> {
+    /// The holders that have a contender before them which should block them, in their order.
+    fn out_of_turn(&self) -> BTreeSet<Position> {
+        let downgraded = self.downgraded().into_iter().cloned();
+        let all = downgraded.chain(self.directory.holders_out_of_turn());
+        all.filter(|position| !self.has_turn(position)).collect()
+    }
+
+    fn holds(&self, position: &Position, out_of_turn: &BTreeSet<Position>) -> bool {
+        self.has_turn(position) || out_of_turn.contains(position)
+    }
+
+    fn to_member(&self, position: &Position, out_of_turn: &BTreeSet<Position>) -> Option<Member> {
         let members = self.directory.members;
-        if self.holds(position, downgraded) {
+        if self.holds(position, out_of_turn) {
             return self
                 .directory
                 .member(position, position.mode, MemberState::Holding, None);
@@ -94,10 +108,11 @@ impl<'a> ReadWrite<'a> {
 
 impl Contenders for ReadWrite<'_> {
     fn counts(&self) -> LockCounts {
-        let held = match self.holding_writer() {
-            Some(_) => 1 + self.downgraded().len(),
+        let in_turn = match self.holding_writer() {
+            Some(_) => 1,
             None => self.directory.members.leading_readers,
         };
+        let held = in_turn + self.out_of_turn().len();
         let blocked = self.directory.members.len().saturating_sub(held);
 
         LockCounts {
@@ -109,19 +124,18 @@ impl Contenders for ReadWrite<'_> {
 
     fn holders(&self, limit: usize) -> Vec<Member> {
         let members = self.directory.members;
-        let downgraded = self.downgraded();
+        let out_of_turn = self.out_of_turn();
         let readers = members.ordered.iter().take(members.leading_readers);
 
-        // Either a writer holds with its downgraded readers, or the leading readers do.
         let holders = self
             .holding_writer()
             .into_iter()
-            .chain(downgraded.iter().copied())
-            .chain(readers);
+            .chain(readers)
+            .chain(&out_of_turn);
 
         holders
             .take(limit)
-            .filter_map(|position| self.to_member(position, &downgraded))
+            .filter_map(|position| self.to_member(position, &out_of_turn))
             .collect()
     }
 
@@ -131,17 +145,17 @@ impl Contenders for ReadWrite<'_> {
             return Vec::new();
         };
 
-        let downgraded = self.downgraded();
+        let out_of_turn = self.out_of_turn();
         let waiting = self.directory.members.ordered.range(writer.clone()..);
         let waiting = waiting
-            .filter(|position| !self.holds(position, &downgraded))
+            .filter(|position| !self.holds(position, &out_of_turn))
             .take(limit);
         waiting
-            .filter_map(|position| self.to_member(position, &downgraded))
+            .filter_map(|position| self.to_member(position, &out_of_turn))
             .collect()
     }
 
     fn member(&self, path: &ZnodePath) -> Option<Member> {
-        self.to_member(&self.directory.position(path)?, &self.downgraded())
+        self.to_member(&self.directory.position(path)?, &self.out_of_turn())
     }
 }

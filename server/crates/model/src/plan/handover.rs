@@ -4,6 +4,7 @@ use zooscope_protocol::action::{Effect, NamedLock};
 use zooscope_protocol::fact::{Client, RecipeText};
 use zooscope_protocol::{LockKind, LockMode, Member};
 
+use crate::holders::blocks;
 use crate::plan::holder::LockMember;
 use crate::recipes::DetectedLock;
 use crate::saturating_u32;
@@ -16,6 +17,7 @@ pub(super) fn lock_effects(
     named_lock: Option<NamedLock>,
 ) -> Vec<Effect> {
     const MAX_WAITERS: usize = 100;
+    const MAX_HOLDERS: usize = 1_000;
 
     let Some(LockMember {
         lock_path, lock, ..
@@ -28,7 +30,23 @@ pub(super) fn lock_effects(
     };
 
     let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
-    let mut effects = next_holders(lock, &waiters, released.len(), named_lock.as_ref());
+    let mut remaining = match lock.kind {
+        LockKind::ReadWrite => lock.rule.holders(&directory, MAX_HOLDERS),
+        _ => Vec::new(),
+    };
+    remaining.retain(|holder| {
+        released
+            .iter()
+            .all(|released| released.member.path != holder.path)
+    });
+
+    let mut effects = next_holders(
+        lock,
+        &waiters,
+        released.len(),
+        &remaining,
+        named_lock.as_ref(),
+    );
 
     let has_session = released
         .iter()
@@ -46,25 +64,31 @@ pub(super) fn lock_effects(
     effects
 }
 
-/// The next holders and the remaining waiters.
+/// The next holders and the remaining waiters. `remaining` are the first of the other holders of a read/write lock.
 fn next_holders(
     lock: &DetectedLock,
     waiters: &[Member],
     released: usize,
+    remaining: &[Member],
     named_lock: Option<&NamedLock>,
 ) -> Vec<Effect> {
     const MAX_NAMED: usize = 3;
 
     let Some(first) = waiters.first() else {
-        return vec![Effect::NoWaiters {
-            lock: named_lock.cloned(),
+        let lock = named_lock.cloned();
+        return vec![match remaining.first() {
+            Some(holder) => Effect::StillHeld {
+                lock,
+                client: Client::of(holder),
+            },
+            None => Effect::NoWaiters { lock },
         }];
     };
 
-    let others = lock.counts.held_by.saturating_sub(saturating_u32(released));
+    let (blockers, bystanders): (Vec<&Member>, Vec<&Member>) =
+        remaining.iter().partition(|holder| blocks(holder, first));
     let next_count = match lock.kind {
-        // A reader can hold beside the remaining readers, a writer cannot.
-        LockKind::ReadWrite if others > 0 && first.mode != LockMode::Read => 0,
+        LockKind::ReadWrite if !blockers.is_empty() => 0,
         LockKind::ReadWrite if first.mode == LockMode::Read => waiters
             .iter()
             .take_while(|waiter| waiter.mode == LockMode::Read)
@@ -78,11 +102,14 @@ fn next_holders(
         .saturating_sub(saturating_u32(next_count));
 
     let mut effects = Vec::new();
-    if next_count == 0 {
+    if next_count == 0 && blockers.iter().all(|holder| holder.mode == LockMode::Read) {
         effects.push(Effect::NextStillWaits {
             lock: named_lock.cloned(),
             client: Client::of(first),
-            readers: others,
+            readers: lock
+                .counts
+                .held_by
+                .saturating_sub(saturating_u32(released + bystanders.len())),
         });
         still_waiting = still_waiting.saturating_sub(1);
     }
@@ -98,6 +125,17 @@ fn next_holders(
         effects.push(Effect::MoreNextHolders {
             lock: named_lock.cloned(),
             count: saturating_u32(next_count - MAX_NAMED),
+        });
+    }
+
+    // Curator's writers ignore the readers behind them.
+    if let Some(reader) = bystanders
+        .first()
+        .filter(|_| next_count > 0 && first.mode != LockMode::Read)
+    {
+        effects.push(Effect::ReaderOverlaps {
+            lock: named_lock.cloned(),
+            client: Client::of(reader),
         });
     }
 

@@ -33,7 +33,7 @@ pub struct RecordedZnode {
     pub recipe: Option<LockRecipe>,
     /// The lock for which it contends. `None` for a member of a group, which has nothing to hold.
     pub lock: Option<ZnodePath>,
-    /// When it became the first holder of its lock, if the console saw that.
+    /// When it became the first holder of its lock, if the console saw that. For a holder out of turn: when it was created.
     pub held_since: Option<Timestamp>,
     /// For a waiter of a semaphore: since when it should have got a lease. For a holder: since when other clients try and give up.
     pub stalled_since: Option<Timestamp>,
@@ -112,6 +112,14 @@ impl RecordedChanges {
             }
         }
 
+        for (path, _) in changed_entries(&before.catalog.locks, &after.catalog.locks) {
+            paths.extend(
+                before
+                    .holders_out_of_turn(path)
+                    .chain(after.holders_out_of_turn(path)),
+            );
+        }
+
         for (_, tenures) in changed_entries(&old.tenures, &new.tenures) {
             paths.extend(
                 tenures
@@ -172,6 +180,12 @@ impl RecordedZnode {
         let lock = contender.as_ref().map(|(lock, ..)| lock);
         let tenure = lock.and_then(|lock| state.observations.tenures.get(lock));
         let tenure = tenure.filter(|tenure| tenure.holder == *path && tenure.seen);
+        let is_out_of_turn = lock.is_some_and(|lock| {
+            state
+                .holders_out_of_turn(lock)
+                .any(|holder| holder == *path)
+        });
+        let out_of_turn_since = is_out_of_turn.then(|| znode.stat().ctime);
         let stalled = lock.and_then(|lock| state.observations.stalled_waiters.get(lock));
         let stalled = stalled.filter(|stalled| stalled.znode == *path);
         let attempts = lock.and_then(|lock| state.observations.failed_attempts.get(lock));
@@ -181,7 +195,7 @@ impl RecordedZnode {
         Some(Self {
             record: recorded_part(znode.record(), is_directory, is_in_lock),
             recipe: recognition(state, path).map(|(recipe, _)| recipe),
-            held_since: tenure.map(|tenure| tenure.since),
+            held_since: out_of_turn_since.or(tenure.map(|tenure| tenure.since)),
             stalled_since: stalled.map(|stalled| stalled.since).or(turns_away_since),
             lock: contender
                 .filter(|(.., member)| member.state != MemberState::Present)
@@ -221,7 +235,12 @@ impl Revision {
                 .map(|LockRecipe { recipe, confidence }| (path, recipe, *confidence))
         });
 
-        let catalog = Catalog::recorded(&tree, declarations, locks);
+        let has_held = |path: &ZnodePath| {
+            znodes
+                .get(path)
+                .is_some_and(|znode| znode.held_since.is_some())
+        };
+        let catalog = Catalog::recorded(&tree, declarations, locks, has_held);
         let clients = clients
             .into_iter()
             .filter(|(session, _)| catalog.ephemerals.count(*session) > 0);

@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::fact::Client;
-use zooscope_protocol::{LockKind, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{
+    LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
+};
 
+use crate::holders::{HolderRule, blocks};
 use crate::state::ClusterState;
 
 /// The contended locks and the sessions that hold them or wait for them.
@@ -115,8 +118,17 @@ impl WaitInput {
 
             let lock_index = input.locks.len();
             let holders = lock.rule.holders(&directory, MAX_CONTENDERS).into_iter();
+            // A reader that holds out of turn blocks only the writers behind it.
+            let last_writer = members
+                .iter()
+                .rfind(|waiter| waiter.mode == LockMode::Write);
+            let is_blocker = |holder: &Member| {
+                let is_reader = matches!(lock.rule, HolderRule::ReadWrite { .. })
+                    && holder.mode == LockMode::Read;
+                !is_reader || last_writer.is_some_and(|writer| blocks(holder, writer))
+            };
             let holders: Vec<Contender> = holders
-                .filter(|member| is_visible(&member.path))
+                .filter(|member| is_visible(&member.path) && is_blocker(member))
                 .map(|member| input.contender(member, None))
                 .collect();
             let mut waiters: Vec<Contender> = Vec::new();

@@ -40,6 +40,7 @@ mod stuck_locks;
 mod support;
 mod test_tree;
 mod tree_builder;
+mod two_holders;
 mod two_libraries;
 mod unreported_sessions;
 mod verdicts;

@@ -22,7 +22,7 @@ use crate::test_tree::{TestTree, guid, hex};
 type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
 
 /// Checks that each znode is recorded as it was before, and updates it.
-fn apply(changes: RecordedChanges, znodes: &mut Znodes) {
+pub(crate) fn apply(changes: RecordedChanges, znodes: &mut Znodes) {
     for change in changes.znodes {
         assert_eq!(
             znodes.get(&change.path),
@@ -44,7 +44,7 @@ pub(crate) fn recorded_znodes(revision: &Revision) -> Znodes {
     znodes
 }
 
-fn rebuild(live: &Revision, znodes: &Znodes) -> Revision {
+pub(crate) fn rebuild(live: &Revision, znodes: &Znodes) -> Revision {
     let declarations = live.declarations().clone();
     let moment = RecordedMoment {
         declarations,

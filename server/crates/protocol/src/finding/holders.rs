@@ -383,6 +383,124 @@ impl FindingType for LeaderFlapping {
 }
 
 fact!(
+    /// A writer and a reader hold a read/write lock at the same time.
+    pub struct TwoHolders {
+        pub writer: Client,
+        pub reader: Client,
+        pub overlap: Overlap,
+    }
+);
+
+impl FindingType for TwoHolders {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::DoubtsHolders,
+        evidence: Evidence::Reports,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "lock with two holders",
+        plural: "locks with two holders",
+        label: "writer and reader at once",
+    };
+    const MEANING: &str = "\
+        A writer and a reader hold the same lock. Before Curator 5.5, a writer that downgrades to \
+        a reader lets a waiting writer in. In kazoo, a plain Lock ignores readers. The problem \
+        is critical if ZooKeeper's watches show that neither client is waiting, and an info if \
+        the console cannot see them.";
+    const FIX: &str = "\
+        Stop one of the two clients if they must not work at the same time. Deleting a znode \
+        stops neither. Then upgrade Curator to 5.5 or later, or use WriteLock instead of Lock \
+        in kazoo.";
+
+    fn sentence(&self) -> String {
+        let clients = self.clients();
+        let writer = self.writer.label_in_sentence(&[&self.reader]);
+        let reader = self.reader.label_in_sentence(&[&self.writer]);
+
+        match self.overlap {
+            Overlap::Downgrade => format!(
+                "{clients} both hold this lock: {reader} kept a read lock when it released its \
+                 write lock, and {writer} then got the write lock. ZooKeeper's watches show that \
+                 the reader is not waiting. Stop one of them, and upgrade Curator to 5.5 or later \
+                 (CURATOR-621)."
+            ),
+            Overlap::PossibleDowngrade => format!(
+                "{clients} may both hold this lock: {reader} asked for a read lock before it \
+                 released its write lock. If one thread did both, with Curator before 5.5, it \
+                 holds the read lock. Otherwise it is waiting. The console cannot tell, because \
+                 no server reports its watches."
+            ),
+            Overlap::ReadersIgnored => format!(
+                "{clients} both hold this lock: {reader} has a read lock, and ZooKeeper's watches \
+                 show that {writer} is not waiting for it. kazoo's Lock ignores readers. Stop \
+                 one of them, and use WriteLock instead."
+            ),
+        }
+    }
+
+    fn summary(&self) -> String {
+        match self.overlap {
+            Overlap::PossibleDowngrade => format!("{} may both hold this lock.", self.clients()),
+            _ => format!("{} both hold this lock.", self.clients()),
+        }
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(match self.overlap {
+            Overlap::PossibleDowngrade => {
+                format!("{} may both have held this lock.", self.clients())
+            }
+            _ => format!("{} both held this lock.", self.clients()),
+        })
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |overlap| Self {
+            writer: client(),
+            reader: client(),
+            overlap,
+        };
+
+        vec![
+            example(Overlap::Downgrade),
+            example(Overlap::PossibleDowngrade),
+            example(Overlap::ReadersIgnored),
+        ]
+    }
+}
+
+impl TwoHolders {
+    fn clients(&self) -> String {
+        let writer = self.writer.label_among(&[&self.reader]);
+        let reader = self.reader.label_in_sentence(&[&self.writer]);
+        format!("{writer} and {reader}")
+    }
+}
+
+fact!(
+    /// Why a writer and a reader hold a lock together.
+    #[derive(Copy)]
+    pub enum Overlap {
+        /// A reader of Curator has outlived a writer of its session, and watches no other writer.
+        Downgrade,
+        /// The same, but its watches are unknown. It may be the waiting reader of another thread.
+        PossibleDowngrade,
+        /// A contender of kazoo does not watch the reader before it.
+        ReadersIgnored,
+    }
+);
+
+fact!(
     /// Clients of two libraries contend for one lock.
     pub struct TwoLibraries {
         pub first: Client,

@@ -165,6 +165,7 @@ findings! {
     load::SlowWrites,
     queues::StuckHead,
     items::TakenLong,
+    holders::TwoHolders,
     holders::TwoLibraries,
     ensemble::UnlistedZnode,
     holds::WaitingLong,

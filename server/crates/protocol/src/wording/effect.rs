@@ -14,6 +14,8 @@ impl Wording for Effect {
             Self::NextHolder { lock, client } => at_lock(lock.as_ref(), &format!("{} gets the lock next.", client.text())),
             Self::MoreNextHolders { lock, count } => at_lock(lock.as_ref(), &more_next_holders(*count)),
             Self::NextStillWaits { lock, client, readers } => at_lock(lock.as_ref(), &next_still_waits(client, *readers)),
+            Self::StillHeld { lock, client } => at_lock(lock.as_ref(), &format!("{} still holds the lock. No client is waiting.", client.text())),
+            Self::ReaderOverlaps { lock, client } => at_lock(lock.as_ref(), &reader_overlaps(client)),
             Self::StillWaiting { lock, count } => at_lock(lock.as_ref(), &still_waiting(*count)),
             Self::LateRelease { lock, description } => at_lock(lock.as_ref(), description.text()),
             Self::MoreLocksReleased { count } => format!("Also releases {}.", counted(*count, "more lock")),
@@ -97,6 +99,13 @@ fn more_next_holders(count: u32) -> String {
 fn next_still_waits(client: &Client, readers: u32) -> String {
     let readers = counted(readers, "other reader");
     format!("{} is next and keeps waiting for {readers}.", client.text())
+}
+
+fn reader_overlaps(reader: &Client) -> String {
+    format!(
+        "{} may keep its read lock while that writer works, because Curator's writers ignore later readers.",
+        reader.text()
+    )
 }
 
 fn still_waiting(count: u32) -> String {

@@ -26,6 +26,16 @@ fact!(
             client: Client,
             readers: u32,
         },
+        /// No client waits, but the read/write lock has another holder.
+        StillHeld {
+            lock: Option<NamedLock>,
+            client: Client,
+        },
+        /// The next holder is a writer, although a reader behind it counts as a holder.
+        ReaderOverlaps {
+            lock: Option<NamedLock>,
+            client: Client,
+        },
         StillWaiting {
             lock: Option<NamedLock>,
             count: u32,

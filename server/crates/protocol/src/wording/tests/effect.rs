@@ -46,6 +46,14 @@ fn lock_effects() -> Vec<Effect> {
         },
         next_waits(1),
         next_waits(2),
+        Effect::StillHeld {
+            lock: None,
+            client: client(),
+        },
+        Effect::ReaderOverlaps {
+            lock: None,
+            client: client(),
+        },
         Effect::StillWaiting {
             lock: None,
             count: 1,
