@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -131,21 +132,36 @@ impl Recording {
         tree
     }
 
-    /// Visits the revision of each second, and that at the end of each trial.
-    pub(crate) fn replay(&self, mut visit: impl FnMut(&Revision)) {
-        let start = self.frames[0].at;
-        let ends = self.trials.iter().map(|trial| trial.to);
-        let seconds = (start..ends.clone().max().unwrap()).step_by(1_000);
-        let times: BTreeSet<i64> = seconds.chain(ends).collect();
+    pub(crate) fn thresholds(&self) -> Thresholds {
+        self.header.thresholds.parse()
+    }
 
-        let mut revision = live_revision(
-            Tree::default(),
-            Timestamp(start),
-            self.header.thresholds.parse(),
-        );
+    /// Visits the revision of each second, and that at the end of each trial.
+    pub(crate) fn replay(&self, visit: impl FnMut(&Revision)) {
+        let end = self.trials.iter().map(|trial| trial.to).max().unwrap();
+        self.replay_period(self.frames[0].at..=end, visit);
+    }
+
+    /// Like [`Self::replay`], with a console that runs only in this period.
+    pub(crate) fn replay_period(
+        &self,
+        period: RangeInclusive<i64>,
+        mut visit: impl FnMut(&Revision),
+    ) {
+        let start = *period.start();
+        let ends = self.trials.iter().map(|trial| trial.to);
+        let ends = ends.filter(|end| period.contains(end));
+        let times: BTreeSet<i64> = period.clone().step_by(1_000).chain(ends).collect();
+
         let mut frames = self.frames.iter().peekable();
         let mut servers = ServerAnswers::default();
+        let mut scanned = Tree::default();
+        while let Some(frame) = frames.next_if(|frame| frame.at < start) {
+            frame.apply(&mut scanned);
+            servers = frame.servers.clone().unwrap_or(servers);
+        }
 
+        let mut revision = live_revision(scanned, Timestamp(start), self.thresholds());
         for time in times {
             while let Some(frame) = frames.next_if(|frame| frame.at <= time) {
                 let mut tree = revision.tree.clone();

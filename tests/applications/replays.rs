@@ -61,30 +61,127 @@ fn copy(source: &Tree, from: &ZnodePath, target: &mut Tree, to: &ZnodePath, sess
     }
 }
 
+fn answer(recording: &Recording, revision: &Revision) -> Answer {
+    let at = revision.at.0;
+    let is_end = recording.trials.iter().any(|trial| trial.to == at);
+
+    Answer {
+        at,
+        problems: problems(revision),
+        applications: if is_end {
+            applications(revision)
+        } else {
+            Vec::new()
+        },
+    }
+}
+
+/// Scores and prints the answers that `answers_to` gives for each recording.
+fn scores(answers_to: impl Fn(&Recording) -> Vec<Answer>) -> Vec<(String, Score)> {
+    let score = |recording: Recording| {
+        let score = Score::of(&recording, &answers_to(&recording));
+        (recording.name, score)
+    };
+    let scores: Vec<_> = Recording::all().into_iter().map(score).collect();
+
+    let lines: Vec<String> = scores.iter().map(|(_, score)| score.to_string()).collect();
+    print_line(&lines.join("\n"));
+    scores
+}
+
+/// Asserts that there is no false alarm, and that exactly these trials are missed, each as `recording: trial`.
+fn assert_misses(scores: &[(String, Score)], expected: &[&str]) {
+    let mut missed = Vec::new();
+    for (name, score) in scores {
+        let mut false_alarms = score.false_alarms.clone();
+        for miss in &score.missed_faults {
+            let (trial, _) = miss.split_once(": ").unwrap();
+            missed.push(format!("{name}: {trial}"));
+
+            // This warning about a stuck lock is too weak, but not false.
+            let doubt = format!("{trial}: {}:", FindingCode::HeldLongOrElection);
+            false_alarms.retain(|alarm| !alarm.starts_with(&doubt));
+        }
+        assert!(false_alarms.is_empty(), "{score}");
+    }
+
+    let mut expected = expected.to_vec();
+    expected.sort_unstable();
+    missed.sort_unstable();
+    assert_eq!(missed, expected);
+}
+
 #[test]
 fn recordings_have_a_perfect_score() {
-    let score = |recording: &Recording| {
+    let scores = scores(|recording| {
         let mut answers = Vec::new();
-        recording.replay(|revision| {
-            let at = revision.at.0;
-            let is_end = recording.trials.iter().any(|trial| trial.to == at);
-            answers.push(Answer {
-                at,
-                problems: problems(revision),
-                applications: if is_end {
-                    applications(revision)
-                } else {
-                    Vec::new()
-                },
-            });
-        });
-        Score::of(recording, &answers)
-    };
+        recording.replay(|revision| answers.push(answer(recording, revision)));
+        answers
+    });
 
-    let scores: Vec<Score> = Recording::all().iter().map(score).collect();
-    let lines: Vec<String> = scores.iter().map(Score::to_string).collect();
-    print_line(&lines.join("\n"));
-    assert!(scores.iter().all(Score::is_perfect));
+    assert!(scores.iter().all(|(_, score)| score.is_perfect()));
+}
+
+/// Each trial gets a console of its own, which starts when the fault is already there.
+#[test]
+fn late_console_finds_the_faults_that_go_on() {
+    /// A run waits at least 30 seconds after it has caused a fault.
+    const WATCHED_MS: i64 = 25_000;
+    const MISSED: &[&str] = &[
+        // ZooKeeper has removed the containers of the earlier holds, so the warning stays.
+        "spring-integration: stuck lock",
+    ];
+
+    let scores = scores(|recording| {
+        let mut answers = Vec::new();
+        for trial in &recording.trials {
+            let start = trial.from.max(trial.to - WATCHED_MS);
+            recording.replay_period(start..=trial.to, |revision| {
+                answers.push(answer(recording, revision));
+            });
+        }
+        answers
+    });
+
+    assert_misses(&scores, MISSED);
+}
+
+/// Each answer comes from a new console that has only scanned the tree, as in `zooscope problems` without a console.
+#[test]
+fn first_look_finds_the_faults_that_the_tree_dates() {
+    const MISSED: &[&str] = &[
+        // The fault is a deletion, and no later write dates it.
+        "accumulo: all managers killed",
+        "dubbo: no provider, register-mode all",
+        "dubbo: no provider, register-mode instance",
+        "hbase: all masters killed",
+        "solr: only replica killed",
+        // The only later writes are too recent, because each replaces the one before it.
+        "elasticjob: shard of a dead instance",
+        "storm: no Nimbus left",
+        // The two leaders keep replacing each other's znodes.
+        "flink: leader's latch deleted",
+        // ZooKeeper has removed the containers of the earlier holds, so the warning stays.
+        "spring-integration: stuck lock",
+    ];
+
+    let scores = scores(|recording| {
+        let mut answers = Vec::new();
+        let mut last_tree = Tree::default();
+        recording.replay(|watching| {
+            let is_end = |trial: &Trial| trial.to == watching.at.0;
+            if watching.tree.is_same(&last_tree) && !recording.trials.iter().any(is_end) {
+                return;
+            }
+
+            last_tree = watching.tree.clone();
+            let first = live_revision(last_tree.clone(), watching.at, recording.thresholds());
+            answers.push(answer(recording, &first));
+        });
+        answers
+    });
+
+    assert_misses(&scores, MISSED);
 }
 
 #[test]
