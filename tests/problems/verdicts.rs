@@ -2,7 +2,7 @@
 
 use harness::console::run_command;
 use harness::lock_fixture::release_action;
-use harness::zookeeper::options;
+use harness::zookeeper::{options, wait_for_children};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::finding::FixKind;
@@ -33,6 +33,24 @@ async fn wait_for_problems(
         }
     })
     .await
+}
+
+/// The exit code and the output of `zooscope problems --fail-on critical`.
+async fn problems_without_console(fixture: &Fixture) -> (Option<i32>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let config = folder.path().join("console.toml");
+    let connect = fixture.zookeeper.connect();
+    let cluster = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n");
+    std::fs::write(&config, format!("{THRESHOLDS}{cluster}")).unwrap();
+
+    let arguments = [
+        "problems",
+        "--fail-on",
+        "critical",
+        "--config",
+        config.to_str().unwrap(),
+    ];
+    run_command(&arguments).await
 }
 
 #[tokio::test]
@@ -115,20 +133,7 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
     }
 
     // Without a console there is no recording, so nothing shows that the orders are locks.
-    let folder = tempfile::tempdir().unwrap();
-    let config = folder.path().join("console.toml");
-    let connect = fixture.zookeeper.connect();
-    let cluster = format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n");
-    std::fs::write(&config, format!("{THRESHOLDS}{cluster}")).unwrap();
-
-    let arguments = [
-        "problems",
-        "--fail-on",
-        "critical",
-        "--config",
-        config.to_str().unwrap(),
-    ];
-    let (code, output) = run_command(&arguments).await;
+    let (code, output) = problems_without_console(&fixture).await;
     assert_eq!(code, Some(0), "{output}");
     for part in [
         "api-1 has held /locks/deploy for up to 1m, and 1 client is waiting.",
@@ -137,6 +142,69 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
         assert!(output.contains(part), "{output}");
     }
     assert!(!output.contains("/app/leader"), "{output}");
+}
+
+#[tokio::test]
+async fn late_console_tells_a_stuck_lock_from_a_crash_loop() {
+    const ATTEMPTS: usize = 40;
+    const LOCK: &str = "/locks/payroll";
+    const ELECTION: &str = "/locks/scheduler";
+
+    let mut fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let kazoo = fixture.kazoo().await;
+    let observer = fixture.client().await;
+    fixture.console.stop().await;
+
+    kazoo.create_client("worker", "Lock", LOCK, json!({})).await;
+    for _ in 0..ATTEMPTS {
+        kazoo.hold("worker").await;
+        kazoo.release("worker").await.unwrap();
+    }
+    kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await;
+
+    // The standby crashes as often, and then takes over.
+    let end = async |client: &str| kazoo.command(json!({"do": "end", "client": client})).await;
+    let start = async |client: &str, count| {
+        kazoo
+            .create_client(client, "Lock", ELECTION, json!({}))
+            .await;
+        kazoo.start_acquiring(client).await;
+        wait_for_children(&observer, ELECTION, count).await;
+    };
+    start("old leader", 1).await;
+    for number in 0..ATTEMPTS {
+        let standby = format!("standby-{number}");
+        start(&standby, 2).await;
+        end(&standby).await;
+    }
+    start("leader", 2).await;
+    end("old leader").await;
+    start("standby", 2).await;
+
+    fixture.console.restart().await;
+    let expected = [
+        (
+            "lock:/locks/payroll",
+            FindingCode::HeldLong,
+            Severity::Critical,
+        ),
+        (
+            "lock:/locks/scheduler",
+            FindingCode::HeldLongOrElection,
+            Severity::Warn,
+        ),
+    ];
+    wait_for_problems(&fixture.console, &expected).await;
+
+    let (code, output) = problems_without_console(&fixture).await;
+    assert_ne!(code, Some(0), "{output}");
+    for part in [
+        "ann is blocking 1 client",
+        "(typically under ",
+        "leader has held /locks/scheduler",
+    ] {
+        assert!(output.contains(part), "{output}");
+    }
 }
 
 #[tokio::test]

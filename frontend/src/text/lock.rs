@@ -1,11 +1,11 @@
 //! The sentence at the top of a lock's page.
 
 use zooscope_protocol::address::host_of;
-use zooscope_protocol::duration::format_upper_bound;
+use zooscope_protocol::duration::{format_upper_bound, format_usual_hold};
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Member, Timestamp};
 
-use crate::format::{format_duration, format_duration_seconds, identity_name, member_name};
+use crate::format::{format_duration_seconds, identity_name, member_name};
 use crate::text::{holders, many, waiters};
 
 /// Who holds the lock, where, for how long, and how many clients wait. `holder` is the first holder.
@@ -78,7 +78,10 @@ fn hold_duration(lock: &Lock, holder: &Member, now: Timestamp) -> Option<String>
 }
 
 fn usual_hold(lock: &Lock) -> Option<String> {
-    Some(format_duration(lock.usual_hold_ms?.into()))
+    Some(format_usual_hold(
+        lock.usual_hold_ms?,
+        lock.usual_hold_estimated,
+    ))
 }
 
 /// Why it was detected as a lock or an election. `None` if an operator cannot know better.
@@ -92,6 +95,9 @@ pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
         (_, KindEvidence::Name) => "Detected as an election from its path.",
         (_, KindEvidence::ShortHolds) => {
             "Detected as a lock because most of its recent holds were short."
+        }
+        (_, KindEvidence::Counters) => {
+            "Detected as a lock because the directory's counters show that it used to change hands quickly."
         }
         (_, KindEvidence::HolderWrites) => {
             "Detected as an election because its holder has written to the directory."
@@ -154,6 +160,19 @@ mod tests {
             lock_headline(&shared, Some(&ann), NOW),
             "ann on 10.2.0.7 has held this lock for up to 17m, with 2 other holders."
         );
+    }
+
+    #[test]
+    fn estimated_hold_is_marked_as_an_estimate() {
+        let found = Lock {
+            held_seen: false,
+            usual_hold_ms: Some(500),
+            usual_hold_estimated: true,
+            ..lock()
+        };
+
+        let headline = lock_headline(&found, Some(&Member::default()), NOW);
+        assert!(headline.contains("up to 17m (typically under 0.5 s, estimated)"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zooscope_protocol::api::{ChildrenBody, LockBody, Page, QueueBody};
-use zooscope_protocol::duration::format_duration;
+use zooscope_protocol::duration::{format_duration, format_usual_hold};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
@@ -259,7 +259,7 @@ fn locks(mut page: Page<LockBody>) -> String {
             kind(&lock),
             holder(&lock),
             held,
-            duration(lock.usual_hold_ms.map(u64::from)),
+            cell(usual_hold(&lock)),
             waiters,
             longest_wait,
         ]
@@ -277,6 +277,13 @@ fn locks(mut page: Page<LockBody>) -> String {
         ],
         page.items.into_iter().map(row),
     )
+}
+
+fn usual_hold(lock: &Lock) -> Option<String> {
+    Some(format_usual_hold(
+        lock.usual_hold_ms?,
+        lock.usual_hold_estimated,
+    ))
 }
 
 fn kind(lock: &Lock) -> String {
@@ -416,7 +423,6 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         path,
         recipe,
         confidence,
-        usual_hold_ms,
         holders,
         waiters,
         ..
@@ -427,9 +433,8 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         rows,
     );
 
-    let usual = usual_hold_ms.map_or_else(String::new, |ms| {
-        format!(", usually held for {}", format_duration(ms.into()))
-    });
+    let usual =
+        usual_hold(lock).map_or_else(String::new, |usual| format!(", usually held for {usual}"));
 
     format!(
         "{}: {}, {recipe} ({}){usual}\n{members}",

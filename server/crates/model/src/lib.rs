@@ -4,6 +4,7 @@ mod applications;
 mod catalog;
 mod compare;
 mod directory_findings;
+mod estimated_holds;
 mod findings;
 mod holders;
 mod limits;

@@ -11,6 +11,7 @@ use zooscope_protocol::{
 };
 
 use crate::catalog::Catalog;
+use crate::estimated_holds::{estimated_hold_ms, may_have_estimate};
 use crate::holders::HolderRule;
 use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
@@ -21,7 +22,7 @@ use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
 use crate::thresholds::Thresholds;
 use crate::tree::Tree;
-use crate::usual_holds::UsualHolds;
+use crate::usual_holds::{UsualHold, UsualHolds};
 use crate::watch_analysis::{WatchAnalysis, WatchedLock};
 
 /// The input of plans and views: the tree at one revision, and the locks and queues that were recognised in it.
@@ -69,7 +70,7 @@ impl ClusterState {
         ApplicationRoots::possible_secrets()
     }
 
-    /// The kind of a lock by all the evidence, including its recent holds.
+    /// The kind of a lock by all the evidence, including its recent holds and its counters.
     pub(crate) fn kind_of(
         &self,
         path: &ZnodePath,
@@ -80,15 +81,40 @@ impl ClusterState {
             KindEvidence::HolderWrites | KindEvidence::Missing
         );
 
-        if is_weak
-            && self
-                .usual_holds()
-                .are_short(path, self.thresholds.short_hold_ms())
-        {
+        let short_ms = self.thresholds.short_hold_ms();
+
+        if is_weak && self.usual_holds().are_short(path, short_ms) {
             (LockKind::Mutex, KindEvidence::ShortHolds)
+        } else if is_weak && self.estimated_hold_ms(path, lock).is_some() {
+            (LockKind::Mutex, KindEvidence::Counters)
         } else {
             (lock.kind, lock.kind_evidence)
         }
+    }
+
+    /// The median of the holds that the console has seen, or else an estimate from the tree.
+    pub(crate) fn usual_hold(&self, path: &ZnodePath, lock: &DetectedLock) -> Option<UsualHold> {
+        let seen_ms = self.usual_holds().usual_ms(path);
+
+        Some(UsualHold {
+            ms: seen_ms.or_else(|| self.estimated_hold_ms(path, lock))?,
+            is_estimate: seen_ms.is_none(),
+        })
+    }
+
+    /// Long holds that the console has seen outrank the counters.
+    fn estimated_hold_ms(&self, path: &ZnodePath, lock: &DetectedLock) -> Option<u32> {
+        if !may_have_estimate(lock) {
+            return None;
+        }
+
+        let tenure = self.observations.tenures.get(path)?;
+        let directory = self.directory(path)?;
+        let estimate_ms = estimated_hold_ms(&directory, lock, tenure, &self.thresholds, self.at)?;
+
+        let seen_ms = self.usual_holds().usual_ms(path);
+        let are_long = seen_ms.is_some_and(|ms| u64::from(ms) >= self.thresholds.short_hold_ms());
+        (!are_long).then_some(estimate_ms)
     }
 
     /// Whether there is a lock at a path, and nothing tells it from an election.

@@ -25,6 +25,14 @@ pub struct RecentHolds {
     pub durations_ms: Vec<u32>,
 }
 
+/// How long a lock is usually held.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UsualHold {
+    pub(crate) ms: u32,
+    /// Whether it is an upper bound from the counters of the lock's directory.
+    pub(crate) is_estimate: bool,
+}
+
 const MAX_HOLDS: usize = 15;
 /// Fewer holds say nothing about the usual one.
 const MIN_HOLDS: usize = 5;

@@ -19,6 +19,15 @@ pub fn format_duration(millis: u64) -> String {
     }
 }
 
+/// The usual hold of a lock: `0.4 s`, or `under 0.5 s, estimated`.
+pub fn format_usual_hold(millis: u32, is_estimate: bool) -> String {
+    let duration = format_duration(millis.into());
+    match is_estimate {
+        true => format!("under {duration}, estimated"),
+        false => duration,
+    }
+}
+
 /// An upper bound for a duration that still grows, so that it rarely changes: `10m`, `3h` or `4d`.
 pub fn format_upper_bound(millis: u64) -> String {
     let minutes = millis / 60_000 + 1;

@@ -46,9 +46,11 @@ pub struct Lock {
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
-    /// The median of its last holds, in milliseconds. Siblings whose names differ only in a number or id share it. `None` before
-    /// five holds were recorded, and in an election.
+    /// The median of its last holds, in milliseconds. Siblings whose names differ only in a number or id share it. `None` in an
+    /// election, and before five holds were recorded unless there is an estimate.
     pub usual_hold_ms: Option<u32>,
+    /// Whether `usual_hold_ms` is instead an upper bound for the mean hold, from the age and the counters of the directory.
+    pub usual_hold_estimated: bool,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
     /// Why actions on it are disabled. For example, it belongs to an application that a release would harm.
@@ -72,6 +74,8 @@ pub enum KindEvidence {
     Name,
     /// Most of its last holds were short, so it is a lock.
     ShortHolds,
+    /// The age and the counters of its directory show that it used to change hands quickly, so it is a lock.
+    Counters,
     /// It has go-zookeeper's layout, and its holder has written to the directory, as Vault's leader does.
     HolderWrites,
     /// Locks and elections both create these znodes. It is shown as a mutex, and a long hold is never more than a warning.

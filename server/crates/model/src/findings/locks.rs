@@ -69,8 +69,8 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
         };
 
         // A slow lock makes its clients wait, but a holder that takes the usual time is not to blame.
-        let usual_ms = state.usual_holds().usual_ms(path);
-        let is_usual = usual_ms.is_some_and(|usual| held_s < 2 * u64::from(usual) / 1_000);
+        let usual = state.usual_hold(path, lock);
+        let is_usual = usual.is_some_and(|usual| held_s < 2 * u64::from(usual.ms) / 1_000);
         if is_usual && !state.may_be_election(path) {
             continue;
         }
@@ -87,7 +87,8 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             since: tenure.since,
             is_exact: tenure.seen,
             held_s: round_down(held_s),
-            usual_ms,
+            usual_ms: usual.map(|usual| usual.ms),
+            is_usual_estimated: usual.is_some_and(|usual| usual.is_estimate),
             waiter_count: lock.counts.waiter_count,
         };
         let (fact, severity) = match state.may_be_election(path) {

@@ -52,6 +52,8 @@ pub(crate) struct DetectedLock {
     pub(crate) rule: HolderRule,
     pub(crate) release: ReleaseRule,
     pub(crate) counts: LockCounts,
+    /// How many children its directory has ever had.
+    pub(crate) children_created: u32,
     pub(crate) findings: Vec<Finding>,
 }
 
@@ -209,6 +211,7 @@ impl DetectedLock {
                 recipe.release
             },
             counts: rule.counts(directory),
+            children_created: directory.znode.stat().children_created(),
             findings: directory_findings::of_lock(directory, &rule),
         }
     }

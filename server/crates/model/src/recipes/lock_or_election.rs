@@ -1,6 +1,6 @@
 //! Tells locks from elections, as far as the tree and the declarations can. kazoo and Curator create the same znodes for both.
 //!
-//! `ClusterState::kind_of` adds the evidence of the recent holds.
+//! `ClusterState::kind_of` adds the evidence of the recent holds and of the counters.
 
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Confidence, FindingCode, LockKind, LockMode};

@@ -111,14 +111,14 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     findings.extend(lease_finding(revision, lock, &directory));
 
     let (kind, kind_evidence) = revision.kind_of(path, lock);
-    let usual_hold_ms = match revision.usual_holds().usual_ms(path) {
-        Some(usual_ms) if changes_hands(revision, path, lock) => Some(usual_ms),
-        _ => None,
-    };
+    let usual = revision
+        .usual_hold(path, lock)
+        .filter(|_| changes_hands(revision, path, lock));
     Some(Lock {
         kind,
         kind_evidence,
-        usual_hold_ms,
+        usual_hold_ms: usual.map(|usual| usual.ms),
+        usual_hold_estimated: usual.is_some_and(|usual| usual.is_estimate),
         recipe: lock.recipe.libraries(),
         application: lock.recipe.application.map(str::to_owned),
         protection: protection(revision, path, &lock.recipe),

@@ -20,6 +20,7 @@ mod holder_check;
 mod hostile_input;
 mod item_plans;
 mod kafka;
+mod late_console;
 mod layout_tree;
 mod layouts;
 mod lock_plans;

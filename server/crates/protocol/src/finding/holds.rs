@@ -5,7 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{SINCE, client, path};
 use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
 use crate::Timestamp;
-use crate::duration::{format_duration, format_upper_bound};
+use crate::duration::{format_upper_bound, format_usual_hold};
 use crate::fact::{Client, FactPath, counted, fact};
 
 fact!(
@@ -76,6 +76,10 @@ impl FindingType for HeldLong {
             LongHold::example(true, 30, None, 1),
             LongHold::example(false, 10_800, None, 2),
             LongHold::example(false, 259_200, None, 2),
+            LongHold {
+                is_usual_estimated: true,
+                ..LongHold::example(false, 720, Some(500), 19)
+            },
             LongHold {
                 other_holders: 2,
                 ..LongHold::example(true, 720, None, 19)
@@ -169,8 +173,11 @@ fact!(
         pub is_exact: bool,
         /// The time since then, rounded down to ten seconds, above a minute to minutes, and above two hours to hours.
         pub held_s: u64,
-        /// The median of the lock's last holds. `null` if too few were recorded.
+        /// The median of the lock's last holds. `null` if too few were recorded and there is no estimate.
         pub usual_ms: Option<u32>,
+        /// Whether `usual_ms` is instead an upper bound for the mean hold, from the age and the counters of the directory.
+        #[serde(default)]
+        pub is_usual_estimated: bool,
         pub waiter_count: u32,
     }
 );
@@ -189,7 +196,7 @@ impl LongHold {
         match self.usual_ms {
             Some(usual_ms) => format!(
                 "{duration} (typically {})",
-                format_duration(usual_ms.into())
+                format_usual_hold(usual_ms, self.is_usual_estimated)
             ),
             None => duration,
         }
@@ -223,6 +230,7 @@ impl LongHold {
             is_exact,
             held_s,
             usual_ms,
+            is_usual_estimated: false,
             waiter_count,
         }
     }
