@@ -159,6 +159,8 @@ fn first_look_finds_the_faults_that_the_tree_dates() {
         // The only later writes are too recent, because each replaces the one before it.
         "elasticjob: shard of a dead instance",
         "storm: no Nimbus left",
+        // The console's clock may be ahead, so it must see for itself that the controller has stopped writing.
+        "kafka-migration: controller killed",
         // The two leaders keep replacing each other's znodes.
         "flink: leader's latch deleted",
         // ZooKeeper has removed the containers of the earlier holds, so the warning stays.

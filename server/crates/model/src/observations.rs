@@ -58,11 +58,13 @@ pub(crate) struct Observations {
     pub(crate) change_counts: Option<ChangeCounts>,
     /// The faults of applications at the last tick.
     pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
+    pub(crate) has_been_live: bool,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct ObservedSymptom {
     pub(crate) symptom: Symptom,
+    /// Before the console's start if the tree shows that.
     pub(crate) first_seen: Timestamp,
     pub(crate) last_seen: Timestamp,
 }
@@ -342,6 +344,26 @@ impl Observations {
         {
             set_entry(&mut self.stalled_waiters, path, stalled);
         }
+    }
+
+    /// Starts the clock of each symptom at the time that the tree shows for it. Linear in the size of the tree, so it runs only once.
+    pub(crate) fn observe_first_scan(&mut self, catalog: &Catalog, tree: &Tree, at: Timestamp) {
+        let symptoms = catalog.symptoms(tree, at);
+        let zxids = symptoms
+            .iter()
+            .filter_map(|symptom| symptom.unchanged_since);
+        let dates = tree.dates(zxids, at);
+
+        let observe = |symptom: Symptom| {
+            let date = symptom.unchanged_since.and_then(|zxid| dates.get(&zxid));
+            ObservedSymptom {
+                symptom,
+                first_seen: date.copied().unwrap_or(at),
+                last_seen: at,
+            }
+        };
+        self.symptoms = Arc::new(symptoms.into_iter().map(observe).collect());
+        self.has_been_live = true;
     }
 
     pub(crate) fn observe_symptoms(&mut self, symptoms: Vec<Symptom>, at: Timestamp) {

@@ -109,25 +109,34 @@ impl Revision {
         let is_live = next.info.status == ClusterStatus::Live;
         next.state.observations.observe_status(is_live, at);
 
-        if self.tree.is_same(&tree) {
-            return next;
+        if !self.tree.is_same(&tree) {
+            next.update_tree(self, tree, is_complete);
         }
 
-        let differences = if Catalog::is_first_scan(&self.tree, &tree) {
-            Vec::new()
-        } else {
-            diff(&self.tree, &tree)
-        };
-        let changed = next.state.catalog.update(&self.tree, &tree, &differences);
-        next.state.tree = tree;
-        next.update_observations(self, &changed, &differences, is_complete);
-
-        let is_lock =
-            |path| self.catalog.locks.contains_key(path) || next.catalog.locks.contains_key(path);
-        if changed.iter().any(is_lock) || !self.is_wait_analysis_final() {
-            next.wait_analysis.take();
+        let state = &mut next.state;
+        if is_live && !state.observations.has_been_live {
+            state
+                .observations
+                .observe_first_scan(&state.catalog, &state.tree, at);
         }
         next
+    }
+
+    fn update_tree(&mut self, old: &Self, tree: Tree, is_complete: bool) {
+        let differences = if Catalog::is_first_scan(&old.tree, &tree) {
+            Vec::new()
+        } else {
+            diff(&old.tree, &tree)
+        };
+        let changed = self.state.catalog.update(&old.tree, &tree, &differences);
+        self.state.tree = tree;
+        self.update_observations(old, &changed, &differences, is_complete);
+
+        let is_lock =
+            |path| old.catalog.locks.contains_key(path) || self.catalog.locks.contains_key(path);
+        if changed.iter().any(is_lock) || !old.is_wait_analysis_final() {
+            self.wait_analysis.take();
+        }
     }
 
     /// The next revision one second later without a change of the tree. `None` if no finding depends on the time: for example, nobody waits or

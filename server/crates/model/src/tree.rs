@@ -11,6 +11,7 @@ use imbl::ordmap::DiffItem;
 use zooscope_protocol::{Stat, ZnodePath};
 
 mod builder;
+mod dates;
 mod restricted;
 mod sharing;
 

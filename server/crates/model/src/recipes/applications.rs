@@ -147,6 +147,8 @@ pub(super) struct Leadership {
     grace_seconds: u64,
     /// Whether an operator has switched the election off.
     is_suspended: fn(&ApplicationRoot<'_>) -> bool,
+    /// The znodes that `is_suspended` reads.
+    switches: &'static [&'static str],
     /// The consequence of having no leader and what to do.
     pub(super) fix: Guidance,
 }
@@ -326,6 +328,7 @@ impl Leadership {
         queues: &[],
         grace_seconds: 0,
         is_suspended: |_| false,
+        switches: &[],
         fix: Guidance::Description(""),
     };
 }

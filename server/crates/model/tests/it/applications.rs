@@ -10,7 +10,7 @@ use zooscope_protocol::action::Warning;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::view::ApplicationsQuery;
-use zooscope_protocol::{Action, FindingCode, Lock, Member, Severity, Timestamp};
+use zooscope_protocol::{Action, FindingCode, Lock, Member, Severity, Stat, Timestamp, Zxid};
 
 use crate::application_layouts::later;
 use crate::fixture::record;
@@ -58,6 +58,11 @@ impl Recording {
         self
     }
 
+    fn stat(&mut self, path: &str) -> &mut Stat {
+        let node = self.nodes.iter_mut().find(|(other, _)| other == path);
+        &mut node.unwrap().1.stat
+    }
+
     fn revision(&self) -> Revision {
         let mut tree = Tree::default();
         for (path, record) in &self.nodes {
@@ -69,6 +74,15 @@ impl Recording {
 
 pub(crate) fn revision(name: &str) -> Revision {
     Recording::load(name).revision()
+}
+
+/// A console that has seen this tree appear.
+fn just_begun(name: &str) -> Revision {
+    let first = revision(name);
+    with_tree(
+        &live_revision(Tree::default(), first.at),
+        first.tree.clone(),
+    )
 }
 
 fn names(members: &[Member]) -> Vec<String> {
@@ -396,7 +410,7 @@ fn stopped_work_is_reported_once_it_has_lasted() {
     ];
 
     for (name, seconds, expected) in cases {
-        let revision = revision(name);
+        let revision = just_begun(name);
         let early = alarms(&later(&revision, seconds - 1));
         assert!(early.len() < expected.len(), "{early:?}");
 
@@ -410,9 +424,68 @@ fn stopped_work_is_reported_once_it_has_lasted() {
 }
 
 #[test]
+fn old_backlog_is_reported_at_first_look_unless_it_moves() {
+    let mut bookkeeper = Recording::load("bookkeeper-underreplicated");
+    bookkeeper.at.0 += 3_600_000;
+    let [alarm] = alarms(&bookkeeper.revision()).try_into().unwrap();
+    assert_contains(&alarm, "backlog of 3 ledgers");
+
+    // A worker has deleted a mark, and nothing tells when.
+    let mut paths = bookkeeper.nodes.iter().map(|(path, _)| path.clone());
+    let directory = paths.find(|path| path.ends_with("/underreplication/ledgers/0000"));
+    bookkeeper.stat(&directory.unwrap()).pzxid = Zxid(1_000_000);
+    assert_eq!(alarms(&bookkeeper.revision()), Vec::<String>::new());
+}
+
+#[test]
+fn later_write_dates_the_loss_of_a_leader() {
+    const DELETION: i64 = 1_000_000;
+
+    // The write is of another application, or the registration of the only broker.
+    let first_look = |written: &str, zxid: i64, seconds_ago: i64| {
+        let mut kafka = Recording::load("kafka");
+        kafka.at.0 += 3_600_000;
+        kafka
+            .nodes
+            .retain(|(path, _)| !path.ends_with("/controller") && !path.ends_with("/ids/2"));
+        kafka.nodes.push(("/other".to_owned(), Record::default()));
+
+        let root = kafka.stat("/prod/events");
+        root.num_children -= 1;
+        root.pzxid = Zxid(DELETION);
+
+        let time = Timestamp(kafka.at.0 - seconds_ago * 1_000);
+        let stat = kafka.stat(written);
+        (stat.czxid, stat.ctime) = (Zxid(zxid), time);
+        (stat.mzxid, stat.mtime) = (Zxid(zxid), time);
+
+        if written != "/other" {
+            let other = kafka.stat("/other");
+            (other.mzxid, other.mtime) = (Zxid(DELETION + 1), Timestamp(time.0 - 600_000));
+        }
+
+        let found = findings(&kafka.revision()).into_iter();
+        let mut missing = found.filter(|finding| finding.code() == FindingCode::NoLeader);
+        missing.next().map(|finding| finding.severity)
+    };
+
+    assert_eq!(
+        first_look("/other", DELETION + 2, 60),
+        Some(Severity::Critical)
+    );
+    assert_eq!(first_look("/other", DELETION + 2, 30), Some(Severity::Warn));
+    assert_eq!(first_look("/other", DELETION + 2, 29), None);
+    assert_eq!(first_look("/other", DELETION - 1, 600), None);
+    assert_eq!(
+        first_look("/prod/events/brokers/ids/1", DELETION + 2, 5),
+        None
+    );
+}
+
+#[test]
 fn backlog_that_shrinks_is_only_information() {
     let mut bookkeeper = Recording::load("bookkeeper-underreplicated");
-    let before = later(&bookkeeper.revision(), 290);
+    let before = later(&just_begun("bookkeeper-underreplicated"), 290);
 
     let is_mark =
         |path: &String| path.contains("/underreplication/ledgers/") && path.contains("/urL");

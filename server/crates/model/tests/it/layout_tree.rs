@@ -58,7 +58,11 @@ impl LayoutTree {
         members: &str,
     ) -> Lock {
         let [lock] = all_locks(&self.0).try_into().unwrap();
-        assert_eq!(views::queue_paths(&self.0, "", QueueSort::Path), []);
+        for path in views::queue_paths(&self.0, "", QueueSort::Path) {
+            // The pending work of an application is listed with the queues.
+            let recipe = views::queue(&self.0, &path).unwrap().recipe.to_string();
+            assert!(recipe.ends_with(".Backlog"), "{path}");
+        }
         assert_eq!(lock.path.as_str(), path);
         assert_eq!(lock.recipe.to_string(), recipe);
         assert_eq!(

@@ -162,6 +162,7 @@ fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         let server = server_address(host).unwrap_or_else(|| path.name().to_owned());
         found.push(Symptom {
             process: Some(server),
+            unchanged_since: replica.last_child_change(),
             stalled: vec![path.clone()],
             ..root.symptom(
                 path.clone(),

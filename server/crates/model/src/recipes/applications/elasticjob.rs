@@ -47,6 +47,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             check: "the instances' logs",
         },
         is_suspended: is_disabled,
+        switches: &["servers/*"],
         ..Leadership::DEFAULT
     }],
     registries: &["instances"],
@@ -131,7 +132,13 @@ fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
                 return None;
             };
 
+            let state = format!("sharding/{}/*", path.name());
             Some(Symptom {
+                unchanged_since: job.last_change(&[
+                    &state,
+                    "instances/*",
+                    "leader/sharding/necessary",
+                ]),
                 process: Some(instance.to_owned()),
                 ..job.symptom(job.path.clone(), path, kind, fault)
             })

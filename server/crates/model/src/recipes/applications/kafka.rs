@@ -208,7 +208,13 @@ fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     };
 
     let broker = waiting.get(backlog.evidence.name());
+    let changed = root.last_change(&[
+        "brokers/topics/*",
+        "brokers/ids/*",
+        "admin/reassign_partitions",
+    ]);
     found.push(Symptom {
+        unchanged_since: changed,
         name: broker.map(|broker| format!("broker {broker}")),
         process: broker.map(|broker| process(root, *broker)),
         ..backlog
@@ -308,7 +314,9 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     };
 
     let kind = SymptomKind::PartWithoutLeader { unit: "partition" };
+    let state = format!("brokers/topics/{topic}/partitions/{number}/state");
     found.push(Symptom {
+        unchanged_since: root.last_change(&[&state, "brokers/ids/*"]),
         count: saturating_u32(offline.count() + 1),
         name: Some(format!("{topic}-{number}")),
         // Deletions and reassignments wait for the same dead brokers.

@@ -39,6 +39,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
             check: "the cluster with `patronictl list`",
         },
         is_suspended: is_paused,
+        switches: &["config"],
         ..Leadership::DEFAULT
     }],
     registries: &["members"],

@@ -1,7 +1,7 @@
 //! Patterns for the znodes of an application: relative paths in which a segment that ends with `*` matches all longer names with that
 //! prefix. The empty pattern is the znode itself.
 
-use zooscope_protocol::ZnodePath;
+use zooscope_protocol::{ZnodePath, Zxid};
 
 use crate::tree::{Tree, Znode};
 
@@ -70,6 +70,23 @@ pub(super) fn find<'a>(
         found = next;
     }
     found
+}
+
+/// The last transaction that may have created, written or deleted a znode that matches one of the patterns. `None` if a stat is missing.
+pub(super) fn last_change(znode: &Znode, patterns: &[&str]) -> Option<Zxid> {
+    patterns.iter().try_fold(Zxid(0), |mut last, pattern| {
+        if pattern.is_empty() {
+            return Some(last.max(znode.last_write()?));
+        }
+
+        let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
+        if segment.ends_with('*') || znode.child(segment).is_none() {
+            last = last.max(znode.last_child_change()?);
+        }
+        children(znode, segment).try_fold(last, |last, (_, child)| {
+            Some(last.max(last_change(child, &[rest])?))
+        })
+    })
 }
 
 /// The paths at or below `top` that match one of the patterns.

@@ -218,7 +218,13 @@ fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom
     };
 
     let kind = SymptomKind::PartWithoutLeader { unit: "shard" };
+    let election = format!(
+        "collections/{}/election/*",
+        name.replace('/', "/leader_elect/")
+    );
+    let leader = format!("collections/{}/leader", name.replace('/', "/leaders/"));
     found.push(Symptom {
+        unchanged_since: root.last_change(&[&election, &leader, "live_nodes/*"]),
         count,
         name: Some(name),
         ..root.symptom(collections, first, kind, &SHARDS_WITHOUT_REPLICAS)

@@ -33,6 +33,8 @@ pub(crate) struct Symptom {
     pub(crate) process: Option<String>,
     /// The last write of a process that seems to be silent. The console's clock may be ahead, so the next write restarts the symptom.
     pub(crate) heartbeat: Option<Zxid>,
+    /// The last transaction that may have caused it, so it has lasted at least since then. `None` if the tree does not tell.
+    pub(crate) unchanged_since: Option<Zxid>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -183,6 +185,7 @@ impl<'a> ApplicationRoot<'a> {
             stalled: Vec::new(),
             process: None,
             heartbeat: None,
+            unchanged_since: None,
         }
     }
 
@@ -201,8 +204,14 @@ impl<'a> ApplicationRoot<'a> {
         Some(Symptom {
             count: saturating_u32(work.len()),
             work,
+            unchanged_since: self.tree.get(&directory).and_then(Znode::last_change_below),
             ..self.symptom(directory, oldest, kind, fault)
         })
+    }
+
+    /// The last transaction that may have changed what exists at these patterns.
+    pub(super) fn last_change(&self, patterns: &[&str]) -> Option<Zxid> {
+        pattern::last_change(self.znode, patterns)
     }
 
     /// The paths that exist at these patterns.
@@ -220,22 +229,30 @@ impl<'a> ApplicationRoot<'a> {
         } = leadership;
 
         for (group, znode) in self.find(groups) {
-            let is_absent = |leader: &&str| {
-                pattern::is_absent(self.znode, &self.fill_in(leader, groups, &group))
-            };
-            if !leadership.leader.iter().all(is_absent) || (leadership.is_suspended)(self) {
+            let leaders = leadership.leader.iter();
+            let leaders: Vec<String> = leaders
+                .map(|leader| self.fill_in(leader, groups, &group))
+                .collect();
+            let is_absent = |leader: &String| pattern::is_absent(self.znode, leader);
+            if !leaders.iter().all(is_absent) || (leadership.is_suspended)(self) {
                 continue;
             }
 
             let patterns = leadership.members.iter();
             let mut members = patterns.flat_map(|members| pattern::find(&group, znode, members));
-            if let Some((member, _)) = members.find(|(_, member)| member.is_ephemeral()) {
+            if let Some((member, registration)) = members.find(|(_, member)| member.is_ephemeral())
+            {
                 let kind = SymptomKind::NoLeader {
                     role,
                     grace_seconds,
                 };
+                let mut causes: Vec<&str> = leaders.iter().map(String::as_str).collect();
+                causes.extend(leadership.switches);
+                let changed = self.last_change(&causes);
+
                 found.push(Symptom {
                     stalled: self.paths(leadership.queues),
+                    unchanged_since: changed.map(|zxid| zxid.max(registration.stat().czxid)),
                     ..self.symptom_with_fix(group.clone(), member, kind, fix)
                 });
             }
@@ -268,9 +285,11 @@ impl<'a> ApplicationRoot<'a> {
             if let Some((path, session, published)) = other {
                 let kind = SymptomKind::OtherLeader { role, session };
                 let name = address_in(published.data()).map(str::to_owned);
+                let changed = znode.last_child_change();
                 found.push(Symptom {
                     name,
                     process: Some(session.to_string()),
+                    unchanged_since: changed.map(|zxid| zxid.max(published.stat().czxid)),
                     ..self.symptom_with_fix(election, path, kind, fix)
                 });
             }

@@ -1,0 +1,74 @@
+//! When the znodes last changed, by their stats. ZooKeeper keeps no time for a deletion, but any later write dates its zxid.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{Timestamp, Zxid};
+
+use super::{Tree, Znode};
+
+impl Znode {
+    /// The transaction that created the znode or last set its data. `None` without a stat.
+    pub(crate) fn last_write(&self) -> Option<Zxid> {
+        let stat = self.stat();
+        (stat.is_known() && stat.mzxid > Zxid(0)).then_some(stat.mzxid)
+    }
+
+    /// The transaction that last created or deleted a child. `None` without a stat, and while the stat does not fit the children.
+    pub(crate) fn last_child_change(&self) -> Option<Zxid> {
+        let stat = self.stat();
+        let is_current = usize::try_from(stat.num_children) == Ok(self.child_count());
+        (stat.is_known() && is_current && stat.pzxid > Zxid(0)).then_some(stat.pzxid)
+    }
+
+    /// The last transaction in the subtree. Linear in its size.
+    pub(crate) fn last_change_below(&self) -> Option<Zxid> {
+        self.with_descendants().try_fold(Zxid(0), |last, znode| {
+            Some(
+                last.max(znode.last_write()?)
+                    .max(znode.last_child_change()?),
+            )
+        })
+    }
+
+    /// In no particular order. Faster than [`Tree::subtree`], because it builds no paths.
+    fn with_descendants(&self) -> impl Iterator<Item = &Self> {
+        let mut pending = vec![self];
+        std::iter::from_fn(move || {
+            let znode = pending.pop()?;
+            pending.extend(znode.children().map(|(_, child)| child));
+            Some(znode)
+        })
+    }
+}
+
+impl Tree {
+    /// For each transaction, a time by which it had happened: that of the next write that is still in the tree, or else `now`. Linear in
+    /// the size of the tree, unless there are no transactions.
+    pub(crate) fn dates(
+        &self,
+        zxids: impl Iterator<Item = Zxid>,
+        now: Timestamp,
+    ) -> BTreeMap<Zxid, Timestamp> {
+        let mut dates: BTreeMap<_, _> = zxids.map(|zxid| (zxid, now)).collect();
+        if dates.is_empty() {
+            return dates;
+        }
+
+        let stats = self.root().with_descendants().map(Znode::stat);
+        for stat in stats.filter(|stat| stat.is_known()) {
+            for (zxid, time) in [(stat.czxid, stat.ctime), (stat.mzxid, stat.mtime)] {
+                if let Some((_, date)) = dates.range_mut(..=zxid).next_back() {
+                    *date = time.min(*date);
+                }
+            }
+        }
+
+        // A write also dates all earlier transactions.
+        let mut earliest = now;
+        for date in dates.values_mut().rev() {
+            earliest = earliest.min(*date);
+            *date = earliest;
+        }
+        dates
+    }
+}
