@@ -29,12 +29,12 @@ async fn unknown_lock_is_found_by_its_watches() {
         zookeeper::wait_for_children(&observer, path, index + 1).await;
     }
 
-    // Listing the locks makes the console query watches.
+    // Listing the locks makes the console query watches. Until two reports agree, the contenders are a group.
     let lock = eventually("the lock is listed", TIMEOUT, async || {
         let locks = console.locks().await;
         locks
             .into_iter()
-            .find(|body| body.lock.path.as_str() == path)
+            .find(|body| body.lock.path.as_str() == path && body.lock.kind != LockKind::Group)
             .ok_or("not yet")
     })
     .await

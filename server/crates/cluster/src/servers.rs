@@ -224,7 +224,9 @@ impl SessionPoller {
         if watches {
             let revision = self.mirror.current();
             let shared = revision.locks_of_several_libraries().take(MAX_CANDIDATES);
-            locks.extend(requested.locks.iter().chain(shared).cloned());
+            let unconfirmed = revision.unconfirmed_candidates().take(MAX_CANDIDATES);
+            locks.extend(requested.locks.iter().cloned());
+            locks.extend(shared.chain(unconfirmed).cloned());
         }
 
         // Single znodes join any other query for watches. On their own, they wait for the sessions.

@@ -272,6 +272,7 @@ impl Catalog {
             };
 
             let watched = evidence.watched_znodes.iter();
+            let watched = watched.chain(&index.evidence.watched_znodes);
             changed.extend(watched.filter_map(|name| path.child(name).ok()));
             changed.insert(path.clone());
 
@@ -281,6 +282,15 @@ impl Catalog {
 
         self.detect_at(tree, &changed);
         changed
+    }
+
+    /// The directories with members in which one report has shown another pattern of watches.
+    pub(crate) fn unconfirmed_patterns(&self) -> impl Iterator<Item = &ZnodePath> {
+        let is_unconfirmed = |path: &&ZnodePath| {
+            let index = self.member_indexes.get(*path);
+            index.is_some_and(|index| index.evidence.unconfirmed.is_some())
+        };
+        self.evidence.keys().filter(is_unconfirmed)
     }
 
     /// `None` if the directory was deleted or created again since then.

@@ -11,10 +11,12 @@ mod lease;
 mod libraries;
 mod list;
 mod read_write;
+mod registrations;
 mod semaphore;
 
 use list::HolderList;
 use read_write::ReadWrite;
+use registrations::Registrations;
 use semaphore::Semaphore;
 
 pub(crate) use lease::lease_end;
@@ -41,6 +43,8 @@ pub(crate) enum HolderRule {
     All(MemberKind),
     /// The members of a group, which has nothing to hold.
     Group(MemberKind),
+    /// Like `Group`, with the members of all [kinds that a process may choose](MemberKind::REGISTRATIONS).
+    Registrations,
     /// The members wait until their [companion](MemberKind::companion_name) exists, then all hold.
     Barrier(MemberKind),
     /// kazoo's semaphore: leases in the directory, waiters in a lock beside it.
@@ -89,6 +93,10 @@ impl HolderRule {
             | Self::All(members)
             | Self::Group(members) => directory.members(members).is_some(),
             Self::Barrier(members) => directory.all_are(members),
+            Self::Registrations => {
+                let mut kinds = MemberKind::REGISTRATIONS.into_iter();
+                kinds.any(|kind| directory.members(kind).is_some())
+            }
             Self::SeveralLibraries => !library_kinds(directory).is_empty(),
             Self::Listed => directory.znode.data() == b"[]" || is_holder_list(directory.znode),
             Self::Child { name, .. } => directory.znode.child(name).is_some(),
@@ -143,6 +151,7 @@ impl HolderRule {
             Self::ReadWrite { .. }
             | Self::All(_)
             | Self::Group(_)
+            | Self::Registrations
             | Self::Barrier(_)
             | Self::Listed => None,
         }
@@ -167,6 +176,7 @@ impl HolderRule {
             | Self::Barrier(members) => Some(members).filter(|kind| *kind != MemberKind::Ephemeral),
             Self::KazooSemaphore => Some(MemberKind::KazooLease),
             Self::SeveralLibraries
+            | Self::Registrations
             | Self::CuratorSemaphore
             | Self::Listed
             | Self::Znode { .. }
@@ -261,6 +271,7 @@ impl HolderRule {
                 state: MemberState::Present,
                 ..ordered(members, usize::MAX)
             }),
+            Self::Registrations => Box::new(Registrations::of(directory)),
             Self::Barrier(members) => {
                 let opener = members.companion_name()?;
                 let max_holders = if directory.znode.child(opener).is_some() {

@@ -1,18 +1,18 @@
-//! What only the servers' watches show: locks of unknown applications, and contenders that wait for another library.
+//! What only the servers' watches show: locks of unknown applications, barriers, and contenders that wait for another library.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use zooscope_protocol::{Confidence, LockKind, SessionId, ZnodePath, Zxid};
+use zooscope_protocol::{Confidence, LockKind, SessionId, ZnodePath};
 
 use crate::catalog::Catalog;
 use crate::holders::{HolderRule, SeveralLibraries};
-use crate::members::{Directory, MemberKind, Members, WatchEvidence};
+use crate::members::{Directory, MemberKind, WatchEvidence};
 use crate::recipes::may_be_watched_lock;
 use crate::session_report::{LockWatches, SessionReport};
 use crate::tree::{Name, Tree};
 
-/// Kinds of names that no known library uses.
-const UNKNOWN_KINDS: [MemberKind; 2] = [MemberKind::Sequential, MemberKind::BareLock];
+mod pattern;
+
 /// Kinds of children that may be a lock by themselves.
 const SINGLE_KINDS: [MemberKind; 2] = [MemberKind::Ephemeral, MemberKind::LockZnode];
 /// The maximum number of children of one kind that are examined.
@@ -20,20 +20,22 @@ const MAX_SCANNED: usize = 100;
 /// Beyond this number, the names of deleted single-znode locks are forgotten.
 const MAX_REMEMBERED: usize = 1_000;
 
-/// The paths whose watches may reveal a lock: directories of ephemeral, numbered children of several sessions, and single znodes.
+/// The paths whose watches decide what they are: directories of ephemeral children whose names leave that open, and single znodes.
 pub(crate) fn lock_candidates(tree: &Tree, catalog: &Catalog) -> Vec<ZnodePath> {
     let candidates = catalog.member_indexes.iter().filter_map(|(path, index)| {
-        let mut kinds = UNKNOWN_KINDS.iter().chain(&SINGLE_KINDS);
+        let mut kinds = MemberKind::REGISTRATIONS.iter().chain(&SINGLE_KINDS);
         kinds.find_map(|kind| index.members(*kind))?;
 
         let directory = catalog.directory(tree, path)?;
-        if contenders(catalog, &directory).is_some() {
+        let has_siblings = index.members.iter().any(|(_, members)| members.len() > 1);
+        if pattern::is_decisive(catalog, &directory)
+            || has_siblings && directory.has_watched_znodes()
+        {
             return Some(path.clone());
         }
 
         // The watches of a whole subtree are fetched only if there are siblings to compare.
         let first = single_candidates(catalog, &directory).next()?;
-        let has_siblings = index.members.iter().any(|(_, members)| members.len() > 1);
         Some(if has_siblings { path.clone() } else { first })
     });
     candidates.collect()
@@ -56,10 +58,11 @@ pub(crate) fn new_evidence(
         };
 
         let mut evidence = found.get(directory.path).unwrap_or(&index.evidence).clone();
-        evidence.watches_predecessors |= contenders(catalog, &directory)
-            .is_some_and(|members| watch_predecessors(&directory, members, watches));
-        add_watched_znodes(&mut evidence, catalog, &directory, watches, own_session);
-        add_waiters_across_libraries(&mut evidence, catalog, &directory, watches);
+        if !is_leaf {
+            pattern::follow(&mut evidence, catalog, &directory, watches);
+        }
+        follow_watched_znodes(&mut evidence, catalog, &directory, watches, own_session);
+        follow_waiters_across_libraries(&mut evidence, catalog, &directory, watches);
 
         if evidence != index.evidence {
             found.insert(directory.path.clone(), evidence);
@@ -67,48 +70,6 @@ pub(crate) fn new_evidence(
     }
 
     found
-}
-
-fn contenders<'a>(catalog: &Catalog, directory: &Directory<'a>) -> Option<&'a Members> {
-    let kind = UNKNOWN_KINDS
-        .into_iter()
-        .find(|kind| directory.all_are(*kind) && !catalog.locks.contains_key(directory.path))?;
-
-    // Names like `serverUri=…;sequence=…` are addresses of services.
-    let is_address = |members: &Members| {
-        members
-            .first()
-            .is_some_and(|first| first.name.contains('='))
-    };
-
-    directory
-        .members(kind)
-        .filter(|members| members.has_several_sessions() && !is_address(members))
-}
-
-/// Whether each member watches an earlier one and none its successor. In a group some members watch their successors.
-fn watch_predecessors(directory: &Directory<'_>, members: &Members, watches: &LockWatches) -> bool {
-    let owner = |name: &str| {
-        let stat = directory.znode.child(name)?.stat();
-        Some((directory.path.child(name).ok()?, stat.owner()?, stat.czxid))
-    };
-
-    let first = members.ordered.iter().take(MAX_SCANNED);
-    let owners: Option<Vec<(ZnodePath, SessionId, Zxid)>> =
-        first.map(|position| owner(&position.name)).collect();
-    owners.is_some_and(|owners| {
-        owners.windows(2).enumerate().all(|(index, pair)| {
-            let [(_, first, _), (after, second, czxid)] = pair else {
-                return false;
-            };
-
-            let mut earlier = owners.iter().take(index + 1);
-            let waits = earlier.any(|(before, ..)| watches.contains(*second, before));
-            let ignores_successor =
-                watches.covers(*first, *czxid) && !watches.contains(*first, after);
-            waits && (first == second || ignores_successor)
-        })
-    })
 }
 
 /// The children that are a lock by themselves if another session watches them.
@@ -151,7 +112,7 @@ fn is_single_candidate(catalog: &Catalog, directory: &Directory<'_>, path: &Znod
 }
 
 /// A session that watches several children, or their directory too, keeps a cache and waits for none of them.
-fn add_watched_znodes(
+fn follow_watched_znodes(
     evidence: &mut WatchEvidence,
     catalog: &Catalog,
     directory: &Directory<'_>,
@@ -174,21 +135,25 @@ fn add_watched_znodes(
         evidence.watched_znodes = directory.existing(&evidence.watched_znodes);
     }
 
-    for (session, path) in only_watch {
-        let Some(path) = path.filter(|path| is_child(path)) else {
-            continue;
-        };
-
+    for (path, sessions) in watches.by_path.iter().filter(|(path, _)| is_child(path)) {
         let znode = directory.znode.child(path.name());
         let owner = znode.and_then(|znode| znode.stat().owner());
-        let is_other = ![owner, own_session].contains(&Some(session));
-        if is_other && is_single_candidate(catalog, directory, path) {
-            evidence.watched_znodes.insert(Name::from(path.name()));
+        let is_other = |session: &&SessionId| ![owner, own_session].contains(&Some(**session));
+        let others: BTreeSet<&SessionId> = sessions.iter().filter(is_other).collect();
+
+        let waits = |session: &&SessionId| only_watch.get(*session) == Some(&Some(path));
+        if others.iter().any(waits) {
+            if is_single_candidate(catalog, directory, path) {
+                evidence.watched_znodes.insert(Name::from(path.name()));
+            }
+        } else if !others.is_empty() {
+            // A znode without any watcher keeps its verdict, because a lock need not have a waiter.
+            evidence.watched_znodes.remove(path.name());
         }
     }
 }
 
-fn add_waiters_across_libraries(
+fn follow_waiters_across_libraries(
     evidence: &mut WatchEvidence,
     catalog: &Catalog,
     directory: &Directory<'_>,
@@ -217,6 +182,12 @@ fn add_waiters_across_libraries(
         if waits {
             let name = Name::from(member.name.as_str());
             evidence.waiters_across_libraries.insert(name);
+        } else if watches.covers(session, directory.znode.stat().pzxid)
+            && !watches.by_path.values().any(|all| all.contains(&session))
+        {
+            evidence
+                .waiters_across_libraries
+                .remove(member.name.as_str());
         }
     }
 }

@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use zooscope_protocol::{LockMode, Member, MemberState, SessionId, ZnodePath};
+use zooscope_protocol::{LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath};
 
 use crate::tree::{Name, Tree, Znode};
 
@@ -33,17 +33,32 @@ pub(crate) struct MemberIndex {
     pub(crate) members: Vec<(MemberKind, Members)>,
 }
 
-/// What the servers' watches have shown about the children of a directory. It lasts until the directory is deleted.
+/// What the servers' watches show about the children of a directory. It lasts until they show otherwise, or the directory is deleted.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct WatchEvidence {
-    /// Whether each member watched an earlier one, like the contenders of a lock.
-    pub(crate) watches_predecessors: bool,
+    pub(crate) pattern: WatchPattern,
+    /// Another pattern that only one report has shown, with the time of that report.
+    pub(crate) unconfirmed: Option<(WatchPattern, Timestamp)>,
     /// The children that were watched like a lock of one znode. The next holder uses the same name.
     pub(crate) watched_znodes: OrdSet<Name>,
     /// The contenders that watched an earlier contender of another library.
     pub(crate) waiters_across_libraries: OrdSet<Name>,
     /// The contenders of a read/write lock that hold although an earlier one should block them.
     pub(crate) holders_out_of_turn: OrdSet<Name>,
+}
+
+/// How the members of a directory watch each other.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum WatchPattern {
+    /// It is unknown, or none of the others.
+    #[default]
+    Other,
+    /// Each member watches an earlier one, like the contenders of a lock.
+    Queue,
+    /// Earlier members watch later ones too, which the contenders of a lock have no reason to do.
+    Mutual,
+    /// A member watches the znode that opens a double barrier.
+    Barrier,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -362,6 +377,17 @@ impl<'a> Directory<'a> {
 
     pub(crate) fn member_count(&self, kind: MemberKind) -> usize {
         self.members(kind).map_or(0, Members::len)
+    }
+
+    pub(crate) fn watch_pattern(&self) -> WatchPattern {
+        let evidence = self.member_index.map(|index| &index.evidence);
+        evidence.map_or_else(WatchPattern::default, |evidence| evidence.pattern)
+    }
+
+    /// Whether some children are locks by themselves, according to their watches.
+    pub(crate) fn has_watched_znodes(&self) -> bool {
+        self.member_index
+            .is_some_and(|index| !index.evidence.watched_znodes.is_empty())
     }
 
     pub(crate) fn first_member(&self, kind: MemberKind) -> Option<&'a Znode> {

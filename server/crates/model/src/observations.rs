@@ -276,6 +276,11 @@ impl Observations {
             .locks
             .get(path)
             .filter(|lock| lock.recipe.declared.is_none());
+        // A single znode that still exists is not a free lock. Its watches no longer show that it is one.
+        let lock = lock.filter(|lock| {
+            lock.recipe.confidence != Confidence::Likely
+                || !matches!(lock.rule, HolderRule::Znode { .. })
+        });
         let lock = lock
             .or_else(|| self.idle_locks.get(path))
             .map(|lock| lock.idle());

@@ -12,8 +12,8 @@ use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, 
 
 use crate::holders::{HolderRule, ReaderRule};
 use crate::members::{
-    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, REQUESTS, is_symfony_token,
-    request_kind,
+    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, REQUESTS, WatchPattern,
+    is_symfony_token, request_kind,
 };
 use crate::tree::{Tree, Znode};
 
@@ -106,6 +106,8 @@ static RECIPES: &[&Recipe] = &[
     &zookeeper::DOCUMENTED_LOCK_OF_NUMBERS,
     &zookeeper::DOCUMENTED_ELECTION,
     &zookeeper::DOCUMENTED_ELECTION_OF_NUMBERS,
+    &zookeeper::MUTUAL_ELECTION,
+    &zookeeper::MUTUAL_ELECTION_OF_NUMBERS,
     &curator::DUBBO_INSTANCES,
     &curator::SPRING_CLOUD_INSTANCES,
     &curator::GROUP_MEMBER,
@@ -116,6 +118,7 @@ static SHAPES: &[&Recipe] = &[
     &shapes::PERSISTENT_LOCK,
     &shapes::QUEUE,
     &shapes::EPHEMERAL_QUEUE,
+    &shapes::GROUP,
     &shapes::LEASE,
     &shapes::SINGLE_ELECTION,
     &shapes::SINGLE_LOCK,
@@ -180,13 +183,21 @@ const DOUBLE_BARRIER: Recipe = Recipe {
         "A participant of a double barrier holds nothing that could be released. If it keeps the others from leaving, end its \
          process.",
     )),
-    is_certain: |directory| {
-        ["ready", "sentinel"]
-            .iter()
-            .any(|name| directory.znode.child(name).is_some())
-    },
+    matches: is_barrier,
+    is_certain: is_open_barrier,
     ..Recipe::DEFAULT
 };
+
+/// Members of groups have the same names as participants, so the signal or a watch on it must show the barrier.
+fn is_barrier(directory: &Directory<'_>) -> bool {
+    is_open_barrier(directory) || directory.watch_pattern() == WatchPattern::Barrier
+}
+
+fn is_open_barrier(directory: &Directory<'_>) -> bool {
+    ["ready", "sentinel"]
+        .iter()
+        .any(|name| directory.znode.child(name).is_some())
+}
 
 /// The defaults of elections in which the leader creates a single ephemeral znode.
 const LEADER_ZNODE: Recipe = Recipe {

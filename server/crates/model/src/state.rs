@@ -134,9 +134,14 @@ impl ClusterState {
         lock.kind == LockKind::Election && self.kind_of(path, lock).0 == LockKind::Election
     }
 
-    /// The directories and single znodes that may be locks of an unknown application. The servers' watches show whether they are.
+    /// The directories and single znodes that may be locks or barriers. The servers' watches show whether they are, or still are.
     pub fn lock_candidates(&self) -> Vec<ZnodePath> {
         lock_candidates(&self.tree, &self.catalog)
+    }
+
+    /// The [candidates](Self::lock_candidates) whose verdict the next report may change.
+    pub fn unconfirmed_candidates(&self) -> impl Iterator<Item = &ZnodePath> {
+        self.catalog.unconfirmed_patterns()
     }
 
     /// The locks with contenders of several libraries. Only the servers' watches show whether they exclude each other.

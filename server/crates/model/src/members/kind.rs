@@ -165,6 +165,19 @@ pub(crate) struct ClassifiedChild {
 }
 
 impl MemberKind {
+    /// The kinds of names that a process may choose to register. One directory can have several, because an id may end in ten digits.
+    pub(crate) const REGISTRATIONS: [Self; 9] = [
+        Self::Ephemeral,
+        Self::Sequential,
+        Self::BareLock,
+        Self::ClientLock,
+        Self::UuidLock,
+        Self::KazooLease,
+        Self::CuratorParticipant,
+        Self::AiozkWorker,
+        Self::AiozkMember,
+    ];
+
     /// Whether its members contend, so it matters which session owns them.
     pub(crate) fn contends(self) -> bool {
         !matches!(

@@ -59,8 +59,10 @@ pub(super) fn classify(
     }
 
     match name.as_bytes()[0] {
-        // Other names with a guid belong to Curator's `PersistentNode`, which does not contend.
-        b'_' if name.starts_with("_c_") => return child.protected(),
+        // Other names with a guid belong to Curator's `PersistentNode`, which can only register a process.
+        b'_' if name.starts_with("_c_") => {
+            return child.protected().or_else(|| child.registration());
+        }
         b'e' if name.starts_with("entry-") => child.kazoo_entry(),
         b'q' => child.queue_item(),
         b'l' if name.starts_with(DEAD_LETTER_PREFIX) => child.dead_letter(),
@@ -298,6 +300,11 @@ impl NamedZnode<'_> {
         let (_, rest) = rest.split_at_checked(32).filter(|(guid, _)| is_hex(guid))?;
         let number = sequence::parse(rest.strip_prefix("-lock-")?)?;
         Some(self.member(MemberKind::GoLock, LockMode::Exclusive, 0, number))
+    }
+
+    fn registration(&self) -> Option<ClassifiedChild> {
+        self.session?;
+        self.unnumbered_member(MemberKind::Ephemeral)
     }
 
     fn kazoo(&self) -> Option<ClassifiedChild> {

@@ -161,6 +161,7 @@ fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Optio
         | HolderRule::Listed
         | HolderRule::All(_)
         | HolderRule::Group(_)
+        | HolderRule::Registrations
         | HolderRule::Barrier(_) => None,
     }
 }

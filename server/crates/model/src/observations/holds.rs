@@ -77,7 +77,9 @@ impl Observations {
         };
 
         // No event reports a private holder, so a new lock may have been held for a while.
-        let seen = change.is_complete && (holder.has_stat() || was_followed);
+        // A group is recognised only with its second member, and may turn out to be a lock.
+        let is_group = lock.is_some_and(|lock| lock.kind == LockKind::Group);
+        let seen = change.is_complete && (holder.has_stat() && !is_group || was_followed);
         let tenure = Tenure {
             since: if seen { change.at } else { holder.created },
             holder: holder.path,

@@ -63,13 +63,17 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Any application may choose such names.
+/// Any application may choose such names. A member that is called `worker` has the name of a participant of a double barrier.
 pub(super) const PARTY: Recipe = Recipe {
     names: &["aiozk.Party"],
     evidence: Evidence::Run,
-    structure: Structure::group(MemberKind::AiozkMember),
+    structure: Structure::Lock(LockKind::Group, HolderRule::Registrations),
     confidence: Confidence::Likely,
     layout: "`<name>-<32 hex>-<seq>` ephemeral.",
+    matches: |directory| {
+        let mut kinds = [MemberKind::AiozkMember, MemberKind::AiozkWorker].into_iter();
+        kinds.any(|kind| directory.members(kind).is_some())
+    },
     ..Recipe::DEFAULT
 };
 

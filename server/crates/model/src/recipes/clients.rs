@@ -5,6 +5,7 @@ use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
 use super::release::{IdentityPin, OldHolder, ReleaseRule};
+use super::zookeeper::watches_rule_out_lock;
 use super::{Evidence, LEADER_ZNODE, QueueLayout, Recipe, Structure};
 use crate::holders::{HolderRule, lease_end};
 use crate::members::{MemberKind, is_symfony_token};
@@ -44,6 +45,7 @@ pub(super) const RUST_LOCK: Recipe = Recipe {
     structure: Structure::mutex(MemberKind::ClientLock),
     confidence: Confidence::Likely,
     layout: "`n-<seq>`, `lock-<seq>` or `<anything>-lock-<seq>` ephemeral: the lowest number holds.",
+    matches: |directory| !watches_rule_out_lock(directory, MemberKind::ClientLock),
     release: ReleaseRule {
         reaction: Guidance::Tried(
             "The old holder is not notified. With zookeeper-client its guarded writes fail from now on; everything else it does \
@@ -67,7 +69,10 @@ pub(super) const RUST_ASYNC_LOCK: Recipe = Recipe {
     structure: Structure::mutex(MemberKind::UuidLock),
     confidence: Confidence::Likely,
     layout: "`<uuid>_<seq>` ephemeral: the lowest number holds.",
-    matches: |directory| directory.all_are(MemberKind::UuidLock),
+    matches: |directory| {
+        directory.all_are(MemberKind::UuidLock)
+            && !watches_rule_out_lock(directory, MemberKind::UuidLock)
+    },
     ..Recipe::DEFAULT
 };
 

@@ -211,7 +211,7 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
 
         let in_flink_locks =
             directory.path.name() == "locks" && parent().is_some_and(is_java_object);
-        !is_java_object(directory.znode) && !in_flink_locks
+        !is_java_object(directory.znode) && !in_flink_locks && super::is_barrier(directory)
     },
     ..super::DOUBLE_BARRIER
 };
@@ -261,9 +261,8 @@ fn has_payload(directory: &Directory<'_>, class: &str) -> bool {
 
 /// `GroupMember`, and any other group of services. The application chooses ids and payloads, and nothing else marks a group.
 ///
-/// OpenStack's tooz (9.2) keeps the election of a group beside its members, as a kazoo lock in `leader`. Curator's `PersistentNode` has
-/// names with a guid, and its `ServiceDiscovery` has JSON of its own: neither is shown, because they only publish addresses. A member that
-/// is deleted is created again at once.
+/// OpenStack's tooz (9.2) keeps the election of a group beside its members, as a kazoo lock in `leader`. A member that is deleted is
+/// created again at once.
 pub(super) const GROUP_MEMBER: Recipe = Recipe {
     names: &["curator.GroupMember", "zookeeper-docs.GroupMembership"],
     evidence: Evidence::Run,
@@ -271,15 +270,11 @@ pub(super) const GROUP_MEMBER: Recipe = Recipe {
     confidence: Confidence::Likely,
     layout: "Only ephemeral children without a number, from at least two sessions.",
     matches: |directory| {
-        // Curator's `ServiceDiscovery` (5.4) writes a `serviceType`. Each child may also be a lock by itself.
-        let is_member =
-            |znode: &Znode| !znode.data_contains("\"serviceType\"") && !is_single_lock(znode);
-        let has_locks = directory
-            .member_index
-            .is_some_and(|index| !index.evidence.watched_znodes.is_empty());
+        // Each child may also be a lock by itself.
+        let is_member = |znode: &Znode| !is_single_lock(znode);
 
         directory.all_are(MemberKind::Ephemeral)
-            && !has_locks
+            && !directory.has_watched_znodes()
             && directory
                 .members(MemberKind::Ephemeral)
                 .is_some_and(Members::has_several_sessions)

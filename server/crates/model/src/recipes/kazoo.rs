@@ -183,7 +183,9 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     // The leases of a semaphore have the same names; its directory has the limit as data. Persistent znodes with such names can be
     // anything.
     matches: |directory| {
-        kazoo_limit(directory.znode).is_none() && !has_persistent_leases(directory)
+        kazoo_limit(directory.znode).is_none()
+            && !has_persistent_leases(directory)
+            && super::is_barrier(directory)
     },
     ..super::DOUBLE_BARRIER
 };

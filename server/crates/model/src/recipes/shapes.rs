@@ -1,5 +1,7 @@
 //! Layouts of unknown applications, recognised by their shape. They are never more than likely, so actions need a declaration.
 
+use std::collections::BTreeSet;
+
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, ZnodePath};
 
 use super::zookeeper::{is_membership, kind_of_name, words};
@@ -98,6 +100,15 @@ pub(super) const PERSISTENT_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
+pub(super) const GROUP: Recipe = Recipe {
+    names: &["unknown.Group"],
+    structure: Structure::Lock(LockKind::Group, HolderRule::Registrations),
+    confidence: Confidence::Likely,
+    layout: "Only ephemeral children with any names, one for each of at least two sessions.",
+    matches: is_group,
+    ..Recipe::DEFAULT
+};
+
 pub(super) const LEASE: Recipe = Recipe {
     names: &["unknown.Lease"],
     structure: Structure::single(LockKind::Lease, LockMode::Lease),
@@ -155,6 +166,29 @@ fn sequential_label<'a>(directory: &Directory<'a>, kind: MemberKind) -> Option<&
 
     let (label, _) = sequence::split(&first.name)?;
     (fits_counter && is_leaf && directory.all_are(kind)).then_some(label)
+}
+
+/// `curator::GROUP_MEMBER` decides about a directory that has only names of no known form.
+fn is_group(directory: &Directory<'_>) -> bool {
+    const MAX_SCANNED: usize = 100;
+
+    let kinds = MemberKind::REGISTRATIONS.into_iter();
+    let count: usize = kinds.clone().map(|kind| directory.member_count(kind)).sum();
+    if count < 2
+        || count != directory.znode.child_count()
+        || directory.all_are(MemberKind::Ephemeral)
+        || directory.has_watched_znodes()
+    {
+        return false;
+    }
+
+    let mut sessions = BTreeSet::new();
+    let mut all = kinds.filter_map(|kind| directory.members(kind));
+    all.all(|members| {
+        let mut owners = members.by_session.iter().take(MAX_SCANNED);
+        members.by_session.len() == members.len()
+            && owners.all(|(session, _)| sessions.insert(*session))
+    })
 }
 
 fn has_claims(directory: &Directory<'_>) -> bool {

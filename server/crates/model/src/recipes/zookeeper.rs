@@ -5,7 +5,7 @@ use zooscope_protocol::{Confidence, LockKind, QueueKind};
 
 use super::release::ReleaseRule;
 use super::{Evidence, QueueLayout, Recipe, Structure};
-use crate::members::{Directory, MemberKind, Members, sequence};
+use crate::members::{Directory, MemberKind, Members, WatchPattern, sequence};
 
 /// `WriteLock` in Java. A waiter asks whether its predecessor exists.
 pub(super) const WRITE_LOCK: Recipe = Recipe {
@@ -153,21 +153,53 @@ pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
     ..DOCUMENTED_ELECTION
 };
 
+/// Its names differ from those of [`DOCUMENTED_ELECTION`], because the history has no watches and knows a recipe only by its names.
+pub(super) const MUTUAL_ELECTION: Recipe = Recipe {
+    names: &["zookeeper-docs.LeaderElection", "unknown.Election"],
+    structure: Structure::election(MemberKind::Sequential),
+    confidence: Confidence::Likely,
+    layout: "Only `<anything><seq>`, ephemeral. A name contains a word for an election, and the candidates watch each other, unlike the \
+             waiters of a lock: the lowest number leads.",
+    matches: |directory| is_mutual_election(directory, MemberKind::Sequential),
+    ..Recipe::DEFAULT
+};
+
+pub(super) const MUTUAL_ELECTION_OF_NUMBERS: Recipe = Recipe {
+    structure: Structure::election(MemberKind::BareLock),
+    matches: |directory| is_mutual_election(directory, MemberKind::BareLock),
+    ..MUTUAL_ELECTION
+};
+
+fn is_mutual_election(directory: &Directory<'_>, members: MemberKind) -> bool {
+    watches_rule_out_lock(directory, members)
+        && kind_by_names(directory, members) == Some(LockKind::Election)
+}
+
 /// Whether the directory of an unknown application is a lock or an election.
 fn kind_of_unknown(directory: &Directory<'_>, members: MemberKind) -> Option<LockKind> {
+    if !directory.all_are(members) || watches_rule_out_lock(directory, members) {
+        return None;
+    }
+
+    let is_queue = directory.watch_pattern() == WatchPattern::Queue;
+    kind_by_names(directory, members).or_else(|| is_queue.then_some(LockKind::Mutex))
+}
+
+fn kind_by_names(directory: &Directory<'_>, members: MemberKind) -> Option<LockKind> {
     directory.all_are(members).then_some(())?;
     let label = first_label(directory, members)?;
-    let watches_predecessors = directory
-        .member_index
-        .is_some_and(|index| index.evidence.watches_predecessors);
-    if is_membership(label) && !watches_predecessors {
+    if is_membership(label) && directory.watch_pattern() != WatchPattern::Queue {
         return None;
     }
 
     let names = [directory.path.name(), directory.parent_name()];
-    kind_of_label(label)
-        .or_else(|| names.into_iter().find_map(kind_of_name))
-        .or_else(|| watches_predecessors.then_some(LockKind::Mutex))
+    kind_of_label(label).or_else(|| names.into_iter().find_map(kind_of_name))
+}
+
+/// Whether the members watch each other as no lock does. If they are named like contenders, their clients only cache the directory.
+pub(super) fn watches_rule_out_lock(directory: &Directory<'_>, members: MemberKind) -> bool {
+    directory.watch_pattern() == WatchPattern::Mutual
+        && first_label(directory, members).and_then(kind_of_label) != Some(LockKind::Mutex)
 }
 
 /// The name of the first member without its number.

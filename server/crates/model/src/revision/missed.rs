@@ -204,7 +204,10 @@ fn counted_lock(revision: &Revision, directory: &ZnodePath) -> Option<ZnodePath>
     if let Some(lock) = revision.lock(directory) {
         let has_holders = !matches!(
             lock.rule,
-            HolderRule::CuratorSemaphore | HolderRule::Group(_) | HolderRule::Znode { .. }
+            HolderRule::CuratorSemaphore
+                | HolderRule::Group(_)
+                | HolderRule::Registrations
+                | HolderRule::Znode { .. }
         );
         return has_holders.then(|| directory.clone());
     }

@@ -262,7 +262,7 @@ fn invalid_annotation_names_its_key() {
 
 #[test]
 fn list_of_processes_is_no_election() {
-    let locks = |label: &str| {
+    let kind = |label: &str| {
         let mut zk = TestTree::default();
         for number in 1..=2 {
             let label = label.replace('#', &number.to_string());
@@ -271,7 +271,8 @@ fn list_of_processes_is_no_election() {
                 number,
             );
         }
-        all_locks(&zk.revision()).len()
+        let [lock] = all_locks(&zk.revision()).try_into().unwrap();
+        lock.kind
     };
 
     for host in [
@@ -283,7 +284,7 @@ fn list_of_processes_is_no_election() {
         "ci-lock-#",
         "leader.example.com",
     ] {
-        assert_eq!(locks(host), 0, "{host}");
+        assert_eq!(kind(host), LockKind::Group, "{host}");
     }
     for role in [
         "master-",
@@ -293,6 +294,6 @@ fn list_of_processes_is_no_election() {
         "lock-#-",
         "lock",
     ] {
-        assert_eq!(locks(role), 1, "{role}");
+        assert_ne!(kind(role), LockKind::Group, "{role}");
     }
 }

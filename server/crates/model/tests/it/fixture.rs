@@ -18,6 +18,7 @@ pub(crate) struct Fixture {
     pub(crate) revision: Revision,
     /// The reports of the clients.
     pub(crate) expected: Value,
+    watches: Value,
 }
 
 impl Fixture {
@@ -55,6 +56,22 @@ impl Fixture {
         Self {
             revision,
             expected: recording["expect"].clone(),
+            watches: recording["data_watches"].clone(),
+        }
+    }
+
+    /// After a report of the recorded watches at a lock.
+    pub(crate) fn with_watches(self, lock: &str) -> Self {
+        let mut report = support::watches(&self.revision, lock, 1, &[]);
+        let recorded = self.watches.as_array().unwrap().iter().map(|watch| {
+            let sessions = serde_json::from_value(watch["sessions"].clone()).unwrap();
+            (at(watch["path"].as_str().unwrap()), sessions)
+        });
+        report.watches.get_mut(&at(lock)).unwrap().by_path = recorded.collect();
+
+        Self {
+            revision: support::with_report(&self.revision, report),
+            ..self
         }
     }
 

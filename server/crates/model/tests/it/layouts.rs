@@ -5,7 +5,7 @@ use zooscope_protocol::Confidence::{Certain, Likely};
 use zooscope_protocol::{FindingCode, LockKind, MemberState};
 
 use crate::layout_tree::LayoutTree;
-use crate::support::{all_locks, assert_nothing_found, at};
+use crate::support::{all_locks, assert_nothing_found, at, with_same_reports};
 use crate::test_tree::{TestTree, guid};
 
 const CURATOR_MUTEX: &str =
@@ -71,6 +71,7 @@ fn flink_locks_are_not_a_barrier() {
             1,
             b"10.0.0.1",
         );
+        zk.dir("/flink/c/jobgraphs/j/locks/ready");
         zk
     };
 
@@ -218,7 +219,10 @@ fn aiozk_election_lease_and_party() {
 
 #[test]
 fn aiozk_double_barrier_waits_for_sentinel() {
-    let filling = LayoutTree::parse("/d/worker-{A}-0000000000 @1");
+    let party = LayoutTree::parse("/d/worker-{A}-0000000000 @1");
+    party.check_lock("/d", "aiozk.Party", Likely, "worker-{A}-0000000000 |");
+
+    let filling = LayoutTree(with_same_reports(&party.0, "/d", &[("/d/sentinel", &[1])]));
     filling.check_lock(
         "/d",
         "aiozk.DoubleBarrier",
@@ -794,11 +798,7 @@ fn unrelated_sequences_are_not_a_lock() {
         "/config/changes/config_change_0000000000 = {}\n/config/changes/config_change_0000000001 = {}",
         "/app/log/record-0000000000 = x\n/app/log/record-0000000001 = y",
         "/mesos/log_replicas/0000000000 @1\n/mesos/log_replicas/0000000001 @2",
-        // Membership.
-        "/hiveserver2/serverUri=h1:10001;version=2;sequence=0000000000 @1
-         /hiveserver2/serverUri=h2:10001;version=2;sequence=0000000001 @2",
-        "/service/users/member_0000000000 @1\n/service/users/member_0000000001 @2",
-        "/leader/member_0000000000 @1\n/leader/member_0000000001 @2",
+        // One member.
         "/workers/worker-0000000000 @1",
         // ClickHouse's blocks.
         "/ch/temp/abandonable_lock-0000000000 @1",
@@ -813,5 +813,15 @@ fn unrelated_sequences_are_not_a_lock() {
         "/x/controller @1\n/x/leader @1\n/x/master @1\n/x/sub/y",
     ] {
         assert_nothing_found(&LayoutTree::parse(tree).0);
+    }
+
+    for tree in [
+        "/hiveserver2/serverUri=h1:10001;version=2;sequence=0000000000 @1
+         /hiveserver2/serverUri=h2:10001;version=2;sequence=0000000001 @2",
+        "/service/users/member_0000000000 @1\n/service/users/member_0000000001 @2",
+        "/leader/member_0000000000 @1\n/leader/member_0000000001 @2",
+    ] {
+        let [group] = all_locks(&LayoutTree::parse(tree).0).try_into().unwrap();
+        assert_eq!((group.kind, group.held_by), (LockKind::Group, 2), "{tree}");
     }
 }

@@ -551,6 +551,10 @@ fn tooz_group_has_an_election() {
 /// Checks that the only group or barrier has the members that the clients reported, all in this state.
 fn check_group(name: &str, kind: LockKind, recipe: &str, key: &str, state: MemberState) -> Lock {
     let recorded = Fixture::load(name);
+    let [by_names] = all_locks(&recorded.revision).try_into().unwrap();
+    assert_eq!(by_names.waiter_count, 0, "only the watches show waiters");
+
+    let recorded = recorded.with_watches(by_names.path.as_str());
     assert_eq!(all_queues(&recorded.revision), []);
     let [lock] = all_locks(&recorded.revision).try_into().unwrap();
     assert_eq!(lock.kind, kind);

@@ -16,7 +16,7 @@ use zooscope_protocol::{
 
 use crate::fixture::{Fixture, fixture};
 use crate::restricted::NameRules;
-use crate::support::{at, declaration, declarations, lock_at, view_content, watches};
+use crate::support::{at, declaration, declarations, lock_at, view_content, with_same_reports};
 use crate::test_tree::{TestTree, guid, hex};
 
 type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
@@ -282,8 +282,7 @@ fn lock_recognised_by_watches_is_recorded() {
 
     let before = zk.revision();
     let mut znodes = recorded_znodes(&before);
-    let report = watches(&before, "/workers", 1, &[(&members[0], &[2])]);
-    let live = before.with_session_report(Arc::new(report), before.at);
+    let live = with_same_reports(&before, "/workers", &[(&members[0], &[2])]);
     apply(RecordedChanges::between(&before, &live), &mut znodes);
 
     let lock = |revision: &Revision| views::lock(revision, &at("/workers"), 9);

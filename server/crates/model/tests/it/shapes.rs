@@ -8,7 +8,7 @@ use zooscope_protocol::{
 
 use crate::support::{
     Watches, after_seconds, all_locks, all_queues, assert_nothing_found, at, declaration,
-    declarations, expect_finding, findings, item, lock_at, target, try_plan, watches, with_report,
+    declarations, expect_finding, findings, item, lock_at, target, try_plan, with_same_reports,
 };
 use crate::test_tree::TestTree;
 
@@ -21,10 +21,10 @@ fn numbered(prefix: &str, session: i64) -> TestTree {
     zk
 }
 
-/// The revision after a report about the only candidate.
+/// The revision after two reports about the only candidate.
 fn with_watches(revision: &Revision, watched: Watches<'_>) -> Revision {
     let [candidate] = revision.lock_candidates().try_into().unwrap();
-    with_report(revision, watches(revision, candidate.as_str(), 1, watched))
+    with_same_reports(revision, candidate.as_str(), watched)
 }
 
 #[test]

@@ -161,7 +161,7 @@ fn unreported_member_does_not_prove_a_lock() {
 
     let is_lock = |zxid| {
         let now = with_limited_reports(&zk.revision(), "/workers", &[(first, &[2])], 1, zxid);
-        views::lock(&now, &at("/workers"), 9).is_some()
+        views::lock(&now, &at("/workers"), 9).unwrap().waiter_count > 0
     };
 
     assert_eq!(
