@@ -1,5 +1,6 @@
-//! `make test-ecosystem`: the console with Curator, Spark, Zuul, reverse proxies, Prometheus, Schemathesis and libfaketime.
+//! `make test-ecosystem`: the console with Curator, aiozk, Spark, Zuul, reverse proxies, Prometheus, Schemathesis and libfaketime.
 
+mod aiozk;
 mod clock_jumps;
 mod curator_containers;
 mod curator_fixes;

@@ -123,6 +123,14 @@ impl Peer {
         require(Self::start("solr", command, INSTALL_HINT).await)
     }
 
+    /// `peers/aiozk_peer.py` lists its commands.
+    pub async fn aiozk(connect: &str) -> Self {
+        const HINT: &str = "`make test-ecosystem` installs it";
+        let mut command = require(python_command("peers/aiozk_peer.py"));
+        command.arg(connect);
+        require(Self::start("aiozk", command, HINT).await)
+    }
+
     /// The ZooKeeper classes of Zuul and Nodepool. `peers/zuul_peer.py` lists its commands.
     pub async fn zuul(connect: &str) -> Self {
         const HINT: &str = "`make test-ecosystem` installs it";
