@@ -239,7 +239,8 @@ impl AuditLog {
             &holder.path,
             name.filter(|name| !name.is_empty()),
             holder.session,
-        );
+        )
+        .with_name_sources(holder.name_sources.clone());
 
         match plan.work.action {
             Action::Release(_) => Some(AuditDetail::LockReleased {

@@ -1,13 +1,17 @@
 //! The recordings of all applications give the same verdicts as their runs.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use harness::print_line;
+use serde_json::Value;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Revision, Thresholds, Tree, check_change};
 use zooscope_protocol::action::Warning;
+use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::view::{ApplicationDetail, ApplicationQuery, ApplicationsQuery};
-use zooscope_protocol::{Finding, FindingCode, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
 
 use crate::recording::{Recording, Trial, live_revision};
 use crate::score::{Answer, Score};
@@ -390,6 +394,98 @@ fn names_have_no_json_and_no_build_information() {
             }
         }
     }
+}
+
+/// The name that each view gives a session, with the title of the view.
+fn session_names(revision: &Revision) -> Vec<(SessionId, Option<String>, String)> {
+    let mut names = Vec::new();
+    for path in views::lock_paths(revision, "", LockSort::Path) {
+        let lock = views::lock(revision, &path, 100).unwrap();
+        for member in lock.holders.into_iter().chain(lock.waiters) {
+            names.extend(
+                member
+                    .session
+                    .map(|id| (id, member.identity, path.to_string())),
+            );
+        }
+    }
+
+    for cause in views::causes(revision) {
+        let blockers = cause.blockers.into_iter().map(|blocker| blocker.client);
+        for client in blockers.chain(cause.clients) {
+            let title = cause.finding.code().to_string();
+            names.extend(client.session.map(|id| (id, client.name, title)));
+        }
+    }
+
+    for detail in applications(revision) {
+        for process in detail.members.into_iter().chain(detail.application.leader) {
+            names.extend(
+                process
+                    .session
+                    .map(|id| (id, process.name, "processes".to_owned())),
+            );
+        }
+    }
+
+    let sessions = views::sessions(revision, "", 1_000).rows.into_iter();
+    names.extend(sessions.map(|row| (row.session, row.identity, "sessions".to_owned())));
+    names
+}
+
+/// The sessions and names of the clients in the evidence of a finding.
+fn clients_in(json: &Value) -> Vec<(SessionId, Option<String>)> {
+    match json {
+        Value::Object(client) if client.contains_key("name_sources") => {
+            let session = client["session"].as_str().map(|id| id.parse().unwrap());
+            let name = client["name"]["text"].as_str().map(str::to_owned);
+            Vec::from_iter(session.map(|session| (session, name)))
+        }
+        Value::Object(fields) => fields.values().flat_map(clients_in).collect(),
+        Value::Array(items) => items.iter().flat_map(clients_in).collect(),
+        _ => Vec::new(),
+    }
+}
+
+#[test]
+fn locks_problems_and_processes_name_each_session_alike() {
+    let mut conflicts = BTreeSet::new();
+    let mut named_in_findings = 0;
+
+    for recording in Recording::all() {
+        recording.replay(|revision| {
+            if !recording
+                .trials
+                .iter()
+                .any(|trial| trial.to == revision.at.0)
+            {
+                return;
+            }
+
+            let mut names = session_names(revision);
+            for finding in views::all_findings(revision) {
+                let json = serde_json::to_value(finding.statement.fact()).unwrap();
+                for (session, name) in clients_in(&json) {
+                    named_in_findings += usize::from(name.is_some());
+                    names.push((session, name, finding.statement.to_string()));
+                }
+            }
+
+            let mut first = BTreeMap::new();
+            for (session, name, view) in &names {
+                let (known, known_view) = *first.entry(session).or_insert((name, view));
+                if known != name {
+                    conflicts.insert(format!(
+                        "{}: {known:?} in {known_view}, {name:?} in {view}",
+                        recording.name
+                    ));
+                }
+            }
+        });
+    }
+
+    assert!(named_in_findings > 0);
+    assert!(conflicts.is_empty(), "{conflicts:#?}");
 }
 
 #[test]

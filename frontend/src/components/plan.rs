@@ -32,7 +32,7 @@ pub(crate) fn identity_table(
         }),
         ("czxid", |znode| znode.czxid.to_string()),
         ("version", |znode| znode.version.to_string()),
-        ("data", |znode| or_unknown(znode.identity.clone())),
+        ("client", |znode| or_unknown(znode.identity.clone())),
     ];
 
     let row = |(name, read): Field| {
@@ -49,10 +49,10 @@ pub(crate) fn identity_table(
         }
     };
 
-    let has_data = seen.identity.is_some() || now.is_some_and(|now| now.identity.is_some());
+    let has_name = seen.identity.is_some() || now.is_some_and(|now| now.identity.is_some());
     let fields = fields
         .into_iter()
-        .filter(|(name, _)| has_data || *name != "data");
+        .filter(|(name, _)| has_name || *name != "client");
     let rows: Vec<_> = fields.map(row).collect();
     let created = seen.created;
 

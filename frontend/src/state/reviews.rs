@@ -9,6 +9,7 @@ use zooscope_protocol::action::{
     ExecutionResult, ExpectedZnode, OperationPlan, Restore, Transaction,
 };
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
+use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::request::NodeRequest;
@@ -689,6 +690,7 @@ pub(crate) fn expected_member(member: &Member) -> ExpectedZnode {
         session: member.session,
         created: member.created,
         identity: member.identity.clone(),
+        name_sources: member.name_sources.clone(),
     }
 }
 
@@ -700,6 +702,7 @@ pub(crate) fn expected_node(node: &Node) -> ExpectedZnode {
         session: node.stat.owner(),
         created: node.stat.ctime,
         identity: None,
+        name_sources: NameSources::default(),
     }
 }
 
@@ -712,5 +715,6 @@ pub(crate) fn expected_item(item: &Item) -> ExpectedZnode {
         created: item.created,
         // Items have no owner. Their version identifies the data.
         identity: None,
+        name_sources: NameSources::default(),
     }
 }

@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::{Node, View};
 
 use super::Card;
@@ -72,6 +73,7 @@ fn comparison(
     // The version identifies the data.
     let before = ExpectedZnode {
         identity: None,
+        name_sources: NameSources::default(),
         ..original.clone()
     };
 

@@ -7,6 +7,7 @@ use sha2::{Digest as _, Sha256};
 use zooscope_model::RequestLimit;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::action::refusal::TreeRefusal;
+use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::{AclEntry, Permission, Refusal, Stat, Step, ZnodePath};
 
 use crate::acl::Acl;
@@ -389,6 +390,7 @@ fn expected_znode(path: &ZnodePath, stat: &Stat) -> ExpectedZnode {
         session: stat.owner(),
         created: stat.ctime,
         identity: None,
+        name_sources: NameSources::default(),
     }
 }
 

@@ -67,7 +67,7 @@ impl Findings {
         let mut all: Vec<Finding> = locks.chain(queues).chain(samples).cloned().collect();
         let directories = state.catalog.directories.findings();
         all.extend(directories.map(|(path, finding)| directory_finding(state, path, finding)));
-        all.extend(waits.deadlock_findings());
+        all.extend(waits.deadlock_findings(state));
 
         for check in CHECKS.iter().copied().flatten() {
             check(state, &mut all);

@@ -2,6 +2,7 @@
 
 mod applications;
 mod catalog;
+mod client_names;
 mod compare;
 mod directory_findings;
 mod estimated_holds;
@@ -51,7 +52,7 @@ pub use revision::{
 };
 pub use search::{SearchQuery, SearchQueryError, search};
 pub use session_report::{LockWatches, SessionReport, ZnodeWatches};
-pub use state::ClusterState;
+pub use state::{ClusterState, RecordedName};
 pub use thresholds::{SeverityLevels, Thresholds};
 pub use tree::{
     Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules,

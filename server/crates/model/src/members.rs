@@ -17,7 +17,9 @@ pub(crate) mod sequence;
 
 pub(crate) use declared::invalid_regex;
 pub use declared::{DeclarationError, Declarations, DeclaredRecipe};
-pub(crate) use identity::{address_in, decode_identity, displayable, is_symfony_token};
+pub(crate) use identity::{
+    address_in, decode_identity, displayable, id_in_data, id_in_name, is_payload, is_symfony_token,
+};
 pub(crate) use kind::{ClassifiedChild, ItemNameShape, MemberKind, Position};
 pub(crate) use names::{
     CLAIM_SUFFIXES, DEAD_LETTER_PREFIX, DELAY_QUEUE_TIMES, REQUESTS, claimed_item, is_uuid,

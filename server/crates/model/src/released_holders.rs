@@ -1,6 +1,7 @@
 //! Holders and leaders that the console has released. ZooKeeper does not tell them, so they may be at work until their sessions end.
 
 use serde::{Deserialize, Serialize};
+use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::{LockKind, SessionId, Timestamp, ZnodePath};
 
 use crate::session_report::SessionReport;
@@ -12,8 +13,9 @@ pub struct ReleasedHolder {
     pub kind: LockKind,
     pub znode: ZnodePath,
     pub session: SessionId,
-    /// From the data of the znode.
     pub name: Option<String>,
+    #[serde(default)]
+    pub name_sources: NameSources,
     /// `HOST:PORT`, if a server reported it.
     pub address: Option<String>,
     pub released: Timestamp,

@@ -12,6 +12,7 @@ use zooscope_protocol::{
 };
 
 use crate::catalog::Catalog;
+use crate::client_names::ClientNames;
 use crate::findings::Findings;
 use crate::holders::HolderRule;
 use crate::lock_candidates::new_evidence;
@@ -334,8 +335,8 @@ impl Shown for Revision {
         Self::shows(self, path)
     }
 
-    fn shows_data(&self, path: &ZnodePath) -> bool {
-        self.full.is_none() || self.tree.get(path).is_some_and(Znode::readable)
+    fn session_name(&self, session: SessionId) -> Option<String> {
+        Self::session_name(self, session)
     }
 
     fn client_address(&self, session: SessionId) -> Option<&str> {
@@ -406,6 +407,14 @@ impl Revision {
             .filter(|(path, _)| !may_hide(rules, path.segments()));
         state.queue_samples = samples
             .map(|(path, queue)| (path.clone(), queue.clone()))
+            .collect();
+
+        let names = full.recorded_names.iter().filter(|(_, name)| {
+            let mut sources = name.sources.paths().iter();
+            sources.all(|source| shows_data(rules, source.segments()))
+        });
+        state.recorded_names = names
+            .map(|(path, name)| (path.clone(), name.clone()))
             .collect();
 
         // The visible waits stay valid as long as all waits do.
@@ -487,7 +496,16 @@ impl Revision {
         self.full.as_deref().unwrap_or(self)
     }
 
-    /// Adds the client addresses to members. A restricted revision omits hidden members, and the identities of masked ones.
+    /// Like [`ClusterState::client_names`], from the visible znodes only.
+    pub(crate) fn visible_names(&self) -> ClientNames<'_> {
+        ClientNames::new(self.full(), self)
+    }
+
+    pub(crate) fn session_name(&self, session: SessionId) -> Option<String> {
+        Some(self.visible_names().of_session(session)?.text)
+    }
+
+    /// Adds the names and addresses of their clients to members. A restricted revision omits hidden members.
     pub(crate) fn visible_members(&self, members: Vec<Member>) -> Vec<Member> {
         members
             .into_iter()
@@ -497,9 +515,8 @@ impl Revision {
 
     pub(crate) fn visible_member(&self, mut member: Member) -> Option<Member> {
         if let Some(full) = &self.full {
-            if !self.tree.get(&member.path)?.readable() {
-                member.identity = None;
-            }
+            self.tree.get(&member.path)?;
+
             // Members of a barrier wait for a znode that does not exist yet.
             let is_hidden =
                 |path: &ZnodePath| self.tree.get(path).is_none() && full.tree.get(path).is_some();
@@ -510,7 +527,7 @@ impl Revision {
             .session
             .and_then(|session| self.session_report.client_address(session));
         member.client = client.map(str::to_owned);
-        Some(member)
+        Some(self.visible_names().named(member))
     }
 
     /// Whether a znode of the full revision is in this one, too.
@@ -560,6 +577,17 @@ fn may_hide<'a>(rules: &impl TreeRules, mut path: impl Iterator<Item = &'a str>)
             Some(name) => rules
                 .of_child(name)
                 .is_some_and(|rules| may_hide(&rules, path)),
+        }
+}
+
+/// Whether the rules neither hide nor mask the znode at a path, which need not exist.
+fn shows_data<'a>(rules: &impl TreeRules, mut path: impl Iterator<Item = &'a str>) -> bool {
+    !rules.is_hidden()
+        && match path.next() {
+            None => !rules.is_masked(),
+            Some(name) => rules
+                .of_child(name)
+                .is_none_or(|rules| shows_data(&rules, path)),
         }
 }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, LockKind, Member, MemberState, PathPattern, Queue, RevisionId,
@@ -41,6 +43,16 @@ pub struct ClusterState {
     pub released_holders: Arc<Vec<ReleasedHolder>>,
     /// The queues of a recorded revision, whose items are unknown. Empty in a live one.
     pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
+    /// The names of contenders in a recorded revision, which may lack their sources. Empty in a live one.
+    pub(crate) recorded_names: OrdMap<ZnodePath, RecordedName>,
+}
+
+/// The name of a contender's client, if it is not simply the one in its znode.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedName {
+    /// `None` if the text in its znode is no name.
+    pub text: Option<String>,
+    pub sources: NameSources,
 }
 
 impl ClusterState {

@@ -19,7 +19,6 @@ mod frames;
 mod list;
 mod locks;
 mod overview;
-mod processes;
 mod queues;
 mod recipe_trial;
 mod remedies;

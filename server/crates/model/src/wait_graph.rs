@@ -65,7 +65,7 @@ impl WaitAnalysis {
     /// The deadlocks without hidden waiters and masked identities. `waits` has only the shown contenders.
     pub(crate) fn deadlocks(&self, shown: &impl Shown, waits: &Waits) -> Vec<Deadlock> {
         let describe = |tracked: &TrackedDeadlock| {
-            let mut deadlock = tracked.with_identities(&self.waits.input, shown);
+            let mut deadlock = tracked.with_identities(shown);
             if let Some(victim) = &mut deadlock.victim {
                 victim.blocked_total = waits.direct_waiters(victim.session);
             }
@@ -81,11 +81,11 @@ impl WaitAnalysis {
             .filter(move |tracked| tracked.is_visible(shown))
     }
 
-    pub(crate) fn deadlock_findings(&self) -> impl Iterator<Item = Finding> {
+    pub(crate) fn deadlock_findings(&self, state: &ClusterState) -> impl Iterator<Item = Finding> {
         let deadlocks = self.deadlocks.iter();
         deadlocks
             .filter(|tracked| tracked.deadlock.confirmed)
-            .map(|tracked| tracked.finding(&self.waits.input))
+            .map(|tracked| tracked.finding(state, &self.waits.input))
     }
 
     pub(crate) fn known_deadlocks(&self) -> KnownDeadlocks {
@@ -222,7 +222,7 @@ impl Waits {
             let blocked = self.blocked_by_session[*index];
             WaitNode {
                 session: session.id,
-                identity: session.visible_name(shown),
+                identity: shown.session_name(session.id),
                 client: shown.client_address(session.id).map(str::to_owned),
                 holds: self.lock_paths(session.holds.iter().copied()),
                 waits: self.lock_paths(session.waits.iter().map(|(lock, _)| *lock)),

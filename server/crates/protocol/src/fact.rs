@@ -14,7 +14,7 @@ mod values;
 
 pub use guidance::Guidance;
 pub use statement::Statement;
-pub use values::{Client, Excerpt, FactPath, RecipeText, Verbatim};
+pub use values::{Client, Excerpt, FactPath, NameSources, RecipeText, Verbatim};
 
 /// One kind of fact, such as the warnings of plans.
 pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeOwned {

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::{Client, Statement};
+use crate::fact::{Client, NameSources, Statement};
 use crate::finding::{Harm, HarmLevel};
 use crate::kind::{Confidence, LockKind, RecipeNames};
 use crate::protection::Protection;
@@ -94,8 +94,11 @@ pub struct Member {
     pub mode: LockMode,
     /// The session that owns it. `None` for a persistent znode, and if the console may not read the znode and no server named its owner.
     pub session: Option<SessionId>,
-    /// The client's name, from the data that its library writes.
+    /// The client's name, from this znode or from others of its session.
     pub identity: Option<String>,
+    /// Not sent, because a member comes from a view of the znodes that its reader may see.
+    #[serde(skip)]
+    pub name_sources: NameSources,
     /// The address of the client, if a server reported it.
     pub client: Option<String>,
     /// When it queued.
@@ -219,6 +222,7 @@ impl Client {
     /// The client that has created a member of a lock.
     pub fn of(member: &Member) -> Self {
         Self::new(&member.path, member.identity.as_deref(), member.session)
+            .with_name_sources(member.name_sources.clone())
     }
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fact::NameSources;
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
 use crate::redact::{Reader, Redact};
@@ -107,8 +108,10 @@ pub struct ProblemClient {
     pub znode: ZnodePath,
     /// `None` if the znode is persistent, or its owner is unknown.
     pub session: Option<SessionId>,
-    /// From the data of the znode. `None` if its library writes none, or the znode is masked.
+    /// From the znode or from others of its session. `None` if they have none, or are masked.
     pub name: Option<String>,
+    #[serde(default)]
+    pub name_sources: NameSources,
     /// `HOST:PORT`, if a server reported it.
     pub address: Option<String>,
     /// Whether it only waits. False for holders, consumers and the sessions of a deadlock.
@@ -398,6 +401,11 @@ impl ProblemClient {
         })
     }
 
+    fn redact_name(&mut self, reader: &dyn Reader) {
+        self.name_sources
+            .redact_name(&mut self.name, &self.znode, reader);
+    }
+
     /// Whether both are the same session, or else the same znode.
     pub fn is_same(&self, other: &Self) -> bool {
         self.session == other.session && (self.session.is_some() || self.znode == other.znode)
@@ -434,9 +442,7 @@ impl Redact for Vec<Blocker> {
         self.retain(|blocker| reader.can_see(&blocker.client.znode));
 
         for Blocker { client, .. } in self {
-            if !reader.can_see_data(&client.znode) {
-                client.name = None;
-            }
+            client.redact_name(reader);
         }
     }
 }
@@ -447,9 +453,7 @@ impl Redact for Vec<ProblemClient> {
         self.retain(|client| reader.can_see(&client.znode));
 
         for client in self {
-            if !reader.can_see_data(&client.znode) {
-                client.name = None;
-            }
+            client.redact_name(reader);
         }
     }
 }

@@ -185,6 +185,7 @@ impl IncidentRecord {
             has_news = blocker.blocked > known.blocked;
             known.blocked = known.blocked.max(blocker.blocked);
             known.until = known.until.max(blocker.until);
+            has_news |= rename(&mut known.client, &blocker.client);
             if blocker.client.address.is_some() {
                 known.client.address.clone_from(&blocker.client.address);
             }
@@ -263,7 +264,7 @@ impl IncidentRecord {
             if has_new_address {
                 known.address.clone_from(&client.address);
             }
-            return has_new_address;
+            return rename(known, client) || has_new_address;
         }
         if self.clients.len() >= Cause::MAX_CLIENTS {
             return false;
@@ -276,6 +277,18 @@ impl IncidentRecord {
         self.clients.push(client.clone());
         true
     }
+}
+
+/// A client may register after it has queued, and then has a better name. Returns whether the name has changed.
+fn rename(known: &mut ProblemClient, now: &ProblemClient) -> bool {
+    let is_better =
+        known.znode == now.znode && known.name != now.name && !now.name_sources.paths().is_empty();
+
+    if is_better {
+        known.name.clone_from(&now.name);
+        known.name_sources.clone_from(&now.name_sources);
+    }
+    is_better
 }
 
 /// Whether two findings have the same code and scope.

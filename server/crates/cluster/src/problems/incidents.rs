@@ -739,7 +739,7 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::fact::{Client, Statement};
+    use zooscope_protocol::fact::{Client, NameSources, Statement};
     use zooscope_protocol::finding::holds::ContendersGiveUp;
     use zooscope_protocol::finding::watches::Herd;
     use zooscope_protocol::problem::{HoldStart, ProblemClient};
@@ -789,6 +789,7 @@ mod tests {
                         znode: ZnodePath::root(),
                         session: Some(SessionId(i64::try_from(self.second).unwrap())),
                         name: None,
+                        name_sources: NameSources::default(),
                         address: None,
                         is_waiter: true,
                     }];
@@ -887,6 +888,7 @@ mod tests {
             znode,
             session: Some(SessionId(session)),
             name: Some(format!("worker-{session}")),
+            name_sources: NameSources::default(),
             address: Some("10.0.0.7:5123".to_owned()),
             is_waiter: false,
         };
@@ -1254,6 +1256,7 @@ mod tests {
                 znode,
                 session: None,
                 name: None,
+                name_sources: NameSources::default(),
                 address: None,
                 is_waiter: false,
             },

@@ -29,7 +29,7 @@ pub(super) const ENDS: [ContenderEnd; 6] = [
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES],
+    steps: &[TABLES, CLIENT_NAMES],
 };
 
 /// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
@@ -48,6 +48,9 @@ CREATE TABLE znode (
     acquired INTEGER, held_since INTEGER, stalled_since INTEGER, observed INTEGER NOT NULL, cause INTEGER
 ) STRICT;
 ";
+
+/// The id in `value` of a `RecordedName` as JSON.
+const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 
 /// A file that is being written. All writes since the last commit are one transaction.
 #[derive(Debug)]
@@ -221,7 +224,7 @@ impl RecordingFile {
         let content = data.map(|data| self.intern(data)).transpose()?;
         self.execute(
             "INSERT INTO znode (directory, name, lock, recipe, content, readable, session, czxid, ctime, mtime, version, cversion, children, since,
-             acquired, held_since, stalled_since, observed) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+             acquired, held_since, stalled_since, observed, client_name) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
             params![
                 directory,
                 path.name(),
@@ -241,6 +244,7 @@ impl RecordingFile {
                 znode.held_since.map(|at| at.0),
                 znode.stalled_since.map(|at| at.0),
                 row.is_observed,
+                self.intern_name(znode)?,
             ],
         )?;
 
@@ -274,7 +278,7 @@ impl RecordingFile {
             )
         };
 
-        if details(before) == details(after) {
+        if details(before) == details(after) && before.name == after.name {
             return Ok(());
         }
 
@@ -286,16 +290,23 @@ impl RecordingFile {
 
         self.execute(
             "UPDATE znode SET lock = coalesce(?, lock), held_since = coalesce(?, held_since), stalled_since = coalesce(?, stalled_since),
-             cversion = ?, children = ? WHERE id = ?",
+             client_name = coalesce(?, client_name), cversion = ?, children = ? WHERE id = ?",
             params![
                 lock,
                 after.held_since.map(|at| at.0),
                 after.stalled_since.map(|at| at.0),
+                self.intern_name(after)?,
                 after.record.stat.cversion,
                 after.record.stat.num_children,
                 id,
             ],
         )
+    }
+
+    fn intern_name(&self, znode: &RecordedZnode) -> rusqlite::Result<Option<i64>> {
+        let name = znode.name.as_ref();
+        name.map(|name| self.intern(to_json(name).as_bytes()))
+            .transpose()
     }
 
     /// Marks a contender as a holder.

@@ -197,10 +197,10 @@ pub(super) fn read_znodes(
     // Left joins are read in this order, so `znode` is read once.
     let sql = format!(
         "SELECT place.value, name, owner.value, label.value, data.value, readable, session, czxid, ctime, mtime, version, cversion, children,
-             held_since, stalled_since, since, until, acquired, cause, observed, deleter.value
+             held_since, stalled_since, since, until, acquired, cause, observed, deleter.value, known_as.value
          FROM znode LEFT JOIN value AS place ON place.id = directory LEFT JOIN value AS owner ON owner.id = lock
          LEFT JOIN value AS label ON label.id = recipe LEFT JOIN value AS data ON data.id = content
-         LEFT JOIN value AS deleter ON deleter.id = -cause
+         LEFT JOIN value AS deleter ON deleter.id = -cause LEFT JOIN value AS known_as ON known_as.id = client_name
          WHERE {condition} ORDER BY znode.id"
     );
     let mut records = file.prepare(&sql)?;
@@ -227,6 +227,7 @@ pub(super) fn read_znodes(
         };
 
         let recipe: Option<Vec<u8>> = row.get(3)?;
+        let name: Option<Vec<u8>> = row.get(21)?;
         let znode = RecordedZnode {
             record: Record {
                 stat,
@@ -238,6 +239,7 @@ pub(super) fn read_znodes(
             lock: parse_path(row.get(2)?),
             held_since: time(13)?,
             stalled_since: time(14)?,
+            name: name.and_then(|name| serde_json::from_slice(&name).ok()),
         };
 
         let end = match row.get::<_, Option<[u8; 8]>>(20)? {

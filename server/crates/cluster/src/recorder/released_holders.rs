@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, Transaction};
 use zooscope_model::ReleasedHolder;
-use zooscope_protocol::redact::{Masks, Reader as _};
+use zooscope_protocol::redact::Masks;
 
 /// Replaces the saved holders. Names from masked znodes are left out.
 pub(crate) fn save(
@@ -15,7 +15,9 @@ pub(crate) fn save(
     let mut insert = transaction.prepare("INSERT INTO released (holder) VALUES (?)")?;
     for holder in holders {
         let mut holder = holder.clone();
-        holder.name.take_if(|_| !masks.can_see_data(&holder.znode));
+        holder
+            .name_sources
+            .redact_name(&mut holder.name, &holder.znode, masks);
 
         let json = serde_json::to_string(&holder)
             .map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))?;

@@ -646,11 +646,17 @@ fn is_removal(event: &Event) -> bool {
 }
 
 fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeChange {
-    if masks.iter().any(|mask| mask.covers(&change.path)) {
-        for znode in [&mut change.before, &mut change.after]
-            .into_iter()
-            .flatten()
-        {
+    let is_masked = |path: &ZnodePath| masks.iter().any(|mask| mask.covers(path));
+    let is_own_masked = is_masked(&change.path);
+
+    for znode in [&mut change.before, &mut change.after]
+        .into_iter()
+        .flatten()
+    {
+        znode
+            .name
+            .take_if(|name| is_own_masked || name.sources.paths().iter().any(is_masked));
+        if is_own_masked {
             znode.record.data = Arc::default();
             znode.record.readable = false;
         }

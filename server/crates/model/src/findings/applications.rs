@@ -8,7 +8,7 @@ use zooscope_protocol::finding::application_members::{
 use zooscope_protocol::finding::application_work::{
     Backlog, BlockedQueue, DeadMemberHasWork, JobBlocked,
 };
-use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath};
 
 use super::Check;
 use crate::observations::ObservedSymptom;
@@ -78,6 +78,13 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
     }
 }
 
+/// The client of the member at a path, if it has a name.
+fn client_at(state: &ClusterState, path: &ZnodePath) -> Option<Client> {
+    let (.., member) = state.contender(path)?;
+    let member = state.client_names().named(member);
+    member.identity.is_some().then(|| Client::of(&member))
+}
+
 fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> FindingFact {
     let application = Verbatim::new(symptom.application);
     let fix = RecipeText::new(symptom.fix);
@@ -96,10 +103,8 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
         SymptomKind::NoLeader { role, .. } => FindingFact::from(NoLeader {
             application,
             role: Verbatim::new(*role),
-            member: match state.contender(&symptom.evidence) {
-                Some((.., member)) if member.identity.is_some() => Client::of(&member),
-                _ => Client::new(&symptom.evidence, None, None),
-            },
+            member: client_at(state, &symptom.evidence)
+                .unwrap_or_else(|| Client::new(&symptom.evidence, None, None)),
             since: first_seen,
             fix,
         }),
@@ -110,8 +115,11 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             FindingFact::from(PublishedLeaderDiffers {
                 application,
                 role: Verbatim::new(*role),
-                published: Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session)),
-                first_candidate: first.map(|(.., candidate)| Client::of(&candidate)),
+                published: match state.client_names().of_session(*session) {
+                    Some(_) => state.session_client(*session, &symptom.evidence),
+                    None => Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session)),
+                },
+                first_candidate: first.map(|(.., candidate)| state.client(&candidate)),
                 since: first_seen,
                 fix,
             })
@@ -206,9 +214,10 @@ fn second_leader(
     SecondLeader {
         application: Verbatim::new(symptom.application),
         role: Verbatim::new(role),
-        elected: elected
-            .as_ref()
-            .map_or_else(|| Client::new(&symptom.about, None, None), Client::of),
+        elected: elected.as_ref().map_or_else(
+            || Client::new(&symptom.about, None, None),
+            |member| state.client(member),
+        ),
         previous: Excerpt::new(&symptom.evidence, symptom.name.clone().unwrap_or_default()),
         since: elected.map_or(first_seen, |member| member.created),
         fix: RecipeText::new(symptom.fix),

@@ -43,7 +43,8 @@ fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
         let fact = ReleasedHolderAlive {
             lock: (&holder.lock).into(),
             kind: holder.kind,
-            holder: Client::new(&holder.znode, holder.name.as_deref(), Some(holder.session)),
+            holder: Client::new(&holder.znode, holder.name.as_deref(), Some(holder.session))
+                .with_name_sources(holder.name_sources.clone()),
             address: holder.address.as_ref().map(Verbatim::new),
             released: holder.released,
             is_confirmed: holder.is_listed || state.owns_znodes(holder.session),

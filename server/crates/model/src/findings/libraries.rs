@@ -1,6 +1,5 @@
 //! Locks with contenders of several libraries, which may not exclude each other.
 
-use zooscope_protocol::fact::Client;
 use zooscope_protocol::finding::holders::{Exclusion, TwoLibraries};
 use zooscope_protocol::{Finding, LockMode, Member, MemberState, Severity, ZnodePath};
 
@@ -32,8 +31,8 @@ fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
         };
 
         let fact = TwoLibraries {
-            first: Client::of(first),
-            second: Client::of(second),
+            first: state.client(first),
+            second: state.client(second),
             exclusion,
         };
         let members = vec![first.path.clone(), second.path.clone()];

@@ -1,6 +1,6 @@
 //! Locks that are held or waited for too long, and holders whose clients may be gone.
 
-use zooscope_protocol::fact::{Client, Excerpt};
+use zooscope_protocol::fact::Excerpt;
 use zooscope_protocol::finding::holders::{HolderDisconnected, HolderWithoutSession};
 use zooscope_protocol::finding::holds::{
     ContendersGiveUp, HeldLong, HeldLongOrElection, LongHold, WaitingLong,
@@ -82,7 +82,7 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
 
         let hold = LongHold {
             lock: path.into(),
-            holder: Client::of(&holder),
+            holder: state.client(&holder),
             other_holders: lock.counts.held_by.saturating_sub(1),
             since: tenure.since,
             is_exact: tenure.seen,
@@ -135,7 +135,7 @@ fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(waiter) = waiter else { continue };
 
         let fact = WaitingLong {
-            waiter: Client::of(&waiter),
+            waiter: state.client(&waiter),
             since,
         };
         let severity = match state.may_be_election(path) {
@@ -214,7 +214,7 @@ fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
             };
 
             let fact = HolderDisconnected {
-                holder: Client::of(&holder),
+                holder: state.client(&holder),
                 expires: client.expires,
             };
             found.push(lock_finding(path, fact, Severity::Info, vec![holder.path]));
@@ -246,7 +246,7 @@ fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
         };
 
         let fact = BlockedSemaphore {
-            waiter: Client::of(&waiter),
+            waiter: state.client(&waiter),
             znode: (&waiter.path).into(),
             since: stalled.since,
         };
@@ -290,7 +290,7 @@ fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
         };
 
         let fact = ContendersGiveUp {
-            holder: Client::of(&holder),
+            holder: state.client(&holder),
             since,
         };
         found.push(lock_finding(

@@ -1,6 +1,5 @@
 //! Read/write locks that a writer and a reader hold at the same time.
 
-use zooscope_protocol::fact::Client;
 use zooscope_protocol::finding::holders::{Overlap, TwoHolders};
 use zooscope_protocol::{Finding, LockKind, LockMode, Member, MemberState, Severity, ZnodePath};
 
@@ -24,8 +23,8 @@ fn shown_by_watches(state: &ClusterState, lock: &ZnodePath) -> Option<Finding> {
         let first = first_holder(state, lock).filter(|first| blocks(first, &second))?;
 
         Some(match second.mode {
-            LockMode::Read => finding(lock, first, second, Overlap::Downgrade),
-            _ => finding(lock, second, first, Overlap::ReadersIgnored),
+            LockMode::Read => finding(state, lock, first, second, Overlap::Downgrade),
+            _ => finding(state, lock, second, first, Overlap::ReadersIgnored),
         })
     })
 }
@@ -45,7 +44,13 @@ fn unchecked_downgrade(state: &ClusterState, lock: &ZnodePath) -> Option<Finding
     let mut readers = state.possible_downgrades(lock);
     let reader = readers.find(|reader| waits_long(reader) && is_unreported(reader))?;
     let writer = first_holder(state, lock).filter(|first| blocks(first, &reader))?;
-    Some(finding(lock, writer, reader, Overlap::PossibleDowngrade))
+    Some(finding(
+        state,
+        lock,
+        writer,
+        reader,
+        Overlap::PossibleDowngrade,
+    ))
 }
 
 fn first_holder(state: &ClusterState, lock: &ZnodePath) -> Option<Member> {
@@ -56,14 +61,20 @@ fn first_holder(state: &ClusterState, lock: &ZnodePath) -> Option<Member> {
         .pop()
 }
 
-fn finding(lock: &ZnodePath, writer: Member, reader: Member, overlap: Overlap) -> Finding {
+fn finding(
+    state: &ClusterState,
+    lock: &ZnodePath,
+    writer: Member,
+    reader: Member,
+    overlap: Overlap,
+) -> Finding {
     let severity = match overlap {
         Overlap::Downgrade | Overlap::ReadersIgnored => Severity::Critical,
         Overlap::PossibleDowngrade => Severity::Info,
     };
     let fact = TwoHolders {
-        writer: Client::of(&writer),
-        reader: Client::of(&reader),
+        writer: state.client(&writer),
+        reader: state.client(&reader),
         overlap,
     };
 

@@ -1,6 +1,5 @@
 //! Findings from the watches on a lock: waiters that never wake, waiters without a znode, and many that wake at once.
 
-use zooscope_protocol::fact::Client;
 use zooscope_protocol::finding::watches::{
     Herd, HolderWaits, NeverWakes, PhantomWaiter, PredecessorGone, WatchesSuccessor,
 };
@@ -47,7 +46,7 @@ fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
                 }
 
                 let waiter = lock.current_waiter(waiter, &silent)?;
-                silent_waiter_finding(&lock, &waiter, &silent)
+                silent_waiter_finding(state, &lock, &waiter, &silent)
             });
         found.extend(silent.take(MAX_REPORTED));
     }
@@ -55,6 +54,7 @@ fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// `None` if the watched znode was deleted between the two reports.
 fn silent_waiter_finding(
+    state: &ClusterState,
     lock: &WatchedLock<'_>,
     waiter: &Member,
     silent: &SilentWaiter,
@@ -65,7 +65,7 @@ fn silent_waiter_finding(
     };
 
     let later = silent.watched.iter().find(is_later);
-    let client = Client::of(waiter);
+    let client = state.client(waiter);
     let znode = (&waiter.path).into();
     let fact = match (later, silent.deleted.first()) {
         (Some(later), _) => FindingFact::from(WatchesSuccessor {
@@ -104,7 +104,7 @@ fn watches_successor(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         for (reader, writer) in state.stuck_readers(&lock) {
             let fact = WatchesSuccessor {
-                waiter: Client::of(&reader),
+                waiter: state.client(&reader),
                 znode: (&reader.path).into(),
                 watched: (&writer.path).into(),
                 has_fix: true,
@@ -138,7 +138,7 @@ fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
 
         for holder in holders.take(MAX_REPORTED) {
             let fact = HolderWaits {
-                holder: Client::of(&holder),
+                holder: state.client(&holder),
             };
             found.push(lock_finding(path, fact, Severity::Warn, vec![holder.path]));
         }

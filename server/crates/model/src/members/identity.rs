@@ -7,8 +7,9 @@ use regex::bytes::Regex;
 use serde_json::Value;
 use zooscope_protocol::{Step, Timestamp};
 
-use super::names::{hbase_server, is_default_of_curator, is_uuid};
-use super::{MemberKind, protobuf};
+use super::names::{hbase_server, is_default_of_curator, is_guid, is_uuid};
+use super::{MemberKind, protobuf, sequence};
+use crate::tree::Znode;
 
 const MAX_CHARS: usize = 200;
 
@@ -117,9 +118,101 @@ pub(crate) fn address_in(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(address.as_bytes()).ok()
 }
 
+/// Whether a text is a state, a version, a list or a structure without content, which any member may write.
+pub(crate) fn is_payload(text: &str) -> bool {
+    const STATES: [&str; 33] = [
+        "active",
+        "alive",
+        "available",
+        "busy",
+        "dead",
+        "down",
+        "draining",
+        "failed",
+        "false",
+        "follower",
+        "healthy",
+        "idle",
+        "leader",
+        "live",
+        "locked",
+        "nil",
+        "none",
+        "null",
+        "offline",
+        "ok",
+        "online",
+        "ready",
+        "registered",
+        "running",
+        "serving",
+        "standby",
+        "started",
+        "starting",
+        "stopped",
+        "stopping",
+        "true",
+        "unknown",
+        "up",
+    ];
+    static VERSION: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        Regex::new(r"(?-u)^(?:v\d+|v?\d+(?:\.\d+){1,2}(?:[-+][0-9A-Za-z.-]+)?)$").ok()
+    });
+
+    let word = text.trim_matches('"');
+    let is_state = STATES.iter().any(|state| word.eq_ignore_ascii_case(state));
+    let is_version = VERSION
+        .as_ref()
+        .is_some_and(|version| version.is_match(word.as_bytes()));
+    let is_list = text.starts_with('[') && serde_json::from_str::<Vec<Value>>(text).is_ok();
+
+    is_state || is_version || is_list || !text.contains(char::is_alphanumeric)
+}
+
+/// The host and port or the id in JSON, whatever else it has.
+pub(crate) fn id_in_data(data: &[u8]) -> Option<String> {
+    const ID_FIELDS: [&str; 6] = [
+        "id",
+        "instanceId",
+        "nodeId",
+        "serverId",
+        "memberId",
+        "workerId",
+    ];
+
+    let json: Value = serde_json::from_slice(data).ok()?;
+    let id = || ID_FIELDS.iter().find_map(|key| json_scalar(&json, key));
+    displayable(&json_endpoint(&json).or_else(id)?)
+}
+
+/// The part of a member's name that its application chose: without the sequence number, and without a library's guid.
+pub(crate) fn id_in_name(name: &str, directory: &Znode) -> Option<String> {
+    let label = match sequence::split(name) {
+        Some((label, number)) if sequence::fits_counter(number, directory) => label,
+        _ => name,
+    };
+    let is_separator = |c: char| "-_#@.;:=".contains(c);
+    let label = label.trim_end_matches(is_separator);
+
+    let protected = label.strip_prefix("_c_").and_then(|rest| rest.get(37..));
+    let label = protected.unwrap_or(label);
+    let label = match label.rsplit_once('-') {
+        Some((before, guid)) if is_guid(guid) => before,
+        _ => label,
+    };
+
+    // Names like `serverUri=…;version=…` are lists of properties.
+    let address = address_in(label.as_bytes()).filter(|_| label.contains('='));
+    let is_random = is_guid(label) || is_uuid(label);
+    displayable(address.unwrap_or(label)).filter(|_| !is_random)
+}
+
 /// Whether data is one line that its application chose as a name.
 fn is_plain_name(data: &[u8]) -> bool {
-    let is_name = |text: &str| !text.trim().contains(char::is_control) && !is_json_object(text);
+    let is_name = |text: &str| {
+        let text = text.trim();
+        !text.contains(char::is_control) && !is_json_object(text) && !is_payload(text)
+    };
     as_text(data).is_some_and(is_name) && !is_default_of_curator(data)
 }
 
@@ -175,12 +268,33 @@ fn is_json_object(text: &str) -> bool {
     content.is_some_and(|content| content.trim_start().starts_with(['"', '}']))
 }
 
+/// A text or a whole number.
+fn json_scalar(json: &Value, key: &str) -> Option<String> {
+    match json.get(key)? {
+        Value::String(text) if !text.is_empty() => Some(text.clone()),
+        Value::Number(number) => Some(number.as_i64()?.to_string()),
+        _ => None,
+    }
+}
+
+/// The host and the port in an object, or in one directly below it, such as `serviceEndpoint` of a ServerSet.
+fn json_endpoint(json: &Value) -> Option<String> {
+    const HOST_FIELDS: [&str; 5] = ["host", "hostname", "hostName", "ip", "address"];
+
+    let endpoint = |json: &Value| {
+        let host = HOST_FIELDS.iter().find_map(|key| json_scalar(json, key))?;
+        Some(format!("{host}:{}", json_scalar(json, "port")?))
+    };
+    endpoint(json).or_else(|| json.as_object()?.values().find_map(endpoint))
+}
+
 /// The first texts of an object without a known field.
 fn json_texts(json: &Value) -> Option<String> {
     const MAX_TEXTS: usize = 3;
 
     let texts = json.as_object()?.values().filter_map(Value::as_str);
-    Some(texts.take(MAX_TEXTS).collect::<Vec<_>>().join(" "))
+    let texts = texts.filter(|text| !is_payload(text)).take(MAX_TEXTS);
+    Some(texts.collect::<Vec<_>>().join(" "))
 }
 
 fn json_client(name: &str, text: &str) -> Option<String> {
@@ -216,7 +330,9 @@ fn json_client(name: &str, text: &str) -> Option<String> {
         )
     };
     if let Some(address) = host_and_port("host").or_else(endpoint) {
-        return Some(format!("{name} ({address})"));
+        let is_broker = json.get("endpoints").is_some() && name.parse::<u32>().is_ok();
+        let role = if is_broker { "broker " } else { "" };
+        return Some(format!("{role}{name} ({address})"));
     }
     // Curator's `ServiceDiscovery`, whose `name` is that of the whole group.
     if let Some(address) = host_and_port("address") {
@@ -228,7 +344,7 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     }
 
     let Some(client) = JSON_FIELDS.iter().find_map(|key| field(&json, key)) else {
-        return json_texts(&json);
+        return json_endpoint(&json).or_else(|| json_texts(&json));
     };
 
     // In Vitess, only the action tells two commands on one host apart.
@@ -463,7 +579,7 @@ mod tests {
             br#"{"features":{},"endpoints":["PLAINTEXT://kafka-1:9092"],"host":"kafka-1","port":9092}"#;
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "1", broker).unwrap(),
-            "1 (kafka-1:9092)"
+            "broker 1 (kafka-1:9092)"
         );
 
         let lease = br#"{"version": 1, "holder": "holder-A", "end": "2026-11-23T22:04:55"}"#;

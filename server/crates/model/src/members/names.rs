@@ -539,7 +539,7 @@ fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMod
 /// `<label>-<32 hex>-` (`SequentialRecipe`).
 fn aiozk_label(label: &str) -> Option<(MemberKind, LockMode)> {
     let (label, guid) = label.strip_suffix('-')?.rsplit_once('-')?;
-    if guid.len() != 32 || !is_hex(guid) || label.is_empty() {
+    if !is_guid(guid) || label.is_empty() {
         return None;
     }
 
@@ -623,6 +623,11 @@ fn is_hex(text: &str) -> bool {
 fn is_upper_hex(text: &str) -> bool {
     text.bytes()
         .all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F'))
+}
+
+/// Whether a text is a UUID in lower case without dashes.
+pub(super) fn is_guid(text: &str) -> bool {
+    text.len() == 32 && is_hex(text)
 }
 
 /// Whether a text is a UUID in lower case with dashes.

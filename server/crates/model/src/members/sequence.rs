@@ -1,5 +1,7 @@
 //! The number that ZooKeeper appends to the name of a sequential znode.
 
+use crate::tree::Znode;
+
 /// Parses a number: ten digits, or a sign with nine digits or more.
 ///
 /// Source: `String.format("%010d", cversion)` in ZooKeeper's `PrepRequestProcessor` (3.8). The number has 32 bits, and the width of ten
@@ -31,6 +33,16 @@ pub(crate) fn split(name: &str) -> Option<(&str, i32)> {
     };
     let (prefix, number) = name.split_at(name.len() - length);
     Some((prefix, parse(number)?))
+}
+
+/// Whether the counter of a directory can have given this number. Times and ids have ten digits, too, and `order-123456789` reads like a
+/// number after the overflow.
+pub(crate) fn fits_counter(number: i32, directory: &Znode) -> bool {
+    /// The directory's stat may be older than its children.
+    const MAX_COUNTER_LAG: i64 = 10_000;
+
+    let created = i64::from(directory.stat().children_created());
+    (0..created + MAX_COUNTER_LAG).contains(&i64::from(number))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::refusal::{TargetChange, ZnodeRefusal};
 use zooscope_protocol::action::{Effect, ExpectedZnode, Guard};
-use zooscope_protocol::fact::FactPath;
+use zooscope_protocol::fact::{FactPath, NameSources};
 use zooscope_protocol::{Refusal, SessionId, Target, ZnodePath};
 
 use crate::recipes::DetectedRecipe;
@@ -87,6 +87,7 @@ pub(super) fn expected_znode(path: &ZnodePath, znode: &Znode) -> ExpectedZnode {
         session,
         created: znode.stat().ctime,
         identity: None,
+        name_sources: NameSources::default(),
     }
 }
 

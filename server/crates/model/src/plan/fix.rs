@@ -11,7 +11,7 @@ use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{
     Blockage, Effect, FixableFinding, Guard, IrreversibleChange, Warning,
 };
-use zooscope_protocol::fact::{Client, FactPath};
+use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Refusal, Target, ZnodePath};
 
 use super::checks::{check_actions_on, check_unprotected, current_znode, target};
@@ -116,10 +116,10 @@ fn find_fixes(state: &ClusterState, path: &ZnodePath) -> Vec<LockFix> {
         },
         effects: vec![
             Effect::ReaderAcquires {
-                reader: Client::of(&reader),
+                reader: state.client(&reader),
             },
             Effect::QueuesAgain {
-                writer: Some(Client::of(&writer)),
+                writer: Some(state.client(&writer)),
             },
         ],
         path: writer.path,

@@ -1,7 +1,7 @@
 //! Who gets a lock when some of its holders are deleted.
 
 use zooscope_protocol::action::{Effect, NamedLock};
-use zooscope_protocol::fact::{Client, RecipeText};
+use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{LockKind, LockMode, Member};
 
 use crate::holders::blocks;
@@ -41,6 +41,7 @@ pub(super) fn lock_effects(
     });
 
     let mut effects = next_holders(
+        state,
         lock,
         &waiters,
         released.len(),
@@ -66,6 +67,7 @@ pub(super) fn lock_effects(
 
 /// The next holders and the remaining waiters. `remaining` are the first of the other holders of a read/write lock.
 fn next_holders(
+    state: &ClusterState,
     lock: &DetectedLock,
     waiters: &[Member],
     released: usize,
@@ -79,7 +81,7 @@ fn next_holders(
         return vec![match remaining.first() {
             Some(holder) => Effect::StillHeld {
                 lock,
-                client: Client::of(holder),
+                client: state.client(holder),
             },
             None => Effect::NoWaiters { lock },
         }];
@@ -105,7 +107,7 @@ fn next_holders(
     if next_count == 0 && blockers.iter().all(|holder| holder.mode == LockMode::Read) {
         effects.push(Effect::NextStillWaits {
             lock: named_lock.cloned(),
-            client: Client::of(first),
+            client: state.client(first),
             readers: lock
                 .counts
                 .held_by
@@ -117,7 +119,7 @@ fn next_holders(
     for next in waiters.iter().take(next_count.min(MAX_NAMED)) {
         effects.push(Effect::NextHolder {
             lock: named_lock.cloned(),
-            client: Client::of(next),
+            client: state.client(next),
         });
     }
 
@@ -135,7 +137,7 @@ fn next_holders(
     {
         effects.push(Effect::ReaderOverlaps {
             lock: named_lock.cloned(),
-            client: Client::of(reader),
+            client: state.client(reader),
         });
     }
 

@@ -38,7 +38,7 @@ impl<'a> LockMember<'a> {
         Some(Self {
             lock_path,
             lock,
-            member,
+            member: state.client_names().named(member),
             znode: state.tree.get(path)?,
         })
     }
@@ -166,9 +166,9 @@ impl<'a> LockMember<'a> {
     }
 
     pub(super) fn expected_znode(&self) -> ExpectedZnode {
-        let identity = self.member.identity.clone();
         ExpectedZnode {
-            identity,
+            identity: self.member.identity.clone(),
+            name_sources: self.member.name_sources.clone(),
             ..expected_znode(&self.member.path, self.znode)
         }
     }

@@ -17,6 +17,7 @@ impl ReleasedHolder {
         let holders = plan.work.deleted_znodes().filter_map(|znode| {
             let session = znode.session?;
             let (path, lock, member) = state.contender(&znode.path)?;
+            let member = state.client_names().named(member);
             let (kind, _) = state.kind_of(&path, lock);
             let address = state.session_report.client_address(session);
 
@@ -26,6 +27,7 @@ impl ReleasedHolder {
                 znode: member.path,
                 session,
                 name: member.identity,
+                name_sources: member.name_sources,
                 address: address.map(str::to_owned),
                 released,
                 is_listed: address.is_some(),

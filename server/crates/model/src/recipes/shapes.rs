@@ -153,15 +153,9 @@ pub(super) const SEVERAL_LIBRARIES: Recipe = Recipe {
 
 /// The name of the first child without its number, if all children are of this kind and ZooKeeper may have numbered them.
 fn sequential_label<'a>(directory: &Directory<'a>, kind: MemberKind) -> Option<&'a str> {
-    /// The directory's stat may be older than its children.
-    const MAX_COUNTER_LAG: i64 = 10_000;
-
     let first = directory.members(kind)?.first()?;
-    let created = i64::from(directory.znode.stat().children_created());
-
-    // Times and ids have ten digits, too, and `order-123456789` reads like a number after the overflow.
-    let counted = 0..created + MAX_COUNTER_LAG;
-    let fits_counter = created > 0 && counted.contains(&i64::from(first.sequence));
+    let fits_counter = directory.znode.stat().children_created() > 0
+        && sequence::fits_counter(first.sequence, directory.znode);
     let is_leaf = directory.first_member(kind)?.stat().num_children == 0;
 
     let (label, _) = sequence::split(&first.name)?;

@@ -1,7 +1,6 @@
 //! Describes changes of contenders as steps of their clients, for the list of events and for the recorded past.
 
 use zooscope_protocol::event::{ContenderEnd, ContenderStep, EventNote};
-use zooscope_protocol::fact::Client;
 use zooscope_protocol::{LockKind, MemberState, ZnodePath};
 
 use super::Revision;
@@ -37,7 +36,7 @@ impl Revision {
         }
 
         let note = EventNote::Lock {
-            client: Client::of(&member),
+            client: self.client(&member),
             kind: self.kind_of(&path, lock).0,
             step,
         };

@@ -9,8 +9,8 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::{
-    ClientInfo, ClusterInfo, Confidence, Member, MemberState, Queue, RecipeNames, SessionId, Stat,
-    Timestamp, ZnodePath,
+    ClientInfo, ClusterInfo, Confidence, LockKind, Member, MemberState, Queue, RecipeNames,
+    SessionId, Stat, Timestamp, ZnodePath,
 };
 
 use super::Revision;
@@ -20,7 +20,7 @@ use crate::members::Declarations;
 use crate::observations::{FailedAttempts, Observations, StalledWaiter, Tenure};
 use crate::recipes::{DetectedLock, outer_directory};
 use crate::session_report::SessionReport;
-use crate::state::ClusterState;
+use crate::state::{ClusterState, RecordedName};
 use crate::tree::{Record, Tree, Znode, diff};
 use crate::usual_holds::UsualHolds;
 
@@ -37,6 +37,7 @@ pub struct RecordedZnode {
     pub held_since: Option<Timestamp>,
     /// For a waiter of a semaphore: since when it should have got a lease. For a holder: since when other clients try and give up.
     pub stalled_since: Option<Timestamp>,
+    pub name: Option<RecordedName>,
 }
 
 /// How a lock was recognised.
@@ -96,6 +97,10 @@ impl RecordedChanges {
             .into_iter()
             .map(|difference| difference.path)
             .collect();
+        let renamed = paths.iter().flat_map(|path| named_by(after, path));
+        let renamed: Vec<ZnodePath> = renamed.collect();
+        paths.extend(renamed);
+
         let old = &before.observations;
         let new = &after.observations;
         let locks = changed_entries(&before.catalog.locks, &after.catalog.locks);
@@ -197,6 +202,9 @@ impl RecordedZnode {
             recipe: recognition(state, path).map(|(recipe, _)| recipe),
             held_since: out_of_turn_since.or(tenure.map(|tenure| tenure.since)),
             stalled_since: stalled.map(|stalled| stalled.since).or(turns_away_since),
+            name: contender
+                .as_ref()
+                .and_then(|(.., member)| recorded_name(state, member)),
             lock: contender
                 .filter(|(.., member)| member.state != MemberState::Present)
                 .map(|(lock, ..)| lock),
@@ -274,6 +282,10 @@ impl Revision {
                 .into_iter()
                 .map(|queue| (queue.path.clone(), Arc::new(queue)))
                 .collect(),
+            recorded_names: znodes
+                .into_iter()
+                .filter_map(|(path, znode)| Some((path, znode.name?)))
+                .collect(),
             tree,
             catalog,
             ..ClusterState::default()
@@ -284,6 +296,39 @@ impl Revision {
             ..Self::default()
         }
     }
+}
+
+/// `None` if the znode of the member has the name itself.
+fn recorded_name(state: &ClusterState, member: &Member) -> Option<RecordedName> {
+    let named = state.client_names().named(member.clone());
+    (named.identity != member.identity).then_some(RecordedName {
+        text: named.identity,
+        sources: named.name_sources,
+    })
+}
+
+/// The contenders that may get their name from a znode: the leader of an election, or the first znodes of a session that registers.
+fn named_by(state: &ClusterState, path: &ZnodePath) -> Vec<ZnodePath> {
+    const MAX_RENAMED: usize = 8;
+
+    let is_election = |lock: &DetectedLock| lock.kind == LockKind::Election;
+    if state.lock(path).is_some_and(is_election) {
+        let tenure = state.observations.tenures.get(path);
+        return Vec::from_iter(tenure.map(|tenure| tenure.holder.clone()));
+    }
+
+    let owner = state.tree.get(path).and_then(|znode| znode.stat().owner());
+    let is_request = || {
+        let lock = state.lock_of(path);
+        lock.is_some_and(|(_, lock)| !matches!(lock.kind, LockKind::Group | LockKind::Election))
+    };
+
+    let owner = owner.filter(|_| !is_request()).into_iter();
+    let owned = owner.flat_map(|session| state.catalog.ephemerals.owned_by(session));
+    owned
+        .take(MAX_RENAMED)
+        .map(|(_, path)| path.clone())
+        .collect()
 }
 
 fn recorded_observations(

@@ -15,7 +15,6 @@ use zooscope_protocol::{Finding, LockKind, SessionId, Timestamp, ZnodePath};
 
 use super::Query;
 use super::locks::lock;
-use super::processes::process_name;
 use super::queues::{all_queues, queue};
 use crate::applications::{Applications, DetectedApplication};
 use crate::members::{MemberKind, address_in, decode_identity};
@@ -299,7 +298,7 @@ fn mode(revision: &Revision, application: &DetectedApplication) -> Option<&'stat
 fn process(revision: &Revision, session: SessionId, since: Timestamp) -> Process {
     Process {
         session: Some(session),
-        name: process_name(revision, session),
+        name: revision.session_name(session),
         client: revision
             .session_report
             .client_address(session)

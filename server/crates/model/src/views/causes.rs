@@ -222,6 +222,7 @@ fn contender(member: Member, is_waiter: bool) -> ProblemClient {
         znode: member.path,
         session: member.session,
         name: member.identity,
+        name_sources: member.name_sources,
         address: member.client,
         is_waiter,
     }
@@ -232,6 +233,7 @@ fn released_client(holder: &ReleasedHolder) -> ProblemClient {
         znode: holder.znode.clone(),
         session: Some(holder.session),
         name: holder.name.clone(),
+        name_sources: holder.name_sources.clone(),
         address: holder.address.clone(),
         is_waiter: false,
     }
@@ -240,11 +242,14 @@ fn released_client(holder: &ReleasedHolder) -> ProblemClient {
 fn owner(revision: &Revision, path: &ZnodePath) -> Option<ProblemClient> {
     let session = revision.tree.get(path)?.stat().owner()?;
     let address = revision.session_report.client_address(session);
+    let name = revision.visible_names().of_session(session);
+    let sources = name.as_ref().map(|name| name.sources_beside(path));
 
     Some(ProblemClient {
         znode: path.clone(),
         session: Some(session),
-        name: None,
+        name: name.map(|name| name.text),
+        name_sources: sources.unwrap_or_default(),
         address: address.map(str::to_owned),
         is_waiter: false,
     })

@@ -14,7 +14,6 @@ use zooscope_protocol::{
 };
 
 use super::list::{ListPosition, page};
-use super::processes::with_addresses;
 use super::{Query, protection, remedies};
 use crate::directory_findings::lock_finding;
 use crate::findings::changes_hands;
@@ -97,8 +96,7 @@ pub fn lock_detection_reason(
 pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option<Lock> {
     let lock = revision.lock(path)?;
     let directory = revision.full().directory(path)?;
-    let shown = |members| with_addresses(revision, revision.visible_members(members));
-    let mut holders = shown(lock.rule.holders(&directory, max_members));
+    let mut holders = revision.visible_members(lock.rule.holders(&directory, max_members));
     if lock.rule.lease_ended_at(&directory, revision.at).is_some() {
         // The last holder is worth showing only by its name.
         holders.retain(|holder| holder.identity.is_some());
@@ -123,7 +121,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
         application: lock.recipe.application.map(str::to_owned),
         protection: protection(revision, path, &lock.recipe),
         holders,
-        waiters: shown(lock.rule.waiters(&directory, max_members)),
+        waiters: revision.visible_members(lock.rule.waiters(&directory, max_members)),
         findings,
         ..summary(revision, path, lock)
     })

@@ -11,7 +11,6 @@ use zooscope_protocol::{
     Member, MemberState, Session, SessionId, SessionSource, Timestamp, ZnodePath,
 };
 
-use super::processes::process_name;
 use super::{Query, stuck};
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -145,7 +144,7 @@ fn with_locks(revision: &Revision, session: Session) -> Session {
     const MAX_LOCKS: usize = 100;
 
     let memberships = memberships(revision, session.session);
-    let identity = process_name(revision, session.session);
+    let identity = revision.session_name(session.session);
     let held = memberships
         .into_iter()
         .filter(|membership| membership.member.state == MemberState::Holding);

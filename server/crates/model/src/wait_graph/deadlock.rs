@@ -37,15 +37,15 @@ impl TrackedDeadlock {
     }
 
     /// The deadlock with the identities that are shown.
-    pub(super) fn with_identities(&self, input: &WaitInput, shown: &impl Shown) -> Deadlock {
+    pub(super) fn with_identities(&self, shown: &impl Shown) -> Deadlock {
         let mut deadlock = self.deadlock.clone();
-        for (member, step) in deadlock.members.iter_mut().zip(&self.cycle) {
-            member.identity = input.sessions[step.session].visible_name(shown);
+        for member in &mut deadlock.members {
+            member.identity = shown.session_name(member.session);
         }
         deadlock
     }
 
-    pub(super) fn finding(&self, input: &WaitInput) -> Finding {
+    pub(super) fn finding(&self, state: &ClusterState, input: &WaitInput) -> Finding {
         const MAX_NAMED: usize = 8;
 
         let Deadlock {
@@ -57,7 +57,7 @@ impl TrackedDeadlock {
         let waits = members.iter().zip(&self.cycle).map(|(member, step)| {
             let waiter = &input.locks[step.lock].waiters[step.waiter];
             DeadlockWait {
-                client: input.sessions[step.session].client(&waiter.path),
+                client: state.session_client(member.session, &waiter.path),
                 holds: (&member.holds).into(),
                 waits_for: (&member.waits_for).into(),
             }
@@ -417,9 +417,10 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
             let next = lock.waiters.first();
             let advice = DeadlockAdvice::ReleaseLock {
                 lock: (&lock.path).into(),
-                holder: input.sessions[session].client(&holder.path),
-                next_holder: next
-                    .and_then(|next| Some(input.sessions[next.session?].client(&next.path))),
+                holder: state.session_client(id, &holder.path),
+                next_holder: next.and_then(|next| {
+                    Some(state.session_client(input.sessions[next.session?].id, &next.path))
+                }),
             };
 
             let lock = lock.path.clone();

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zooscope_protocol::fact::Client;
 use zooscope_protocol::{
     LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
 };
@@ -44,25 +43,17 @@ pub(super) struct Contender {
 #[derive(Debug)]
 pub(super) struct LockSession {
     pub(super) id: SessionId,
-    identity: Option<Identity>,
     /// The indexes of the locks that it holds.
     pub(super) holds: Vec<usize>,
     /// The locks for which it waits, in their order, each with its index among the waiters.
     pub(super) waits: Vec<(usize, usize)>,
 }
 
-/// The name of a client, and the znode in which it was found.
-#[derive(Debug)]
-struct Identity {
-    name: String,
-    znode: ZnodePath,
-}
-
 /// The part of a cluster that a reader may see.
 pub(crate) trait Shown {
     fn shows(&self, path: &ZnodePath) -> bool;
 
-    fn shows_data(&self, path: &ZnodePath) -> bool;
+    fn session_name(&self, session: SessionId) -> Option<String>;
 
     fn client_address(&self, session: SessionId) -> Option<&str>;
 }
@@ -72,22 +63,6 @@ impl LockSession {
     pub(super) fn waiting_threads(&self) -> usize {
         let by_lock = self.waits.chunk_by(|(lock, _), (other, _)| lock == other);
         by_lock.map(<[_]>::len).max().unwrap_or(0)
-    }
-
-    /// `None` if the name comes from a znode that is hidden or masked.
-    pub(super) fn visible_name(&self, shown: &impl Shown) -> Option<String> {
-        let identity = self.identity.as_ref()?;
-        shown
-            .shows_data(&identity.znode)
-            .then(|| identity.name.clone())
-    }
-
-    /// `contender` is one of its znodes, for a client without a name.
-    pub(super) fn client(&self, contender: &ZnodePath) -> Client {
-        match &self.identity {
-            Some(Identity { name, znode }) => Client::new(znode, Some(name), Some(self.id)),
-            None => Client::new(contender, None, Some(self.id)),
-        }
     }
 }
 
@@ -209,10 +184,9 @@ impl WaitInput {
             czxid,
             created,
             session,
-            identity,
             ..
         } = member;
-        let session = session.map(|id| self.add_session(id, identity, &path));
+        let session = session.map(|id| self.add_session(id));
 
         Contender {
             path,
@@ -223,23 +197,14 @@ impl WaitInput {
         }
     }
 
-    fn add_session(&mut self, id: SessionId, name: Option<String>, znode: &ZnodePath) -> usize {
-        let index = *self.session_indexes.entry(id).or_insert_with(|| {
+    fn add_session(&mut self, id: SessionId) -> usize {
+        *self.session_indexes.entry(id).or_insert_with(|| {
             self.sessions.push(LockSession {
                 id,
-                identity: None,
                 holds: Vec::new(),
                 waits: Vec::new(),
             });
             self.sessions.len() - 1
-        });
-
-        let session = &mut self.sessions[index];
-        if let (None, Some(name)) = (&session.identity, name) {
-            let znode = znode.clone();
-            session.identity = Some(Identity { name, znode });
-        }
-
-        index
+        })
     }
 }

@@ -210,7 +210,7 @@ fn members_are_named_by_host_and_port() {
         (
             "kafka",
             "/brokers/ids",
-            &["1 (127.0.0.1:24311)", "2 (127.0.0.1:24312)"],
+            &["broker 1 (127.0.0.1:24311)", "broker 2 (127.0.0.1:24312)"],
         ),
         ("pulsar", "/loadbalance/leader", &["127.0.0.1:24351"]),
         (

@@ -20,7 +20,7 @@ fn cluster() -> TestTree {
     zk.create(
         "/kafka/brokers/ids/1",
         1,
-        br#"{"host":"kafka-1","port":9092}"#,
+        br#"{"endpoints":["PLAINTEXT://kafka-1:9092"],"host":"kafka-1","port":9092}"#,
     );
     zk.create("/kafka/controller", 1, BROKER_LEADS);
     zk
@@ -197,7 +197,10 @@ fn reverted_migration_has_no_second_controller() {
 
     write_progress(&mut zk, 8);
     let [problem] = problems(&later(&zk.revision(), 1)).try_into().unwrap();
-    assert_contains(&problem, "elected broker 1 as a second controller");
+    assert_contains(
+        &problem,
+        "elected broker 1 (kafka-1:9092) as a second controller",
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::refusal::RefusedZnode;
 use super::{Action, Confirmation, CreateMode, JobAction, Refusal, Transfer, Warning, WarningCode};
 use crate::compare::{Comparison, ShownData};
-use crate::fact::{FactPath, Statement};
+use crate::fact::{FactPath, NameSources, Statement};
 use crate::{AclEntry, Bytes, SessionId, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
@@ -251,8 +251,10 @@ pub struct ExpectedZnode {
     /// The session that owns it.
     pub session: Option<SessionId>,
     pub created: Timestamp,
-    /// The owner's name from its data, at most 200 characters.
+    /// The name of its owner.
     pub identity: Option<String>,
+    #[serde(default)]
+    pub name_sources: NameSources,
 }
 
 impl<W> OperationPlan<W> {

@@ -31,9 +31,17 @@ pub struct Client {
     znode: FactPath,
     /// The name that the client has written into a znode, if any.
     name: Option<Excerpt>,
+    #[serde(default)]
+    name_sources: NameSources,
     /// `null` if the znode is persistent, or its owner is unknown.
     session: Option<SessionId>,
 }
+
+/// The further znodes from which the name of a client is taken, such as its registration. A reader gets the name only if none of them
+/// is masked or hidden.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct NameSources(Box<[ZnodePath]>);
 
 /// Text that is not part of the wording and does not come from a znode: a name, a user's reason, a setting, a server's address, the
 /// message of an error. Every reader gets it unchanged.
@@ -108,7 +116,16 @@ impl Client {
         Self {
             znode: znode.into(),
             name: name.map(|name| Excerpt::new(znode, name)),
+            name_sources: NameSources::default(),
             session,
+        }
+    }
+
+    #[must_use]
+    pub fn with_name_sources(self, name_sources: NameSources) -> Self {
+        Self {
+            name_sources,
+            ..self
         }
     }
 
@@ -172,11 +189,47 @@ impl Redact for Client {
         self.znode.redact(reader);
         self.name.redact(reader);
 
+        if !self.name_sources.are_visible_to(reader) {
+            self.name = None;
+        }
+        if self.visible_name().is_none() {
+            self.name_sources = NameSources::default();
+        }
+
         // The session would show who has a znode at a hidden path.
         if self.znode.is_hidden() {
             self.name = None;
             self.session = None;
         }
+    }
+}
+
+impl NameSources {
+    pub fn paths(&self) -> &[ZnodePath] {
+        &self.0
+    }
+
+    /// Removes a name that is shown at `znode`, unless the reader may see the data of that znode and of all sources.
+    pub fn redact_name(
+        &mut self,
+        name: &mut Option<String>,
+        znode: &ZnodePath,
+        reader: &dyn Reader,
+    ) {
+        if !reader.can_see_data(znode) || !self.are_visible_to(reader) {
+            *name = None;
+            *self = Self::default();
+        }
+    }
+
+    fn are_visible_to(&self, reader: &dyn Reader) -> bool {
+        self.0.iter().all(|path| reader.can_see_data(path))
+    }
+}
+
+impl FromIterator<ZnodePath> for NameSources {
+    fn from_iter<I: IntoIterator<Item = ZnodePath>>(paths: I) -> Self {
+        Self(paths.into_iter().collect())
     }
 }
 

@@ -88,7 +88,8 @@ impl Redact for TransferPlan {
 
 impl Redact for ExpectedZnode {
     fn redact(&mut self, reader: &dyn Reader) {
-        self.identity.take_if(|_| !reader.can_see_data(&self.path));
+        self.name_sources
+            .redact_name(&mut self.identity, &self.path, reader);
     }
 }
 

@@ -1,0 +1,303 @@
+//! Gives each client the name that all views, findings, plans and records use.
+//!
+//! A contender often has only an IP address, while another znode of its session has a name, or host and port. So a name belongs to the
+//! session. Only a client that gives its contenders different names, as threads may, has several.
+
+use std::net::IpAddr;
+
+use imbl::OrdMap;
+use zooscope_protocol::address::host_of;
+use zooscope_protocol::fact::{Client, NameSources};
+use zooscope_protocol::{Confidence, LockKind, Member, SessionId, ZnodePath};
+
+use crate::members::address_in;
+use crate::recipes::{DetectedLock, is_presence_name};
+use crate::state::{ClusterState, RecordedName};
+use crate::tree::{Tree, Znode};
+
+mod own_name;
+
+/// A process registers soon after it connects, so its oldest znodes are enough. Lists read them for each member in each update.
+const MAX_SCANNED: usize = 4;
+
+/// Names the clients from the znodes that a reader may see.
+#[derive(Clone, Copy)]
+pub(crate) struct ClientNames<'a> {
+    /// Not restricted.
+    state: &'a ClusterState,
+    visible: &'a Tree,
+    recorded: &'a OrdMap<ZnodePath, RecordedName>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct ClientName {
+    pub(crate) text: String,
+    /// The znodes that it is taken from, the main one first.
+    sources: Vec<ZnodePath>,
+}
+
+/// What the znodes of a session say about its process.
+#[derive(Default)]
+struct SessionNames {
+    /// The names of its members, the oldest first.
+    names: Vec<ClientName>,
+    /// The name of a member of a group that may as well be a set of claims, so that it may be a key.
+    doubtful: Option<ClientName>,
+    /// The host and port under which it has registered.
+    address: Option<ClientName>,
+}
+
+impl ClusterState {
+    pub(crate) fn client_names(&self) -> ClientNames<'_> {
+        ClientNames::new(self, self)
+    }
+
+    /// The client of a member, for a finding or a plan.
+    pub(crate) fn client(&self, member: &Member) -> Client {
+        Client::of(&self.client_names().named(member.clone()))
+    }
+
+    /// The client of a session, which owns `znode`.
+    pub(crate) fn session_client(&self, session: SessionId, znode: &ZnodePath) -> Client {
+        let name = self.client_names().of_session(session);
+        let Some(name) = name else {
+            return Client::new(znode, None, Some(session));
+        };
+
+        let main = name.sources.first().unwrap_or(znode);
+        Client::new(main, Some(&name.text), Some(session))
+            .with_name_sources(name.sources_beside(main))
+    }
+}
+
+impl<'a> ClientNames<'a> {
+    /// `visible` is `full`, or its restricted state.
+    pub(crate) fn new(full: &'a ClusterState, visible: &'a ClusterState) -> Self {
+        Self {
+            state: full,
+            visible: &visible.tree,
+            recorded: &visible.recorded_names,
+        }
+    }
+
+    /// The member with the name of its client. A masked member has none.
+    pub(crate) fn named(self, member: Member) -> Member {
+        let name = self.of_member(&member);
+        let sources = name.as_ref().map(|name| name.sources_beside(&member.path));
+
+        Member {
+            identity: name.map(|name| name.text),
+            name_sources: sources.unwrap_or_default(),
+            ..member
+        }
+    }
+
+    pub(crate) fn of_session(self, session: SessionId) -> Option<ClientName> {
+        let known = self.scan(session);
+        known.best().or(known.doubtful)
+    }
+
+    fn of_member(self, member: &Member) -> Option<ClientName> {
+        if self.is_masked(&member.path) {
+            return None;
+        }
+        let Some((path, lock)) = self.state.lock_of(&member.path) else {
+            let text = member.identity.as_ref()?;
+            return Some(ClientName::new(text, &member.path));
+        };
+
+        let own = self.own_name(&path, lock, member);
+        let has_more = |session: &SessionId| {
+            !is_plain_lock(lock) || self.state.catalog.ephemerals.count(*session) > 1
+        };
+        let Some(session) = member.session.filter(has_more) else {
+            return own;
+        };
+
+        // A known application describes the same process in each of its elections and groups.
+        let known = self.scan(session);
+        let is_process = lock.recipe.application.is_some()
+            && matches!(lock.kind, LockKind::Election | LockKind::Group)
+            && !known.has_several_names_in(&path);
+
+        match own {
+            Some(own) if !is_process && known.is_chosen(&own) => Some(known.with_address(own)),
+            own => known.best().or(own),
+        }
+    }
+
+    fn own_name(
+        self,
+        lock_path: &ZnodePath,
+        lock: &DetectedLock,
+        member: &Member,
+    ) -> Option<ClientName> {
+        let Some(RecordedName { text, sources }) = self.recorded.get(&member.path) else {
+            return own_name::find(self, lock_path, lock, member);
+        };
+
+        let mut name = ClientName::new(text.as_ref()?, &member.path);
+        name.sources.extend_from_slice(sources.paths());
+        Some(name)
+    }
+
+    fn scan(self, session: SessionId) -> SessionNames {
+        let owned = self.state.catalog.ephemerals.owned_by(session);
+        let visible = owned.filter_map(|(_, path)| Some((path, self.visible.get(path)?)));
+        let znodes: Vec<_> = visible
+            .take(MAX_SCANNED)
+            .filter(|(_, znode)| znode.readable())
+            .collect();
+
+        let mut known = SessionNames::default();
+        let mut others = Vec::new();
+        for (path, znode) in znodes {
+            let Some((lock_path, lock, member)) = self.state.contender(path) else {
+                others.push((path, znode));
+                continue;
+            };
+
+            let name = self.own_name(&lock_path, lock, &member);
+            let is_likely_group = lock.kind == LockKind::Group
+                && lock.recipe.confidence == Confidence::Likely
+                && lock.recipe.application.is_none();
+
+            if is_likely_group {
+                others.push((path, znode));
+            } else if !is_plain_lock(lock) && known.address.is_none() {
+                known.address = name.as_ref().and_then(ClientName::address);
+            }
+
+            let may_be_key = is_likely_group && !is_registration(path);
+            match name {
+                Some(name) if may_be_key && name.text == member.name => {
+                    known.doubtful.get_or_insert(name);
+                }
+                name => known.names.extend(name),
+            }
+        }
+
+        if known.address.is_none() {
+            let client = self.state.session_report.client_address(session);
+            let names = known.names.iter().map(|name| name.text.as_str());
+            let hosts: Vec<&str> = names.chain(client.map(host_of)).collect();
+
+            let mut others = others.into_iter();
+            known.address =
+                others.find_map(|(path, znode)| self.published_address(path, znode, &hosts));
+        }
+        known
+    }
+
+    /// The address that a znode publishes for its owner. `hosts` are known to be the owner's.
+    fn published_address(
+        self,
+        path: &ZnodePath,
+        znode: &Znode,
+        hosts: &[&str],
+    ) -> Option<ClientName> {
+        // In an unknown application, it may be the address of any server that the owner uses, or a key such as `order:12345`.
+        let is_of_application = self.state.catalog.applications.owner(path).is_some();
+        let is_own = |address: &str| is_registration(path) || hosts.contains(&host_of(address));
+
+        let texts = [path.name().as_bytes(), znode.data()];
+        texts.into_iter().find_map(|text| {
+            let address = address_in(text)?;
+            (is_of_application || address.as_bytes() == text && is_own(address))
+                .then(|| ClientName::new(address, path))
+        })
+    }
+
+    /// Whether the console can read the data of a znode, and the reader may not.
+    fn is_masked(self, path: &ZnodePath) -> bool {
+        let is_readable = |tree: &Tree| tree.get(path).is_some_and(Znode::readable);
+        !self.visible.is_same(&self.state.tree)
+            && !is_readable(self.visible)
+            && is_readable(&self.state.tree)
+    }
+}
+
+impl ClientName {
+    fn new(text: impl Into<String>, source: &ZnodePath) -> Self {
+        Self {
+            text: text.into(),
+            sources: vec![source.clone()],
+        }
+    }
+
+    /// Its sources, without the znode at which it is shown.
+    pub(crate) fn sources_beside(&self, znode: &ZnodePath) -> NameSources {
+        let others = self.sources.iter().filter(|source| *source != znode);
+        others.cloned().collect()
+    }
+
+    fn address(&self) -> Option<Self> {
+        Some(Self {
+            text: address_in(self.text.as_bytes())?.to_owned(),
+            sources: self.sources.clone(),
+        })
+    }
+
+    fn has_address(&self) -> bool {
+        address_in(self.text.as_bytes()).is_some()
+    }
+}
+
+impl SessionNames {
+    fn best(&self) -> Option<ClientName> {
+        let chosen = self.names.iter().filter(|name| self.is_chosen(name));
+        match chosen.min_by_key(|name| !name.has_address()) {
+            Some(name) => Some(self.with_address(name.clone())),
+            None => self.address.as_ref().or(self.names.first()).cloned(),
+        }
+    }
+
+    fn has_several_names_in(&self, directory: &ZnodePath) -> bool {
+        let is_inside = |name: &&ClientName| {
+            let parent = name.sources.first().and_then(ZnodePath::parent);
+            parent.as_ref() == Some(directory)
+        };
+
+        let mut inside = self.names.iter().filter(is_inside);
+        inside
+            .next()
+            .is_some_and(|first| inside.any(|other| other.text != first.text))
+    }
+
+    /// Whether a name says more than where the process runs. Curator writes the IP address of its host if it is given no name.
+    fn is_chosen(&self, name: &ClientName) -> bool {
+        let address = self.address.as_ref().map(|address| address.text.as_str());
+        let is_place = |address: &str| {
+            let is_url = name
+                .text
+                .split_once("://")
+                .is_some_and(|(_, rest)| rest == address);
+            name.text == address
+                || name.text == host_of(address)
+                || is_url && self.names.iter().any(|other| other.text == address)
+        };
+        !is_ip_address(&name.text) && !address.is_some_and(is_place)
+    }
+
+    fn with_address(&self, mut name: ClientName) -> ClientName {
+        if let Some(address) = self.address.as_ref().filter(|_| !name.has_address()) {
+            name.text = format!("{} ({})", name.text, address.text);
+            name.sources.extend_from_slice(&address.sources);
+            name.sources.dedup();
+        }
+        name
+    }
+}
+
+/// Whether its contenders can be any threads of any process, so that their names are no registrations.
+fn is_plain_lock(lock: &DetectedLock) -> bool {
+    lock.kind != LockKind::Group && lock.recipe.application.is_none()
+}
+
+fn is_registration(path: &ZnodePath) -> bool {
+    path.segments().rev().skip(1).take(2).any(is_presence_name)
+}
+
+fn is_ip_address(text: &str) -> bool {
+    text.parse::<IpAddr>().is_ok()
+}

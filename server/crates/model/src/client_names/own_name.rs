@@ -1,0 +1,122 @@
+//! Finds the name that one member gives itself. Where no library says what the data is, it may be any payload.
+
+use zooscope_protocol::{LockKind, Member, MemberState, ZnodePath};
+
+use super::{ClientName, ClientNames, is_ip_address};
+use crate::holders::HolderRule;
+use crate::members::{
+    Directory, MemberKind, address_in, decode_identity, displayable, id_in_data, id_in_name,
+    is_payload,
+};
+use crate::recipes::DetectedLock;
+
+pub(super) fn find(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+) -> Option<ClientName> {
+    let text = match lock.rule {
+        _ if lock.recipe.declared.is_some() => member.identity.clone(),
+        HolderRule::Znode { .. } => member.identity.clone().filter(|text| !is_payload(text)),
+        _ if has_free_data(lock) => {
+            let directory = names.state.directory(lock_path)?;
+            name_or_id(names, &directory, lock, member)
+        }
+        _ if member.identity.is_none() => {
+            return name_in_directory(names, lock_path, lock, member);
+        }
+        _ => member.identity.clone(),
+    };
+    Some(ClientName::new(text?, &member.path))
+}
+
+/// Whether the application chooses the names and the data of the members.
+fn has_free_data(lock: &DetectedLock) -> bool {
+    match lock.rule {
+        HolderRule::Registrations | HolderRule::Group(MemberKind::Ephemeral) => true,
+        HolderRule::First { members, .. } | HolderRule::Barrier(members) => {
+            lock.recipe.application.is_none() && MemberKind::REGISTRATIONS.contains(&members)
+        }
+        _ => false,
+    }
+}
+
+/// The name in the data, unless it is payload or all members have it. Then an id in the data or in the name of the znode is better.
+fn name_or_id(
+    names: ClientNames<'_>,
+    directory: &Directory<'_>,
+    lock: &DetectedLock,
+    member: &Member,
+) -> Option<String> {
+    let others = other_members(names, directory, lock, member);
+    let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
+        let own = read(member)?;
+        let is_same = |other: &Member| read(other).as_ref() == Some(&own);
+        (others.is_empty() || !others.iter().all(is_same)).then_some(own)
+    };
+
+    let written = |member: &Member| member.identity.clone().filter(|text| !is_payload(text));
+    let is_known = lock.recipe.application.is_some();
+    let is_vague = |text: &str| !is_known && is_ip_address(text) || text.parse::<f64>().is_ok();
+    let own = distinct(&written);
+    if own.as_deref().is_some_and(|text| !is_vague(text)) {
+        return own;
+    }
+
+    let in_data = |member: &Member| id_in_data(directory.znode.child(&member.name)?.data());
+    let in_name = |member: &Member| {
+        // The only contender of a lock is named after the lock as often as after its process.
+        let is_id =
+            |id: &String| lock.kind == LockKind::Group || address_in(id.as_bytes()).is_some();
+        id_in_name(&member.name, directory.znode).filter(is_id)
+    };
+    let id = distinct(&in_data).or_else(|| distinct(&in_name));
+
+    // Several processes on one host may all write its name.
+    let is_host = |text: &String| lock.kind != LockKind::Group || is_ip_address(text);
+    id.or(own)
+        .or_else(|| is_known.then(|| displayable(&member.name))?)
+        .or_else(|| written(member).filter(is_host))
+}
+
+/// A sample of the visible members of other sessions.
+fn other_members(
+    names: ClientNames<'_>,
+    directory: &Directory<'_>,
+    lock: &DetectedLock,
+    member: &Member,
+) -> Vec<Member> {
+    const MAX_COMPARED: usize = 4;
+
+    let mut others = lock.rule.holders(directory, MAX_COMPARED);
+    others.extend(
+        lock.rule
+            .waiters(directory, MAX_COMPARED - others.len().min(MAX_COMPARED)),
+    );
+    others.retain(|other| other.session != member.session && !names.is_masked(&other.path));
+    others
+}
+
+/// The leader of valkeyrie writes its value into the directory. That of Vault writes only a random id.
+fn name_in_directory(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+) -> Option<ClientName> {
+    let has_written =
+        lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock);
+    if !has_written || lock.recipe.application.is_some() {
+        return None;
+    }
+
+    let directory = names.visible.get(lock_path)?;
+    let is_own = member.state == MemberState::Holding && directory.stat().mtime >= member.created;
+    if !is_own {
+        return None;
+    }
+
+    let text = decode_identity(MemberKind::GoLock, "", directory.data())?;
+    Some(ClientName::new(text, lock_path))
+}

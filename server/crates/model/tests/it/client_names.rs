@@ -1,0 +1,220 @@
+//! A client has one name, and payload is none.
+
+use std::sync::Arc;
+
+use zooscope_model::{RecordedChanges, RecordedMoment, ReleasedHolder, Revision, plan, views};
+use zooscope_protocol::event::ContenderStep;
+use zooscope_protocol::fact::Statement;
+use zooscope_protocol::redact::{Masks, Redact as _};
+use zooscope_protocol::{Action, FindingCode, PathPattern};
+
+use crate::recorder::{assert_same_views, recorded_znodes};
+use crate::restricted::NameRules;
+use crate::support::{assert_contains, at, expect_finding, lock_at, target};
+use crate::test_tree::{TestTree, guid, hex};
+
+/// A stuck Curator mutex, whose contenders have only an IP address. Each session has published its address as data.
+fn registered_contenders() -> TestTree {
+    let mut zk = TestTree::default();
+    zk.create("/secret/workers/a/endpoint", 1, b"a:5678");
+    zk.create("/secret/workers/b/endpoint", 2, b"b:5678");
+    zk.curator("/l", &[1, 2]);
+    zk.advance(3_600);
+    zk
+}
+
+fn holder_name(revision: &Revision) -> Option<String> {
+    lock_at(revision, "/l").holders.remove(0).identity
+}
+
+#[test]
+fn problem_plan_and_event_use_the_name_of_the_lock_page() {
+    let zk = registered_contenders();
+    let revision = zk.revision();
+    let holder = zk.nth_child("/l", 0);
+    let name = Some("a:5678".to_owned());
+
+    assert_eq!(holder_name(&revision), name);
+    assert_eq!(
+        views::sessions(&revision, "a:5678", 9).rows[0].identity,
+        name
+    );
+
+    let [cause] = views::causes(&revision).try_into().unwrap();
+    assert_contains(&cause.finding.statement.to_string(), "a:5678");
+    assert_eq!(cause.blockers[0].client.name, name);
+    assert_eq!(cause.clients[1].name.as_deref(), Some("b:5678"));
+
+    let release = Action::Release(target(&revision, &holder));
+    let planned = plan(&revision, "demo", &release).unwrap();
+    assert_eq!(planned.work.identities[0].identity, name);
+    assert_contains(&planned.effects[0].to_string(), "b:5678");
+    assert_eq!(
+        ReleasedHolder::of_plan(&revision, &planned, revision.at)[0].name,
+        name
+    );
+
+    let step = ContenderStep::StartedWaiting;
+    let (_, note) = revision.lock_note(&at(&holder), step).unwrap();
+    assert_contains(&Statement::from(note).to_string(), "a:5678");
+
+    assert_same_views_of_lock(&revision);
+}
+
+/// The history of one lock has no other znodes.
+fn recorded_lock(live: &Revision) -> Revision {
+    let mut znodes = recorded_znodes(live);
+    znodes.retain(|path, _| path.is_within(&at("/l")));
+
+    let moment = RecordedMoment {
+        znodes,
+        ..RecordedMoment::default()
+    };
+    Revision::recorded(live.info.clone(), live.at, moment)
+}
+
+fn assert_same_views_of_lock(live: &Revision) {
+    assert_same_views(live, &recorded_znodes(live), "all znodes");
+    assert_eq!(holder_name(&recorded_lock(live)), holder_name(live));
+}
+
+#[test]
+fn deadlock_uses_the_registered_names() {
+    let mut zk = registered_contenders();
+    zk.curator("/m", &[2, 1]);
+    zk.advance(60);
+
+    let revision = zk.revision();
+    let sentence = expect_finding(&revision, FindingCode::Deadlock)
+        .statement
+        .to_string();
+    assert_contains(&sentence, "a:5678");
+    assert!(!sentence.contains("10.0.0.7"), "{sentence}");
+}
+
+#[test]
+fn late_registration_renames_the_recorded_holder() {
+    let mut zk = TestTree::default();
+    zk.curator("/l", &[1]);
+    let before = zk.revision();
+    zk.ephemeral("/workers/a:5678", 1);
+
+    let changes = RecordedChanges::between(&before, &zk.after(&before));
+    let name = changes.znodes[0].after.clone().unwrap().name.unwrap();
+    assert_eq!(name.text.as_deref(), Some("a:5678"));
+}
+
+#[test]
+fn name_from_a_masked_or_hidden_znode_is_not_shown() {
+    let zk = registered_contenders();
+    let live = Arc::new(zk.revision());
+
+    let masks = Masks(vec![PathPattern::parse("/secret/**").unwrap()]);
+    let mut causes = views::causes(&live);
+    let release = Action::Release(target(&live, &zk.nth_child("/l", 0)));
+    let mut planned = plan(&live, "demo", &release).unwrap();
+    causes.redact(&masks);
+    planned.redact(&masks);
+
+    let answers = format!("{causes:?} {planned:?}");
+    assert!(
+        !answers.contains(":5678") && !answers.contains("secret"),
+        "{answers}"
+    );
+
+    let recorded = Arc::new(recorded_lock(&live));
+    for (hidden, masked) in [("secret", ""), ("", "secret")] {
+        let rules = NameRules {
+            hidden,
+            masked,
+            ..NameRules::default()
+        };
+        for full in [&live, &recorded] {
+            let restricted = Revision::restricted(full, &rules, None);
+            assert_eq!(holder_name(&restricted).as_deref(), Some("10.0.0.7"));
+        }
+    }
+}
+
+#[test]
+fn contenders_keep_the_names_that_their_threads_chose() {
+    let mut zk = TestTree::default();
+    zk.ephemeral("/workers/a:5678", 1);
+    zk.create(&format!("/m/{}__lock__0000000000", hex(1)), 1, b"import");
+    zk.create(&format!("/l/{}__lock__0000000000", hex(2)), 1, b"export");
+
+    assert_eq!(
+        holder_name(&zk.revision()).as_deref(),
+        Some("export (a:5678)")
+    );
+}
+
+#[test]
+fn payload_is_not_a_name() {
+    let names_of = |members: [(String, &str); 2]| {
+        let mut zk = TestTree::default();
+        for (session, (name, data)) in (1..).zip(members) {
+            zk.create(&format!("/app/x/{name}"), session, data.as_bytes());
+        }
+
+        let revision = zk.revision();
+        assert_same_views(&revision, &recorded_znodes(&revision), "group");
+
+        let members = lock_at(&revision, "/app/x").holders.into_iter();
+        let names = members.map(|member| {
+            let session = member.session.unwrap().to_string();
+            let process = views::sessions(&revision, &session, 1).rows.remove(0);
+            assert_eq!(process.identity, member.identity);
+            member.identity.unwrap_or_else(|| "-".to_owned())
+        });
+        names.collect::<Vec<_>>().join(" ")
+    };
+
+    for data in [
+        ["OK", "OK"],
+        ["RUNNING", "starting"],
+        ["1.4.2", "v1.5.0-rc1"],
+        ["[]", "[3, 4]"],
+        ["0", "17"],
+        ["shop", "shop"],
+        ["10.0.0.7", "10.0.0.7"],
+        [r#"{"name":"shop"}"#; 2],
+        [r#"{"state":"UP","version":"2.1"}"#; 2],
+    ] {
+        let with = |[a, b]: [String; 2]| names_of([(a, data[0]), (b, data[1])]);
+        assert_eq!(with(["a", "b"].map(String::from)), "a b", "{data:?}");
+
+        let numbered = ["a:80-0000000001", "b:80-0000000002"];
+        assert_eq!(with(numbered.map(String::from)), "a:80 b:80", "{data:?}");
+    }
+
+    for (data, expected) in [
+        (["ann", "bob"], "ann bob"),
+        (["3", "4"], "3 4"),
+        (["OK", "OK"], "- -"),
+        (["shop", "shop"], "- -"),
+        (["10.0.0.7", "10.0.0.7"], "10.0.0.7 10.0.0.7"),
+        (
+            [r#"{"name":"shop","id":7}"#, r#"{"name":"shop","id":8}"#],
+            "7 8",
+        ),
+        (
+            [
+                r#"{"status":"ALIVE","serviceEndpoint":{"host":"a","port":80}}"#,
+                r#"{"name":"shop","ip":"10.0.0.7","port":"81"}"#,
+            ],
+            "a:80 shop",
+        ),
+        (
+            [
+                r#"{"name":"shop","ip":"10.0.0.7","port":"80"}"#,
+                r#"{"name":"shop","ip":"10.0.0.7","port":"81"}"#,
+            ],
+            "10.0.0.7:80 10.0.0.7:81",
+        ),
+    ] {
+        for [a, b] in [[1, 2].map(guid), [1, 2].map(|n| format!("member_{n:010}"))] {
+            assert_eq!(names_of([(a, data[0]), (b, data[1])]), expected, "{data:?}");
+        }
+    }
+}
