@@ -54,7 +54,12 @@ impl ClusterState {
 
     /// The client of a member, for a finding or a plan.
     pub(crate) fn client(&self, member: &Member) -> Client {
-        Client::of(&self.client_names().named(member.clone()))
+        let Some(name) = self.client_names().of_member(member) else {
+            return Client::new(&member.path, None, member.session);
+        };
+
+        Client::new(&member.path, Some(&name.text), member.session)
+            .with_name_sources(name.sources_beside(&member.path))
     }
 
     /// The client of a session, which owns `znode`.
@@ -101,16 +106,18 @@ impl<'a> ClientNames<'a> {
         if self.is_masked(&member.path) {
             return None;
         }
+        if self.is_plain_contender(member) {
+            let text = member.identity.as_ref()?;
+            return Some(ClientName::new(text, &member.path));
+        }
+
         let Some((path, lock)) = self.state.lock_of(&member.path) else {
             let text = member.identity.as_ref()?;
             return Some(ClientName::new(text, &member.path));
         };
 
         let own = self.own_name(&path, lock, member);
-        let has_more = |session: &SessionId| {
-            !is_plain_lock(lock) || self.state.catalog.ephemerals.count(*session) > 1
-        };
-        let Some(session) = member.session.filter(has_more) else {
+        let Some(session) = member.session else {
             return own;
         };
 
@@ -124,6 +131,36 @@ impl<'a> ClientNames<'a> {
             Some(own) if !is_process && known.is_chosen(&own) => Some(known.with_address(own)),
             own => known.best().or(own),
         }
+    }
+
+    /// Whether the name of a member is simply that in its data, because its session only contends for locks of a library and no other
+    /// znode has a better one. This is the usual case, and thousands of findings may need a name each second, so it decodes nothing.
+    fn is_plain_contender(self, member: &Member) -> bool {
+        let Some(session) = member.session.filter(|_| self.recorded.is_empty()) else {
+            return false;
+        };
+
+        let is_named = member
+            .identity
+            .as_ref()
+            .is_some_and(|name| !is_ip_address(name));
+        let is_plain = |path: &ZnodePath| {
+            let lock = path
+                .parent()
+                .and_then(|parent| self.state.catalog.locks.get(&parent));
+            let has_other_name = !is_named
+                && *path != member.path
+                && self.visible.get(path).is_some_and(|znode| {
+                    let own = member.identity.as_deref().unwrap_or_default();
+                    !znode.data().is_empty() && znode.data() != own.as_bytes()
+                });
+            lock.is_some_and(|lock| is_plain_lock(lock) && own_name::is_in_data(lock))
+                && !has_other_name
+        };
+
+        let owned = self.state.catalog.ephemerals.owned_by(session);
+        let paths: Vec<&ZnodePath> = owned.map(|(_, path)| path).take(MAX_SCANNED + 1).collect();
+        (1..=MAX_SCANNED).contains(&paths.len()) && paths.into_iter().all(is_plain)
     }
 
     fn own_name(

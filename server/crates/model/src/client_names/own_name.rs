@@ -31,6 +31,19 @@ pub(super) fn find(
     Some(ClientName::new(text?, &member.path))
 }
 
+/// Whether the name of each contender is just the text in its data.
+pub(super) fn is_in_data(lock: &DetectedLock) -> bool {
+    let is_queue = matches!(
+        lock.rule,
+        HolderRule::First { .. } | HolderRule::ReadWrite { .. }
+    );
+    is_queue && !has_free_data(lock) && !may_name_directory(lock)
+}
+
+fn may_name_directory(lock: &DetectedLock) -> bool {
+    lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock)
+}
+
 /// Whether the application chooses the names and the data of the members.
 fn has_free_data(lock: &DetectedLock) -> bool {
     match lock.rule {
@@ -105,9 +118,7 @@ fn name_in_directory(
     lock: &DetectedLock,
     member: &Member,
 ) -> Option<ClientName> {
-    let has_written =
-        lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock);
-    if !has_written || lock.recipe.application.is_some() {
+    if !may_name_directory(lock) || lock.recipe.application.is_some() {
         return None;
     }
 
