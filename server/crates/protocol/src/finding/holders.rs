@@ -339,14 +339,15 @@ impl FindingType for LeaderFlapping {
         change the limit, set `thresholds.leader_changes`.";
     const FIX: &str = "\
         Check the candidates' logs, and look for long pauses and ZooKeeper outages. If the \
-        clients take turns on purpose, mark the election as a mutex.";
+        election belongs to your own application and its clients take turns on purpose, mark it \
+        as a mutex.";
 
     fn sentence(&self) -> String {
         let Self { min_terms, since } = *self;
         format!(
             "The leader has changed at least {min_terms} times since {since:#}, and no leader has \
              lasted a minute. Check the candidates' logs: they may be failing when they take over, \
-             or losing their sessions. If they take turns on purpose, mark this as a mutex."
+             or losing their sessions."
         )
     }
 
