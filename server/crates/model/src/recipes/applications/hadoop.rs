@@ -13,26 +13,24 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         &[Mark::at("ActiveBreadCrumb")],
     ],
     children: &["ActiveBreadCrumb", "ActiveStandbyElectorLock"],
-    fix: Guidance::Untried {
-        known: "It belongs to Hadoop's failover, which needs it to fence the last active node.",
-        untried: "changing it",
-        check: "the nodes with `hdfs haadmin` or `yarn rmadmin`",
-    },
+    fix: Guidance::Tried(
+        "It belongs to Hadoop's failover, and names the last active node. Without it, HDFS activates a standby without fencing that node. \
+         To change the active name node, use `hdfs haadmin -failover`.",
+    ),
     recipes: &[("ActiveStandbyElectorLock", &ACTIVE_STANDBY_ELECTOR)],
     ..KnownApplication::DEFAULT
 };
 
-/// `ActiveStandbyElector` of HDFS' failover controllers and of YARN's resource managers. The client that creates the lock is active, the
-/// others watch it. `ActiveBreadCrumb` beside it names the node to fence. If the lock is deleted, the active node notices it and steps
-/// down, and all nodes compete for it.
+/// `ActiveStandbyElector` of HDFS' failover controllers and of YARN's resource managers. The client that creates the lock fences the node
+/// in `ActiveBreadCrumb`, copies the lock's data there, and becomes active. The others watch the lock. With automatic failover, YARN 3.4.2
+/// refuses `rmadmin -transitionToStandby`.
 const ACTIVE_STANDBY_ELECTOR: Recipe = Recipe {
     names: &["hadoop.ActiveStandbyElector"],
     evidence: Evidence::Run,
     layout: "`ActiveStandbyElectorLock` ephemeral, with the node in a protocol buffer as data: its creator is active.",
-    protection: Some(Guidance::Untried {
-        known: "Its owner is the active node of a Hadoop cluster. If it is deleted, that node steps down and may be fenced.",
-        untried: "a manual failover",
-        check: "the nodes with `hdfs haadmin` or `yarn rmadmin`",
-    }),
+    protection: Some(Guidance::Tried(
+        "It elects the active node of a Hadoop cluster. If it is deleted, all nodes compete for it again, and either may win. In HDFS, \
+         use `hdfs haadmin -failover`. In YARN, the standby takes over when the active resource manager is killed.",
+    )),
     ..LEADER_ZNODE
 };

@@ -33,11 +33,11 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         evidence: Evidence::Run,
         members: &["members/*"],
         leader: &["leader"],
-        fix: Guidance::Untried {
-            known: "",
-            untried: "a fix",
-            check: "the cluster with `patronictl list`",
-        },
+        fix: Guidance::Tried(
+            "Check `patronictl list`: a replica that lags too far behind does not promote itself. `patronictl failover` promotes it, \
+             and loses the writes that it lacks. First make sure that the old primary's PostgreSQL is down, because it keeps accepting \
+             writes if only its Patroni has died.",
+        ),
         is_suspended: is_paused,
         switches: &["config"],
         ..Leadership::DEFAULT
@@ -46,14 +46,14 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// `patroni/dcs/zookeeper.py`: `/service/<scope>/leader`. A standby may take it as soon as it is gone, while the old primary only steps down
-/// in its next loop.
+/// `/service/<scope>/leader`. Observed with 4.1.5: when it is gone, a replica first asks the primary's Patroni whether it is alive.
 const PATRONI_LEADER: Recipe = Recipe {
     names: &["patroni.Leader"],
     evidence: Evidence::Run,
     layout: "`leader` ephemeral beside `members` and `initialize`, with the member's name as data: its creator is the primary.",
     protection: Some(Guidance::Tried(
-        "Its owner is the primary PostgreSQL server, which takes it again if it is deleted. Use `patronictl switchover`.",
+        "Its owner is the primary PostgreSQL server. Deleting it causes no failover while that server and its Patroni are reachable: \
+         the primary takes it again. Use `patronictl switchover`.",
     )),
     ..LEADER_ZNODE
 };
@@ -63,11 +63,9 @@ const PATRONI_MEMBERS: Recipe = Recipe {
     evidence: Evidence::Run,
     structure: Structure::group(MemberKind::Ephemeral),
     layout: "`members/<name>` ephemeral, beside `initialize`.",
-    protection: Some(Guidance::Untried {
-        known: "It registers a member of Patroni.",
-        untried: "deleting it",
-        check: "the cluster with `patronictl list`",
-    }),
+    protection: Some(Guidance::Tried(
+        "It registers a member of Patroni, which creates it again if it is deleted. Check the members with `patronictl list`.",
+    )),
     ..Recipe::DEFAULT
 };
 
