@@ -69,6 +69,14 @@ pub(crate) struct ObservedSymptom {
     pub(crate) last_seen: Timestamp,
 }
 
+impl ObservedSymptom {
+    /// Whether the short terms of its election are only attempts to take over: a candidate has left while the old leader stayed
+    /// published. In Solr 9.10.1 the next candidate queues up again 80 times a second.
+    pub(crate) fn explains(&self, terms: &ShortTerms, tree: &Tree) -> bool {
+        self.symptom.blocks_takeover(tree) && terms.until > self.first_seen
+    }
+}
+
 /// The first waiter of a semaphore, while it should get a lease within milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StalledWaiter {
@@ -371,10 +379,7 @@ impl Observations {
         self.has_been_live = true;
     }
 
-    pub(crate) fn observe_symptoms(&mut self, symptoms: Vec<Symptom>, at: Timestamp) {
-        /// Two leaders keep replacing each other's znodes, so a tick may find none of the wrong one.
-        const OTHER_LEADER_PAUSE_MS: u64 = 10_000;
-
+    pub(crate) fn observe_symptoms(&mut self, symptoms: Vec<Symptom>, tree: &Tree, at: Timestamp) {
         let before = Arc::clone(&self.symptoms);
         let mut known: BTreeMap<_, _> = before
             .iter()
@@ -401,22 +406,28 @@ impl Observations {
         let mut observed: Vec<ObservedSymptom> = symptoms.into_iter().map(observe).collect();
 
         let paused = known.into_values().filter(|earlier| {
-            earlier.symptom.has_other_leader()
-                && earlier.last_seen.millis_until(at) < OTHER_LEADER_PAUSE_MS
+            let pause_ms = earlier.last_seen.millis_until(at);
+            earlier.symptom.may_return(tree, pause_ms)
         });
         observed.extend(paused.cloned());
 
-        // While Solr's old overseer stays published, the next candidate fails to take over and queues up again, 80 times a second
-        // (9.10.1). Those are no terms.
-        for lasting in observed
-            .iter()
-            .filter(|observed| observed.first_seen < observed.last_seen)
-        {
-            if lasting.symptom.has_other_leader() {
-                self.short_terms.remove(&lasting.symptom.about);
+        for observed in &observed {
+            let election = &observed.symptom.about;
+            let terms = self.short_terms.get(election);
+            if terms.is_some_and(|terms| observed.explains(terms, tree)) {
+                self.short_terms.remove(election);
             }
         }
         self.symptoms = Arc::new(observed);
+    }
+
+    /// The symptoms at an election.
+    pub(crate) fn symptoms_at(
+        &self,
+        election: &ZnodePath,
+    ) -> impl Iterator<Item = &ObservedSymptom> {
+        let symptoms = self.symptoms.iter();
+        symptoms.filter(move |observed| observed.symptom.about == *election)
     }
 
     pub(crate) fn observe_status(&mut self, is_live: bool, at: Timestamp) {

@@ -168,7 +168,9 @@ impl Revision {
         }
 
         let mut next = self.successor(at);
-        next.state.observations.observe_symptoms(symptoms, at);
+        next.state
+            .observations
+            .observe_symptoms(symptoms, &self.tree, at);
         next.state
             .observations
             .tick(&self.catalog, &self.tree, at, self.thresholds.growing);

@@ -150,6 +150,8 @@ mod tests {
             (FindingCode::BlockedQueue, minutes(default.queue)),
             (FindingCode::BlockedSemaphore, minutes(default.wedged)),
             (FindingCode::ContendersGiveUp, minutes(default.held.info)),
+            (FindingCode::FailedMember, seconds(default.waiting.warn)),
+            (FindingCode::FailedTakeover, seconds(default.waiting.warn)),
             (FindingCode::HeldLong, minutes(default.held.info)),
             (FindingCode::HeldLong, seconds(default.waiting.warn)),
             (FindingCode::InactiveMember, minutes(default.abandoned)),

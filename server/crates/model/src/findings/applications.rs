@@ -2,8 +2,8 @@
 
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
 use zooscope_protocol::finding::application_members::{
-    InactiveMember, NoLeader, NoProvider, PartWithoutLeader, PersistentRegistration,
-    PublishedLeaderDiffers, SecondLeader,
+    FailedMember, FailedTakeover, InactiveMember, NoLeader, NoProvider, PartWithoutLeader,
+    PersistentRegistration, PublishedLeaderDiffers, SecondLeader,
 };
 use zooscope_protocol::finding::application_work::{
     Backlog, BlockedQueue, DeadMemberHasWork, JobBlocked,
@@ -25,7 +25,9 @@ fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
         };
 
         let about = symptom.about.clone();
-        let scope = if state.lock(&about).is_some() {
+        // Between two attempts to take over, the election has no znode.
+        let is_election = matches!(symptom.kind, SymptomKind::FailedTakeover { .. });
+        let scope = if is_election || state.lock(&about).is_some() {
             FindingScope::Lock(about)
         } else if state.queue(&about).is_some() || !symptom.work.is_empty() {
             FindingScope::Queue(about)
@@ -47,6 +49,8 @@ fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
 fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity> {
     let thresholds = &state.thresholds;
     let seconds = observed.first_seen.millis_until(observed.last_seen) / 1_000;
+    let outage = thresholds.waiting.severity(seconds);
+    let outage = outage.filter(|severity| *severity > Severity::Info);
 
     match observed.symptom.kind {
         // In a failover the old leader's znodes may stay for a moment.
@@ -54,10 +58,11 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
             (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
         }
         SymptomKind::SecondLeader { .. } => Some(Severity::Critical),
-        SymptomKind::NoLeader { grace_seconds, .. } => {
-            let severity = thresholds.waiting.severity(seconds);
-            severity.filter(|severity| *severity > Severity::Info && seconds >= grace_seconds)
-        }
+        SymptomKind::NoLeader { grace_seconds, .. } => outage.filter(|_| seconds >= grace_seconds),
+        SymptomKind::FailedTakeover { .. }
+        | SymptomKind::FailedMember {
+            is_leader: true, ..
+        } => outage,
         SymptomKind::BlockedQueue { since, .. } => {
             (state.seconds_since(since) >= thresholds.queue).then_some(Severity::Warn)
         }
@@ -71,6 +76,7 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
         }
         // A restart of a member causes these for a moment.
         SymptomKind::DeadMemberHasWork { .. }
+        | SymptomKind::FailedMember { .. }
         | SymptomKind::NoProvider
         | SymptomKind::PartWithoutLeader { .. } => {
             (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
@@ -127,6 +133,10 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
         SymptomKind::SecondLeader { role } => {
             second_leader(state, symptom, role, first_seen).into()
         }
+        SymptomKind::FailedTakeover { role, .. } => {
+            failed_takeover(symptom, role, first_seen).into()
+        }
+        SymptomKind::FailedMember { .. } => failed_member(symptom, first_seen).into(),
         SymptomKind::BlockedQueue {
             host,
             since,
@@ -220,6 +230,26 @@ fn second_leader(
         ),
         previous: Excerpt::new(&symptom.evidence, symptom.name.clone().unwrap_or_default()),
         since: elected.map_or(first_seen, |member| member.created),
+        fix: RecipeText::new(symptom.fix),
+    }
+}
+
+fn failed_takeover(symptom: &Symptom, role: &str, first_seen: Timestamp) -> FailedTakeover {
+    FailedTakeover {
+        application: Verbatim::new(symptom.application),
+        role: Verbatim::new(role),
+        previous: Client::new(&symptom.evidence, symptom.name.as_deref(), None),
+        since: first_seen,
+        fix: RecipeText::new(symptom.fix),
+    }
+}
+
+fn failed_member(symptom: &Symptom, first_seen: Timestamp) -> FailedMember {
+    FailedMember {
+        application: Verbatim::new(symptom.application),
+        member: (&symptom.evidence).into(),
+        state: Excerpt::new(&symptom.evidence, symptom.name.clone().unwrap_or_default()),
+        since: first_seen,
         fix: RecipeText::new(symptom.fix),
     }
 }

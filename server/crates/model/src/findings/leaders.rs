@@ -22,10 +22,8 @@ fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        let mut symptoms = state.observations.symptoms.iter();
-        if symptoms
-            .any(|observed| observed.symptom.about == *path && observed.symptom.has_other_leader())
-        {
+        let mut symptoms = state.observations.symptoms_at(path);
+        if symptoms.any(|observed| observed.explains(terms, &state.tree)) {
             continue;
         }
 

@@ -28,7 +28,7 @@ pub(crate) struct ShortTerms {
     /// When the first began.
     pub(crate) since: Timestamp,
     /// When the last ended.
-    until: Timestamp,
+    pub(super) until: Timestamp,
 }
 
 impl ShortTerms {

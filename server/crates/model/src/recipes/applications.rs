@@ -153,7 +153,8 @@ pub(super) struct Leadership {
     pub(super) fix: Guidance,
 }
 
-/// An election whose winner publishes itself in other ephemeral znodes. Clients follow these, not the order of the candidates.
+/// An election whose winner leads only after it has published itself in other znodes. These are ephemeral znodes of its session. If the
+/// election is a single znode, it is a persistent copy of that znode's data.
 pub(super) struct Publication {
     pub(super) role: &'static str,
     /// Whether a run had another leader than the first candidate.
@@ -161,7 +162,7 @@ pub(super) struct Publication {
     pub(super) election: &'static str,
     /// `$1` and `$2` are the names at the wildcards of `election`.
     published: &'static str,
-    /// The consequence if another session owns them than the first candidate, and what to do.
+    /// The consequence if they name another process than the first candidate, and what to do.
     pub(super) fix: Guidance,
 }
 

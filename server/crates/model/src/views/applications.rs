@@ -265,7 +265,12 @@ fn leader(
 
     let election = revision.lock(&znode).map(|_| znode.clone());
     let election = election.or_else(|| Some(revision.lock_of(&znode)?.0));
+    let is_blocked = |election: &ZnodePath| {
+        let mut symptoms = revision.observations.symptoms_at(election);
+        symptoms.any(|observed| observed.symptom.blocks_takeover(&revision.tree))
+    };
     let znode = match election {
+        Some(election) if is_blocked(&election) => return None,
         Some(election) => lock(revision, &election, 1)?.holders.pop()?.path,
         None => znode,
     };

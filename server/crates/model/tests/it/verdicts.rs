@@ -84,6 +84,16 @@ impl Run {
         });
     }
 
+    /// Creates the znode or replaces it, within one change.
+    fn put(&mut self, path: &str, session: i64, data: &str) {
+        self.change(|zk| {
+            if zk.tree.get(&at(path)).is_some() {
+                zk.delete(path);
+            }
+            zk.create(path, session, data.as_bytes());
+        });
+    }
+
     fn wait(&mut self, seconds: u32) {
         for _ in 0..seconds {
             self.change(|zk| zk.advance(1));
@@ -497,6 +507,136 @@ fn flink_leaders_that_replace_each_other_are_reported() {
 
     run.wait(11);
     assert_eq!(run.verdicts(), []);
+}
+
+const ELECTOR_LOCK: &str = "/hadoop-ha/files/ActiveStandbyElectorLock";
+const BREADCRUMB: &str = "/hadoop-ha/files/ActiveBreadCrumb";
+
+#[test]
+fn takeover_that_hangs_is_reported_until_it_succeeds() {
+    let mut run = Run::new();
+    run.put(BREADCRUMB, 0, "nn1");
+    run.put(ELECTOR_LOCK, 2, "nn2");
+    run.wait(25);
+    assert_eq!(run.verdicts(), [], "fencing takes time");
+
+    run.wait(40);
+    assert_eq!(
+        run.verdicts(),
+        [(FindingCode::FailedTakeover, Severity::Critical)]
+    );
+    assert_contains(&run.sentence(), "replace its active node nn1");
+
+    run.put(BREADCRUMB, 0, "nn2");
+    run.wait(1);
+    assert_eq!(run.verdicts(), []);
+}
+
+#[test]
+fn slow_takeovers_that_succeed_are_terms() {
+    let mut run = Run::new();
+    run.put(BREADCRUMB, 0, "nn2");
+
+    for (session, name) in (1..).zip(["nn1", "nn2"].repeat(7)) {
+        run.put(ELECTOR_LOCK, session, name);
+        run.wait(3);
+
+        let flapping = (session > 10).then_some((FindingCode::LeaderFlapping, Severity::Warn));
+        assert_eq!(run.verdicts(), Vec::from_iter(flapping), "{session}");
+
+        run.put(BREADCRUMB, 0, name);
+        run.wait(1);
+    }
+    assert!(!run.sentence().contains("mutex"));
+}
+
+/// A cluster of Patroni without members.
+fn patroni(is_paused: bool) -> Run {
+    let mut run = Run::new();
+    run.put("/db/initialize", 0, "7");
+    run.put("/db/config", 0, &format!(r#"{{"pause":{is_paused}}}"#));
+    run
+}
+
+fn report_state(run: &mut Run, number: i64, role: &str, state: &str) {
+    let data = format!(
+        r#"{{"conn_url":"postgres://db:5432/postgres","state":"{state}","role":"{role}"}}"#
+    );
+    run.put(&format!("/db/members/pg{number}"), number, &data);
+}
+
+#[test]
+fn member_that_keeps_failing_is_one_lasting_problem() {
+    let mut run = patroni(false);
+    run.put("/db/leader", 1, "pg1");
+    report_state(&mut run, 1, "primary", "running");
+
+    let retry = |run: &mut Run| {
+        for state in ["start failed", "starting", "start failed", "starting"] {
+            report_state(run, 2, "replica", state);
+            run.wait(19);
+        }
+    };
+    retry(&mut run);
+    assert_eq!(
+        run.verdicts(),
+        [(FindingCode::FailedMember, Severity::Warn)]
+    );
+    assert_contains(&run.sentence(), "`start failed`");
+
+    run.leave("/db/leader");
+    run.leave("/db/members/pg1");
+    retry(&mut run);
+    assert_eq!(
+        run.verdicts(),
+        [(FindingCode::FailedMember, Severity::Critical)]
+    );
+    assert_eq!(run.causes()[0].symptoms[0].code(), FindingCode::NoLeader);
+
+    report_state(&mut run, 2, "primary", "running");
+    run.put("/db/leader", 2, "pg2");
+    run.wait(1);
+    assert_eq!(run.verdicts(), []);
+}
+
+#[test]
+fn member_that_recovers_slowly_has_not_failed() {
+    for is_paused in [false, true] {
+        let mut run = patroni(is_paused);
+        run.put("/db/leader", 1, "pg1");
+        report_state(&mut run, 1, "primary", "running");
+
+        for (role, state, seconds) in [
+            ("replica", "crashed", 10),
+            ("replica", "starting", 120),
+            ("replica", "restarting", 120),
+            ("primary", "stopped", 120),
+            ("replica", "stopped", 120),
+            ("uninitialized", "creating replica", 120),
+        ] {
+            report_state(&mut run, 2, role, state);
+            for _ in 0..seconds / 10 {
+                run.wait(10);
+                assert_eq!(run.verdicts(), [], "{role} {state}");
+            }
+        }
+    }
+}
+
+#[test]
+fn stopped_primary_of_a_paused_cluster_is_critical() {
+    let mut run = patroni(true);
+    report_state(&mut run, 2, "replica", "running");
+    run.wait(70);
+    assert_eq!(run.verdicts(), [], "only the primary's Patroni may be down");
+
+    report_state(&mut run, 1, "primary", "stopped");
+    run.wait(70);
+    assert_eq!(
+        run.verdicts(),
+        [(FindingCode::FailedMember, Severity::Critical)]
+    );
+    assert_contains(&run.sentence(), "`patronictl resume`");
 }
 
 #[test]

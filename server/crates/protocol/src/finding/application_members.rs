@@ -268,6 +268,94 @@ impl FindingType for SecondLeader {
 }
 
 fact!(
+    /// Candidates win the election of an application, but none of them replaces the previous leader.
+    pub struct FailedTakeover {
+        pub application: Verbatim,
+        /// The application's name for its leader.
+        pub role: Verbatim,
+        /// With the znode that still names it.
+        pub previous: Client,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for FailedTakeover {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::DoubtsHolders,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "failed takeover",
+        plural: "failed takeovers",
+        label: "no candidate has taken over",
+    };
+    const MEANING: &str = "\
+        In applications such as HDFS, the winner of the election writes its name into a znode \
+        before it starts to lead. For at least 30 seconds (by default), that znode has still \
+        named the previous leader, so the winner is not leading. To change the limit, set the \
+        second value of `thresholds.waiting_s`.";
+    const FIX: &str = "\
+        Check the log of the candidate that wins the election, and follow the advice for this \
+        application in the problem's description. Do not delete the znode that names the previous \
+        leader: the console cannot see whether that leader is still running.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} has been trying to replace its {} {} since at least {since:#}, but no candidate \
+             has taken over. {}",
+            self.application.text(),
+            self.role.text(),
+            self.previous.label_in_sentence(&[]),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!("No candidate has taken over from {}.", self.leader())
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!("No candidate took over from {}.", self.leader()))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.previous.label())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: Verbatim::new("Hadoop"),
+            role: Verbatim::new("active node"),
+            previous: client(),
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+impl FailedTakeover {
+    /// Such as `the Hadoop active node nn1`.
+    fn leader(&self) -> String {
+        format!(
+            "the {} {} {}",
+            self.application.text(),
+            self.role.text(),
+            self.previous.label_in_sentence(&[])
+        )
+    }
+}
+
+fact!(
     /// Parts of a running application have no leader, because none of their replicas is alive.
     pub struct PartWithoutLeader {
         pub application: Verbatim,
@@ -430,6 +518,86 @@ impl FindingType for InactiveMember {
         vec![Self {
             application: kafka(),
             member: path("brokers/ids/7"),
+            since: SINCE,
+            fix: restart(),
+        }]
+    }
+}
+
+fact!(
+    /// A member of an application reports in its own znode that it has failed.
+    pub struct FailedMember {
+        pub application: Verbatim,
+        pub member: FactPath,
+        /// In the application's words, such as `start failed`.
+        pub state: Excerpt,
+        /// When the console first saw it.
+        pub since: Timestamp,
+        pub fix: RecipeText,
+    }
+);
+
+impl FindingType for FailedMember {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::ExplainsStall,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "failed member",
+        plural: "failed members",
+        label: "a member has failed",
+    };
+    const MEANING: &str = "\
+        A member of an application such as Patroni has a session, but reports in its znode that \
+        its server has failed. It has not recovered for at least 30 seconds (by default). To \
+        change the limit, set the second value of `thresholds.waiting_s`.";
+    const FIX: &str = "\
+        Check the member's log, and follow the advice for this application in the problem's \
+        description.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} has been failing since at least {since:#}: it reports the state `{}` to {}. {}",
+            self.member.name(),
+            self.state.text(),
+            self.application.text(),
+            self.fix.text()
+        )
+    }
+
+    fn summary(&self) -> String {
+        format!(
+            "The {} member {} reports that it has failed.",
+            self.application.text(),
+            self.member.name()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "The {} member {} reported that it had failed.",
+            self.application.text(),
+            self.member.name()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.member.name().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            application: Verbatim::new("Patroni"),
+            member: path("members/pg2"),
+            state: excerpt(),
             since: SINCE,
             fix: restart(),
         }]

@@ -117,6 +117,8 @@ findings! {
     application_work::DeadMemberHasWork,
     deadlocks::Deadlock,
     ensemble::EnsembleDown,
+    application_members::FailedMember,
+    application_members::FailedTakeover,
     load::FilesRunOut,
     ensemble::FollowerLags,
     directories::ForeignChild,

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::fact::Guidance;
 
-use super::{Evidence, KnownApplication, Mark};
+use super::{Evidence, KnownApplication, Mark, Publication};
 use crate::recipes::{LEADER_ZNODE, Recipe};
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
@@ -18,6 +18,17 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
          To change the active name node, use `hdfs haadmin -failover`.",
     ),
     recipes: &[("ActiveStandbyElectorLock", &ACTIVE_STANDBY_ELECTOR)],
+    // Observed with 3.4.2: while fencing fails, the standby takes the lock with a new session every two seconds.
+    publications: &[Publication {
+        role: "active node",
+        evidence: Evidence::Run,
+        election: "ActiveStandbyElectorLock",
+        published: "ActiveBreadCrumb",
+        fix: Guidance::Tried(
+            "In HDFS, the standby must fence that node first. Check the log of the standby's failover controller (ZKFC): it takes over \
+             as soon as one of the `dfs.ha.fencing.methods` succeeds.",
+        ),
+    }],
     ..KnownApplication::DEFAULT
 };
 

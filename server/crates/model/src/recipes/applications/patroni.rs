@@ -1,8 +1,11 @@
 //! Patroni for PostgreSQL. The root is `<namespace>/<scope>`.
 
+use serde::Deserialize;
 use zooscope_protocol::fact::Guidance;
 
-use super::{ApplicationRoot, Evidence, KnownApplication, Leadership, Mark};
+use super::{
+    ApplicationRoot, Evidence, Fault, KnownApplication, Leadership, Mark, Symptom, SymptomKind,
+};
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 
@@ -43,6 +46,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         ..Leadership::DEFAULT
     }],
     registries: &["members"],
+    checks: &[failed_members],
+    faults: &[&REPLICA_CANNOT_START, &PRIMARY_STOPPED, &OTHER_FAILURE],
     ..KnownApplication::DEFAULT
 };
 
@@ -73,4 +78,71 @@ const PATRONI_MEMBERS: Recipe = Recipe {
 fn is_paused(cluster: &ApplicationRoot<'_>) -> bool {
     let config = cluster.znode.child("config");
     config.is_some_and(|config| config.data_contains("\"pause\":true"))
+}
+
+const REPLICA_CANNOT_START: Fault = Fault {
+    name: "a replica cannot start",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "Patroni keeps trying to start its PostgreSQL server. Until that succeeds, it cannot take over from the primary. Check the \
+         logs of both for the cause.",
+    ),
+};
+
+const PRIMARY_STOPPED: Fault = Fault {
+    name: "the primary of a paused cluster has stopped",
+    evidence: Evidence::Run,
+    fix: Guidance::Tried(
+        "It was the primary. The cluster is paused, so Patroni neither starts it nor promotes a replica. Unless this is planned \
+         maintenance, run `patronictl resume`, which may promote a replica.",
+    ),
+};
+
+const OTHER_FAILURE: Fault = Fault {
+    name: "a member reports another failure",
+    evidence: Evidence::Read,
+    fix: Guidance::Untried {
+        known: "",
+        untried: "a fix for this state",
+        check: "its log and `patronictl list`",
+    },
+};
+
+/// The data of a member's znode.
+#[derive(Deserialize)]
+struct Report<'a> {
+    state: &'a str,
+    role: &'a str,
+}
+
+fn failed_members(cluster: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
+    let leader = cluster.znode.child("leader");
+
+    for (path, znode) in cluster.find("members/*") {
+        let Ok(Report { state, role }) = serde_json::from_slice(znode.data()) else {
+            continue;
+        };
+        let member = path.name().to_owned();
+        let is_leader = matches!(role, "primary" | "master" | "standby_leader")
+            && leader.is_none_or(|leader| leader.data() == member.as_bytes());
+
+        // A server is also `stopped` during a rewind, and a replica of a paused cluster may be stopped for maintenance.
+        let fault = match state {
+            "start failed" if !is_leader => &REPLICA_CANNOT_START,
+            "stopped" if is_leader && is_paused(cluster) => &PRIMARY_STOPPED,
+            _ if state == "crashed" || state.contains("failed") => &OTHER_FAILURE,
+            _ => continue,
+        };
+
+        let kind = SymptomKind::FailedMember {
+            member,
+            is_leader,
+            retrying: r#""state":"starting""#,
+        };
+        found.push(Symptom {
+            name: Some(state.to_owned()),
+            process: Some(path.to_string()),
+            ..cluster.symptom(cluster.path.clone(), path, kind, fault)
+        });
+    }
 }

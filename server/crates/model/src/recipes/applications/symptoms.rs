@@ -21,7 +21,7 @@ pub(crate) struct Symptom {
     /// The number of znodes like the evidence. The symptom lasts when it changes.
     pub(crate) count: u32,
     /// The application's name for the evidence, if that is not the name of its znode. For a backlog or a service, who should do
-    /// the work. For another leader, its address.
+    /// the work. For another leader, its address. For a failed member, its state.
     pub(crate) name: Option<String>,
     /// What to do.
     pub(crate) fix: Guidance,
@@ -51,6 +51,14 @@ pub(crate) enum SymptomKind {
     },
     /// The holder of the election is not the only leader. The evidence is a znode that the other one has written since.
     SecondLeader { role: &'static str },
+    /// The evidence is the persistent znode in which the previous leader has published itself, in the transaction `published`.
+    FailedTakeover { role: &'static str, published: Zxid },
+    /// The evidence is the znode in which the member reports its failure. Its data contains `retrying` during each attempt to recover.
+    FailedMember {
+        member: String,
+        is_leader: bool,
+        retrying: &'static str,
+    },
     /// The evidence is the first item that the host has not finished.
     BlockedQueue {
         host: String,
@@ -78,8 +86,30 @@ pub(crate) enum SymptomKind {
 }
 
 impl Symptom {
-    pub(crate) fn has_other_leader(&self) -> bool {
-        matches!(self.kind, SymptomKind::OtherLeader { .. })
+    /// Whether the first candidate of the election does not lead, because another process is still published.
+    pub(crate) fn blocks_takeover(&self, tree: &Tree) -> bool {
+        match self.kind {
+            SymptomKind::OtherLeader { .. } => true,
+            SymptomKind::FailedTakeover { published, .. } => tree
+                .get(&self.evidence)
+                .is_some_and(|znode| znode.stat().mzxid == published),
+            _ => false,
+        }
+    }
+
+    /// Whether it may go on although the ticks have not found it for a while.
+    pub(crate) fn may_return(&self, tree: &Tree, pause_ms: u64) -> bool {
+        /// Two leaders keep replacing each other's znodes, and a candidate that cannot take over leaves between its attempts.
+        const MAX_TAKEOVER_PAUSE_MS: u64 = 10_000;
+        /// Patroni notices that an attempt has failed in its next loop, by default after 10 seconds.
+        const MAX_RETRY_MS: u64 = 60_000;
+
+        if let SymptomKind::FailedMember { retrying, .. } = self.kind {
+            let znode = tree.get(&self.evidence);
+            return pause_ms < MAX_RETRY_MS
+                && znode.is_some_and(|znode| znode.data_contains(retrying));
+        }
+        pause_ms < MAX_TAKEOVER_PAUSE_MS && self.blocks_takeover(tree)
     }
 
     /// Whether a backlog or a silent process has made progress.
@@ -253,6 +283,8 @@ impl<'a> ApplicationRoot<'a> {
                 found.push(Symptom {
                     stalled: self.paths(leadership.queues),
                     unchanged_since: changed.map(|zxid| zxid.max(registration.stat().czxid)),
+                    // If this member has failed, that explains why it does not lead.
+                    process: Some(member.to_string()),
                     ..self.symptom_with_fix(group.clone(), member, kind, fix)
                 });
             }
@@ -268,6 +300,11 @@ impl<'a> ApplicationRoot<'a> {
         let &Publication { role, fix, .. } = publication;
 
         for (election, znode) in self.find(publication.election) {
+            if znode.is_ephemeral() {
+                found.extend(self.failed_takeover(publication, election, znode));
+                continue;
+            }
+
             let first_session = leader_session(&election);
             if first_session.is_none() && (znode.child_count() > 0 || !znode.readable()) {
                 continue;
@@ -294,6 +331,29 @@ impl<'a> ApplicationRoot<'a> {
                 });
             }
         }
+    }
+
+    /// `winner` is the single znode of an election.
+    fn failed_takeover(
+        &self,
+        publication: &Publication,
+        election: ZnodePath,
+        winner: &Znode,
+    ) -> Option<Symptom> {
+        let pattern = self.fill_in(publication.published, publication.election, &election);
+        let (path, published) = self.find(&pattern).pop()?;
+        if !winner.readable() || !published.readable() || published.data() == winner.data() {
+            return None;
+        }
+
+        let kind = SymptomKind::FailedTakeover {
+            role: publication.role,
+            published: published.stat().mzxid,
+        };
+        Some(Symptom {
+            name: decode_identity(MemberKind::Ephemeral, path.name(), published.data()),
+            ..self.symptom_with_fix(election, path, kind, publication.fix)
+        })
     }
 
     /// Replaces `$1` and so on by the names that `group` has at the wildcards of `groups`.
