@@ -624,6 +624,20 @@ fn member_that_recovers_slowly_has_not_failed() {
 }
 
 #[test]
+fn members_that_have_shut_down_need_no_leader() {
+    let mut run = patroni(false);
+    report_state(&mut run, 1, "primary", "stopped");
+    report_state(&mut run, 2, "replica", "stopped");
+    run.wait(40);
+    assert_eq!(run.verdicts(), []);
+
+    // It has no data, and waits for a primary to copy.
+    report_state(&mut run, 3, "uninitialized", "stopped");
+    run.wait(40);
+    assert_eq!(run.verdicts(), [(FindingCode::NoLeader, Severity::Warn)]);
+}
+
+#[test]
 fn stopped_primary_of_a_paused_cluster_is_critical() {
     let mut run = patroni(true);
     report_state(&mut run, 2, "replica", "running");

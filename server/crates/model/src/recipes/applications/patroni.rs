@@ -41,8 +41,8 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
              and loses the writes that it lacks. First make sure that the old primary's PostgreSQL is down, because it keeps accepting \
              writes if only its Patroni has died.",
         ),
-        is_suspended: is_paused,
-        switches: &["config"],
+        is_suspended: |cluster| is_paused(cluster) || is_shut_down(cluster),
+        switches: &["config", "members/*"],
         ..Leadership::DEFAULT
     }],
     registries: &["members"],
@@ -78,6 +78,14 @@ const PATRONI_MEMBERS: Recipe = Recipe {
 fn is_paused(cluster: &ApplicationRoot<'_>) -> bool {
     let config = cluster.znode.child("config");
     config.is_some_and(|config| config.data_contains("\"pause\":true"))
+}
+
+/// After a clean stop, the znode of a member stays until its session expires (4.1.5).
+fn is_shut_down(cluster: &ApplicationRoot<'_>) -> bool {
+    cluster.find("members/*").iter().all(|(_, member)| {
+        let report = serde_json::from_slice::<Report<'_>>(member.data());
+        report.is_ok_and(|report| report.state == "stopped" && report.role != "uninitialized")
+    })
 }
 
 const REPLICA_CANNOT_START: Fault = Fault {
