@@ -266,9 +266,11 @@ fn healthy_applications_side_by_side_have_one_row_each() {
             "Flink",
             "/go-locks",
             "HBase",
+            "Hadoop",
             "Helix",
             "Kafka",
             "Kafka",
+            "Patroni",
             "BookKeeper and Pulsar",
             "ShedLock",
             "Solr",
@@ -331,6 +333,7 @@ fn missing_leader_is_reported_until_one_is_elected() {
         ("elasticjob", "/leader/election/instance"),
         ("flink", "/connection_info"),
         ("kafka", "/controller"),
+        ("patroni", "/orders/leader"),
         ("pulsar", "/loadbalance/leader"),
     ] {
         let recording = Recording::named(name);
@@ -365,6 +368,38 @@ fn missing_leader_is_reported_until_one_is_elected() {
         let repaired = broken.next(healthy, broken.info.clone(), broken.at);
         assert_eq!(problems(&repaired.tick(broken.at).unwrap()), [], "{name}");
     }
+}
+
+#[test]
+fn standby_that_cannot_fence_is_no_leader() {
+    let recording = Recording::named("hdfs");
+    let trial = recording.trial("fencing fails");
+
+    let mut keys = Vec::new();
+    recording.replay(|revision| {
+        if !(trial.from..=trial.to).contains(&revision.at.0) {
+            return;
+        }
+
+        let [detail] = applications(revision).try_into().unwrap();
+        let leader = detail.application.leader.map(|leader| leader.label());
+        assert!(leader.is_none_or(|name| name.contains(trial.names.as_ref().unwrap())));
+
+        let causes = views::causes(revision);
+        assert!(
+            causes.len() == 1 || keys.is_empty(),
+            "the problem stays open"
+        );
+        keys.extend(
+            causes
+                .iter()
+                .map(|cause| (cause.key(), cause.finding.code())),
+        );
+    });
+
+    keys.dedup();
+    let [(_, code)] = keys.try_into().unwrap();
+    assert_eq!(code, FindingCode::FailedTakeover);
 }
 
 #[test]

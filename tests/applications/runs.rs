@@ -75,6 +75,6 @@ macro_rules! runs {
 }
 
 runs! {
-    accumulo, bookkeeper, clickhouse, curator_ttl, dubbo, elasticjob, flink, go_locks, hbase, helix, kafka, kafka_migration, pulsar, shedlock, solr,
-    spring_cloud, spring_integration, storm, vault, vitess, yarn, yarn_curator,
+    accumulo, bookkeeper, clickhouse, curator_ttl, dubbo, elasticjob, flink, go_locks, hbase, hdfs, helix, kafka, kafka_migration,
+    patroni, pulsar, shedlock, solr, spring_cloud, spring_integration, storm, vault, vitess, yarn, yarn_curator,
 }

@@ -22,10 +22,14 @@ def write_site(name, settings):
     Path("classes", name).write_text(f"<configuration>\n{properties}</configuration>\n")
 
 
-def configure(uses_curator):
+def configure_logs():
     """Hadoop reads its configuration from the class path."""
     Path("classes").mkdir()
     Path("classes/log4j.properties").write_text(LOG_SETTINGS)
+
+
+def configure(uses_curator):
+    configure_logs()
     write_site("core-site.xml", {"hadoop.zk.address": ZOOKEEPER, "hadoop.zk.timeout-ms": 10_000, "hadoop.tmp.dir": "/mnt/tmp"})
 
     queues = {"queues": "default", "default.capacity": 100}

@@ -40,13 +40,6 @@ const SPECIMENS: &[Specimen] = &[
          overlord/_OVERLORD/_c_{b}-latch-0000000000 @2",
     },
     Specimen {
-        name: "Hadoop",
-        recipes: 1,
-        leaders: &[],
-        znodes: "ActiveBreadCrumb
-         ActiveStandbyElectorLock @1",
-    },
-    Specimen {
         name: "Hive",
         recipes: 1,
         leaders: &[],
@@ -82,15 +75,6 @@ const SPECIMENS: &[Specimen] = &[
         leaders: &[],
         znodes: r#"services/servers/h @1 = {"payload":{"OOZIE_ID":"h"}}
            locks/job-1/_c_{a}-__WRIT__0000000000 @1"#,
-    },
-    Specimen {
-        name: "Patroni",
-        recipes: 2,
-        leaders: &["leader"],
-        znodes: "history
-         initialize = 7
-         members/db0 @1
-         leader @1 = db0",
     },
     Specimen {
         name: "Spark",

@@ -7,7 +7,6 @@ use crate::recipes::{LEADER_ZNODE, Recipe};
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Hadoop",
-    version: "3.2",
     signatures: &[
         &[Mark::at("ActiveStandbyElectorLock")],
         &[Mark::at("ActiveBreadCrumb")],

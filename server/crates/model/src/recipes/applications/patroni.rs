@@ -11,7 +11,6 @@ use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
 
 pub(super) const APPLICATION: KnownApplication = KnownApplication {
     name: "Patroni",
-    version: "4.0",
     signatures: &[&[Mark::at("initialize"), Mark::at("members")]],
     children: &[
         "config",
