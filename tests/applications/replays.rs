@@ -132,6 +132,8 @@ fn late_console_finds_the_faults_that_go_on() {
     /// A run waits at least 30 seconds after it has caused a fault.
     const WATCHED_MS: i64 = 25_000;
     const MISSED: &[&str] = &[
+        // It has watched fewer than ten terms.
+        "hdfs: lock deleted again and again",
         // ZooKeeper has removed the containers of the earlier holds, so the warning stays.
         "spring-integration: stuck lock",
     ];
@@ -159,12 +161,17 @@ fn first_look_finds_the_faults_that_the_tree_dates() {
         "dubbo: no provider, register-mode all",
         "dubbo: no provider, register-mode instance",
         "hbase: all masters killed",
+        "patroni: the only replica lags too far",
         "solr: only replica killed",
         // The only later writes are too recent, because each replaces the one before it.
         "elasticjob: shard of a dead instance",
         "storm: no Nimbus left",
         // The console's clock may be ahead, so it must see for itself that the controller has stopped writing.
         "kafka-migration: controller killed",
+        // The tree shows only the last attempt or term.
+        "hdfs: fencing fails",
+        "hdfs: lock deleted again and again",
+        "patroni: the replica cannot start",
         // The two leaders keep replacing each other's znodes.
         "flink: leader's latch deleted",
         // ZooKeeper has removed the containers of the earlier holds, so the warning stays.

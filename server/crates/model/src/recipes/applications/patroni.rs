@@ -141,6 +141,7 @@ fn failed_members(cluster: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
             _ => continue,
         };
 
+        let changed = cluster.last_change(&[&format!("members/{member}"), "config", "leader"]);
         let kind = SymptomKind::FailedMember {
             member,
             is_leader,
@@ -149,6 +150,7 @@ fn failed_members(cluster: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
         found.push(Symptom {
             name: Some(state.to_owned()),
             process: Some(path.to_string()),
+            unchanged_since: changed,
             ..cluster.symptom(cluster.path.clone(), path, kind, fault)
         });
     }

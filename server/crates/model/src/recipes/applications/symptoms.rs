@@ -352,6 +352,7 @@ impl<'a> ApplicationRoot<'a> {
         };
         Some(Symptom {
             name: decode_identity(MemberKind::Ephemeral, path.name(), published.data()),
+            unchanged_since: self.last_change(&[publication.election, &pattern]),
             ..self.symptom_with_fix(election, path, kind, publication.fix)
         })
     }
