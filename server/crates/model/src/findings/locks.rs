@@ -278,26 +278,33 @@ fn holder_without_session(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Never critical, because some applications elect their leader this way: the standby tries the lock on a timer.
 fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
+    /// A hold of this many usual ones is a warning from the first threshold on.
+    const OVERDUE_HOLDS: u64 = 10;
+
     for (path, attempts) in &state.observations.failed_attempts {
         let Some(since) = attempts.repeated_since() else {
             continue;
         };
 
-        let severity = state.thresholds.held.severity(state.seconds_since(since));
-        let Some(severity) = severity else { continue };
+        let failing_s = state.seconds_since(since);
+        let Some(severity) = state.thresholds.held.severity(failing_s) else {
+            continue;
+        };
         let Some((.., holder)) = state.contender(&attempts.holder) else {
             continue;
+        };
+
+        let usual_ms = state.usual_holds().usual_ms(path).map(u64::from);
+        let is_overdue = usual_ms.is_some_and(|usual| failing_s >= OVERDUE_HOLDS * usual / 1_000);
+        let severity = match is_overdue {
+            true => Severity::Warn,
+            false => severity.min(Severity::Warn),
         };
 
         let fact = ContendersGiveUp {
             holder: state.client(&holder),
             since,
         };
-        found.push(lock_finding(
-            path,
-            fact,
-            severity.min(Severity::Warn),
-            vec![holder.path],
-        ));
+        found.push(lock_finding(path, fact, severity, vec![holder.path]));
     }
 }

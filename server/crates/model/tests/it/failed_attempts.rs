@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zooscope_model::{Revision, built_in_recipes};
 use zooscope_protocol::recipe::{DeclaredKind, RecipeKind};
-use zooscope_protocol::{Declaration, FindingCode, LockKind};
+use zooscope_protocol::{Declaration, FindingCode, LockKind, Severity};
 
 use crate::support::{all_locks, at, declaration, declarations, find};
 use crate::test_tree::{TestTree, guid, hex};
@@ -309,6 +309,29 @@ fn lock_that_changes_hands_is_not_reported() {
             assert!(!scene.is_reported(), "{case:?}");
             scene.change_hands();
         }
+    }
+}
+
+/// Vert.x 5.0.7 waits 10 seconds for a lock, which is a Curator semaphore. So no single wait becomes a warning.
+#[test]
+fn attempts_at_an_overdue_hold_are_a_warning_at_once() {
+    let curator = CASES.iter().find(|case| case.contender == CURATOR_ATTEMPT);
+
+    for (usual_s, expected) in [(1, Severity::Warn), (50, Severity::Info)] {
+        let mut scene = Scene::new(*curator.unwrap());
+        for _ in 0..8 {
+            scene.zk.advance(usual_s);
+            scene.change_hands();
+        }
+
+        for _ in 0..8 {
+            let znodes = scene.join();
+            scene.publish();
+            scene.zk.advance(10);
+            scene.leave(&znodes);
+        }
+        let finding = find(&scene.now, FindingCode::ContendersGiveUp);
+        assert_eq!(finding.unwrap().severity, expected, "{usual_s} s");
     }
 }
 

@@ -324,7 +324,8 @@ impl FindingType for ContendersGiveUp {
     };
     const MEANING: &str = "\
         One client has held a lock for at least 1 minute (by default) while others tried to \
-        acquire it and gave up, so the lock shows no waiters. This is never critical, because \
+        acquire it and gave up, so the lock shows no waiters. This is a warning after 5 minutes, \
+        or at once if the lock is usually held for much less time. It is never critical, because \
         some applications elect their leader this way. To change the limit, set \
         `thresholds.held_s`.";
     const FIX: &str = "\
