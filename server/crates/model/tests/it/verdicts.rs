@@ -582,7 +582,7 @@ fn member_that_keeps_failing_is_one_lasting_problem() {
         run.verdicts(),
         [(FindingCode::FailedMember, Severity::Warn)]
     );
-    assert_contains(&run.sentence(), "`start failed`");
+    assert_contains(&run.sentence(), "its state is \"start failed\"");
 
     run.leave("/db/leader");
     run.leave("/db/members/pg1");

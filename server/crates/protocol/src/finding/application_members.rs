@@ -213,7 +213,7 @@ impl FindingType for SecondLeader {
     };
     const MEANING: &str = "\
         A new leader was elected, but the previous one has written to ZooKeeper since then. In \
-        Kafka, this happens if `controller` is deleted during a migration to KRaft.";
+        Kafka, this happens if the controller's znode is deleted during a migration to KRaft.";
     const FIX: &str = "\
         Follow the advice for this application in the problem's description before you restart \
         either leader.";
@@ -560,10 +560,10 @@ impl FindingType for FailedMember {
     fn sentence(&self) -> String {
         let since = self.since;
         format!(
-            "{} has been failing since at least {since:#}: it reports the state `{}` to {}. {}",
+            "The {} member {} has been failing since at least {since:#}: its state is \"{}\". {}",
+            self.application.text(),
             self.member.name(),
             self.state.text(),
-            self.application.text(),
             self.fix.text()
         )
     }
