@@ -7,7 +7,7 @@ use zooscope_protocol::{Confidence, LockKind, SessionId, ZnodePath};
 use crate::catalog::Catalog;
 use crate::holders::{HolderRule, SeveralLibraries};
 use crate::members::{Directory, MemberKind, WatchEvidence};
-use crate::recipes::may_be_watched_lock;
+use crate::recipes::{has_lock_word, may_be_watched_lock};
 use crate::session_report::{LockWatches, SessionReport};
 use crate::tree::{Name, Tree};
 
@@ -146,8 +146,8 @@ fn follow_watched_znodes(
             if is_single_candidate(catalog, directory, path) {
                 evidence.watched_znodes.insert(Name::from(path.name()));
             }
-        } else if !others.is_empty() {
-            // A znode without any watcher keeps its verdict, because a lock need not have a waiter.
+        } else if !others.is_empty() && !has_lock_word(directory) {
+            // A lock need not have a waiter, and the threads of one session may wait for several locks.
             evidence.watched_znodes.remove(path.name());
         }
     }

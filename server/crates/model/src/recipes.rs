@@ -44,6 +44,7 @@ pub(crate) use detected::{
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use shapes::{is_lease_directory, is_lease_name, is_presence_name, may_be_watched_lock};
 pub use software::{Capability, Evidence, RecipeAction, Software, Subject, known_software};
+pub(crate) use zookeeper::has_lock_word;
 
 /// The recipes that may be anywhere, in the order in which they are tried.
 /// Recipes that check subdirectories or siblings come before those that only check the

@@ -139,11 +139,11 @@ fn barrier_pattern(
 /// `None` if the report does not tell.
 fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<WatchPattern> {
     let members = owned_members(directory, contenders(directory)?)?;
-    if is_queue(&members, watches) {
-        return Some(WatchPattern::Queue);
-    }
     if is_mutual(&members, watches) {
         return Some(WatchPattern::Mutual);
+    }
+    if is_queue(&members, watches) {
+        return Some(WatchPattern::Queue);
     }
 
     // A lock is still one if a later waiter has lost its watch.
@@ -170,8 +170,8 @@ fn is_queue(members: &[OwnedMember], watches: &LockWatches) -> bool {
     })
 }
 
-/// Whether each member watches its successor, or the first and all others watch each other. One contender that caches the directory of
-/// its lock shows neither, if there are more than two.
+/// Whether each member watches its successor, the first and all others watch each other, or they watch each other in a ring. One
+/// contender that caches the directory of its lock shows none of these, if there are more than two.
 fn is_mutual(members: &[OwnedMember], watches: &LockWatches) -> bool {
     let Some((first, later)) = members.split_first() else {
         return false;
@@ -186,5 +186,11 @@ fn is_mutual(members: &[OwnedMember], watches: &LockWatches) -> bool {
     let is_star = later
         .iter()
         .all(|member| is_watched(first, member) && is_watched(member, first));
-    sessions.len() == members.len() && (is_chain || is_star)
+
+    let mut neighbours = members.iter().zip(later);
+    let is_ring = neighbours.all(|(member, successor)| is_watched(successor, member))
+        && later.split_last().is_some_and(|(last, between)| {
+            is_watched(first, last) && !between.iter().any(|member| is_watched(first, member))
+        });
+    sessions.len() == members.len() && (is_chain || is_star || is_ring)
 }

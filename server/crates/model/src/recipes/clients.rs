@@ -5,7 +5,7 @@ use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
 use super::release::{IdentityPin, OldHolder, ReleaseRule};
-use super::zookeeper::watches_rule_out_lock;
+use super::zookeeper::{is_list_of_members, watches_rule_out_lock};
 use super::{Evidence, LEADER_ZNODE, QueueLayout, Recipe, Structure};
 use crate::holders::{HolderRule, lease_end};
 use crate::members::{MemberKind, is_symfony_token};
@@ -45,7 +45,10 @@ pub(super) const RUST_LOCK: Recipe = Recipe {
     structure: Structure::mutex(MemberKind::ClientLock),
     confidence: Confidence::Likely,
     layout: "`n-<seq>`, `lock-<seq>` or `<anything>-lock-<seq>` ephemeral: the lowest number holds.",
-    matches: |directory| !watches_rule_out_lock(directory, MemberKind::ClientLock),
+    matches: |directory| {
+        !watches_rule_out_lock(directory, MemberKind::ClientLock)
+            && !is_list_of_members(directory, MemberKind::ClientLock)
+    },
     release: ReleaseRule {
         reaction: Guidance::Tried(
             "The old holder is not notified. With zookeeper-client its guarded writes fail from now on; everything else it does \
@@ -72,6 +75,7 @@ pub(super) const RUST_ASYNC_LOCK: Recipe = Recipe {
     matches: |directory| {
         directory.all_are(MemberKind::UuidLock)
             && !watches_rule_out_lock(directory, MemberKind::UuidLock)
+            && !is_list_of_members(directory, MemberKind::UuidLock)
     },
     ..Recipe::DEFAULT
 };

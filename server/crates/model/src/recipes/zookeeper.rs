@@ -196,10 +196,27 @@ fn kind_by_names(directory: &Directory<'_>, members: MemberKind) -> Option<LockK
     kind_of_label(label).or_else(|| names.into_iter().find_map(kind_of_name))
 }
 
-/// Whether the members watch each other as no lock does. If they are named like contenders, their clients only cache the directory.
+/// Whether the members watch each other as no lock does. If a name says lock, their clients may only cache the directory.
 pub(super) fn watches_rule_out_lock(directory: &Directory<'_>, members: MemberKind) -> bool {
-    directory.watch_pattern() == WatchPattern::Mutual
-        && first_label(directory, members).and_then(kind_of_label) != Some(LockKind::Mutex)
+    directory.watch_pattern() == WatchPattern::Mutual && !is_named_as_lock(directory, members)
+}
+
+/// Whether processes register in a directory such as `members`, with names that a lock library also uses.
+pub(super) fn is_list_of_members(directory: &Directory<'_>, members: MemberKind) -> bool {
+    directory.watch_pattern() != WatchPattern::Queue
+        && is_membership(directory.path.name().trim_end_matches('s'))
+        && !is_named_as_lock(directory, members)
+}
+
+fn is_named_as_lock(directory: &Directory<'_>, members: MemberKind) -> bool {
+    first_label(directory, members).and_then(kind_of_label) == Some(LockKind::Mutex)
+        || has_lock_word(directory)
+}
+
+/// Whether the name of a directory, or else that of its parent, has a word for a lock.
+pub(crate) fn has_lock_word(directory: &Directory<'_>) -> bool {
+    let names = [directory.path.name(), directory.parent_name()];
+    names.into_iter().find_map(kind_of_name) == Some(LockKind::Mutex)
 }
 
 /// The name of the first member without its number.

@@ -181,7 +181,6 @@ fn candidates_that_watch_each_other_are_not_blocked() {
     for (directory, label, expected) in [
         ("/app/master/nodes", "x", LockKind::Election),
         ("/app/master", "", LockKind::Election),
-        ("/app/locks/nodes", "x", LockKind::Group),
         ("/app/nodes", "n-", LockKind::Group),
     ] {
         let (revision, [a, b, c]) = old_members(&format!("{directory}/{label}"));
@@ -190,7 +189,8 @@ fn candidates_that_watch_each_other_are_not_blocked() {
 
         let all = after(&[(&a, &[2, 3]), (&b, &[1, 3]), (&c, &[1, 2])]);
         let star = after(&[(&a, &[2, 3]), (&b, &[1]), (&c, &[1])]);
-        for healthy in [all, star] {
+        let ring = after(&[(&a, &[2]), (&b, &[3]), (&c, &[1])]);
+        for healthy in [all, star, ring] {
             assert_eq!(kind(&healthy, directory), expected, "{directory}");
             assert_eq!(findings(&healthy), [], "{directory}");
 
@@ -209,11 +209,41 @@ fn candidates_that_watch_each_other_are_not_blocked() {
 
 #[test]
 fn contenders_named_like_a_lock_may_all_have_a_cache() {
-    let (revision, [a, b, c]) = old_members("/app/orders/lock-");
-    let all: Watches<'_> = &[(&a, &[2, 3]), (&b, &[1, 3]), (&c, &[1, 2])];
+    for (directory, label) in [
+        ("/app/orders", "lock-"),
+        ("/app/locks/orders", "req-"),
+        ("/app/locks/orders", "n-"),
+    ] {
+        let (revision, [a, b, c]) = old_members(&format!("{directory}/{label}"));
+        let all: Watches<'_> = &[(&a, &[2, 3]), (&b, &[1, 3]), (&c, &[1, 2])];
 
-    let cached = with_same_reports(&revision, "/app/orders", all);
-    assert!(find(&cached, FindingCode::HeldLongOrElection).is_some());
+        let cached = with_same_reports(&revision, directory, all);
+        let finding = find(&cached, FindingCode::HeldLongOrElection);
+        assert!(finding.is_some(), "{directory}/{label}");
+    }
+}
+
+#[test]
+fn members_with_names_of_a_lock_library_must_queue_to_wait() {
+    for label in ["n-".to_owned(), format!("{}_", guid(1))] {
+        let (revision, [a, b, _]) = old_members(&format!("/app/members/{label}"));
+        assert_eq!(kind(&revision, "/app/members"), LockKind::Group);
+        assert_eq!(findings(&revision), []);
+
+        let queue = with_same_reports(&revision, "/app/members", &[(&a, &[2]), (&b, &[3])]);
+        assert!(find(&queue, FindingCode::HeldLongOrElection).is_some());
+    }
+}
+
+#[test]
+fn single_znode_lock_stays_if_its_waiter_waits_for_two() {
+    let mut zk = TestTree::default();
+    zk.ephemeral("/locks/a", 1);
+    zk.ephemeral("/locks/b", 2);
+
+    let one = with_same_reports(&zk.revision(), "/locks", &[("/locks/a", &[3])]);
+    let two = with_same_reports(&one, "/locks", &[("/locks/a", &[3]), ("/locks/b", &[3])]);
+    assert_eq!(kind(&two, "/locks/a"), kind(&one, "/locks/a"));
 }
 
 #[test]
