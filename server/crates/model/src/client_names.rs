@@ -10,6 +10,7 @@ use zooscope_protocol::address::host_of;
 use zooscope_protocol::fact::{Client, NameSources};
 use zooscope_protocol::{Confidence, LockKind, Member, SessionId, ZnodePath};
 
+use crate::holders::HolderRule;
 use crate::members::address_in;
 use crate::recipes::{DetectedLock, is_presence_name};
 use crate::state::{ClusterState, RecordedName};
@@ -41,7 +42,7 @@ pub(crate) struct ClientName {
 struct SessionNames {
     /// The names of its members, the oldest first.
     names: Vec<ClientName>,
-    /// The name of a member of a group that may as well be a set of claims, so that it may be a key.
+    /// The name of a member that may as well be a claim, so that it may be a key or the data of a job.
     doubtful: Option<ClientName>,
     /// The host and port under which it has registered.
     address: Option<ClientName>,
@@ -127,8 +128,12 @@ impl<'a> ClientNames<'a> {
             && matches!(lock.kind, LockKind::Election | LockKind::Group)
             && !known.has_several_names_in(&path);
 
+        let is_shared = || known.names.len() > 1 && own_name::is_shared(self, &path, lock, member);
+
         match own {
-            Some(own) if !is_process && known.is_chosen(&own) => Some(known.with_address(own)),
+            Some(own) if !is_process && known.is_chosen(&own) && !is_shared() => {
+                Some(known.with_address(own))
+            }
             own => known.best().or(own),
         }
     }
@@ -195,9 +200,9 @@ impl<'a> ClientNames<'a> {
             };
 
             let name = self.own_name(&lock_path, lock, &member);
-            let is_likely_group = lock.kind == LockKind::Group
-                && lock.recipe.confidence == Confidence::Likely
-                && lock.recipe.application.is_none();
+            let is_guess =
+                lock.recipe.confidence == Confidence::Likely && lock.recipe.application.is_none();
+            let is_likely_group = is_guess && lock.kind == LockKind::Group;
 
             if is_likely_group {
                 others.push((path, znode));
@@ -205,9 +210,10 @@ impl<'a> ClientNames<'a> {
                 known.address = name.as_ref().and_then(ClientName::address);
             }
 
-            let may_be_key = is_likely_group && !is_registration(path);
+            let may_be_claim = is_likely_group && !is_registration(path)
+                || is_guess && is_plain_lock(lock) && matches!(lock.rule, HolderRule::Znode { .. });
             match name {
-                Some(name) if may_be_key && name.text == member.name => {
+                Some(name) if may_be_claim => {
                     known.doubtful.get_or_insert(name);
                 }
                 name => known.names.extend(name),

@@ -26,9 +26,28 @@ pub(super) fn find(
         _ if member.identity.is_none() => {
             return name_in_directory(names, lock_path, lock, member);
         }
+        _ if lock.kind == LockKind::Group && lock.recipe.application.is_none() => {
+            member.identity.clone().filter(|text| !is_payload(text))
+        }
         _ => member.identity.clone(),
     };
     Some(ClientName::new(text?, &member.path))
+}
+
+/// Whether the members of other sessions have the same text in their data.
+pub(super) fn is_shared(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+) -> bool {
+    let Some(directory) = names.state.directory(lock_path) else {
+        return false;
+    };
+
+    let others = other_members(names, &directory, lock, member);
+    let is_same = |other: &Member| other.identity == member.identity;
+    member.identity.is_some() && !others.is_empty() && others.iter().all(is_same)
 }
 
 /// Whether the name of each contender is just the text in its data.

@@ -118,9 +118,9 @@ pub(crate) fn address_in(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(address.as_bytes()).ok()
 }
 
-/// Whether a text is a state, a version, a list or a structure without content, which any member may write.
+/// Whether a text is a state, a version, a time, a list or a structure without content, which any member may write.
 pub(crate) fn is_payload(text: &str) -> bool {
-    const STATES: [&str; 33] = [
+    const STATES: [&str; 36] = [
         "active",
         "alive",
         "available",
@@ -142,9 +142,12 @@ pub(crate) fn is_payload(text: &str) -> bool {
         "offline",
         "ok",
         "online",
+        "primary",
         "ready",
         "registered",
+        "replica",
         "running",
+        "secondary",
         "serving",
         "standby",
         "started",
@@ -155,18 +158,28 @@ pub(crate) fn is_payload(text: &str) -> bool {
         "unknown",
         "up",
     ];
-    static VERSION: LazyLock<Option<Regex>> = LazyLock::new(|| {
-        Regex::new(r"(?-u)^(?:v\d+|v?\d+(?:\.\d+){1,2}(?:[-+][0-9A-Za-z.-]+)?)$").ok()
+    static VERSION_OR_TIME: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        let version = r"v\d+|v?\d+(?:\.\d+){1,2}(?:[-+][0-9A-Za-z.-]+)?";
+        let time = r"\d{4}-\d\d-\d\d[T ]\d\d:[0-9:.+Z-]+";
+        Regex::new(&format!("(?-u)^(?:{version}|{time})$")).ok()
     });
 
-    let word = text.trim_matches('"');
-    let is_state = STATES.iter().any(|state| word.eq_ignore_ascii_case(state));
-    let is_version = VERSION
-        .as_ref()
-        .is_some_and(|version| version.is_match(word.as_bytes()));
+    let is_value = |value: &str| {
+        let word = value.trim_matches('"');
+        let pattern = VERSION_OR_TIME.as_ref();
+        STATES.iter().any(|state| word.eq_ignore_ascii_case(state))
+            || pattern.is_some_and(|pattern| pattern.is_match(word.as_bytes()))
+    };
+    let is_setting = |pair: &str| {
+        pair.split_once('=')
+            .is_some_and(|(_, value)| is_value(value))
+    };
     let is_list = text.starts_with('[') && serde_json::from_str::<Vec<Value>>(text).is_ok();
 
-    is_state || is_version || is_list || !text.contains(char::is_alphanumeric)
+    is_value(text)
+        || text.split(' ').all(is_setting)
+        || is_list
+        || !text.contains(char::is_alphanumeric)
 }
 
 /// The host and port or the id in JSON, whatever else it has.
@@ -291,8 +304,15 @@ fn json_endpoint(json: &Value) -> Option<String> {
 /// The first texts of an object without a known field.
 fn json_texts(json: &Value) -> Option<String> {
     const MAX_TEXTS: usize = 3;
+    const SECRET_WORDS: [&str; 5] = ["credential", "key", "pass", "secret", "token"];
 
-    let texts = json.as_object()?.values().filter_map(Value::as_str);
+    let is_secret = |key: &str| {
+        let key = key.to_ascii_lowercase();
+        SECRET_WORDS.iter().any(|word| key.contains(word))
+    };
+
+    let fields = json.as_object()?.iter().filter(|(key, _)| !is_secret(key));
+    let texts = fields.filter_map(|(_, value)| value.as_str());
     let texts = texts.filter(|text| !is_payload(text)).take(MAX_TEXTS);
     Some(texts.collect::<Vec<_>>().join(" "))
 }

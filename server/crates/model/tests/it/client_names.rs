@@ -173,6 +173,10 @@ fn payload_is_not_a_name() {
     for data in [
         ["OK", "OK"],
         ["RUNNING", "starting"],
+        ["primary", "replica"],
+        ["state=UP version=1.2", "state=UP version=1.3"],
+        ["2026-12-30T01:00:00Z", "2026-12-30T01:00:01Z"],
+        [r#"{"password":"a1"}"#, r#"{"password":"b2"}"#],
         ["1.4.2", "v1.5.0-rc1"],
         ["[]", "[3, 4]"],
         ["0", "17"],
@@ -217,4 +221,29 @@ fn payload_is_not_a_name() {
             assert_eq!(names_of([(a, data[0]), (b, data[1])]), expected, "{data:?}");
         }
     }
+}
+
+#[test]
+fn data_of_a_claim_does_not_name_the_holder_of_a_lock() {
+    let mut zk = TestTree::default();
+    zk.create("/jobs/17", 1, b"ann@example.com");
+    zk.create("/jobs/18", 2, b"bob@example.com");
+    zk.curator("/l", &[1, 2]);
+
+    assert_eq!(holder_name(&zk.revision()).as_deref(), Some("10.0.0.7"));
+}
+
+#[test]
+fn name_that_all_contenders_share_yields_to_a_registration() {
+    let mut zk = TestTree::default();
+    for number in [1, 2] {
+        let session = i64::from(number);
+        let name = format!("worker-{number}");
+        zk.create(&format!("/workers/w{number}"), session, name.as_bytes());
+
+        let contender = format!("/l/{}__lock__{number:010}", hex(number));
+        zk.create(&contender, session, b"billing");
+    }
+
+    assert_eq!(holder_name(&zk.revision()).as_deref(), Some("worker-1"));
 }
