@@ -638,6 +638,31 @@ fn members_that_have_shut_down_need_no_leader() {
 }
 
 #[test]
+fn stopped_members_that_outlive_a_session_need_a_leader() {
+    let mut run = patroni(false);
+    report_state(&mut run, 1, "demoted", "stopped");
+    report_state(&mut run, 2, "replica", "stopped");
+    run.wait(130);
+    assert_eq!(
+        run.verdicts(),
+        [(FindingCode::NoLeader, Severity::Critical)]
+    );
+}
+
+#[test]
+fn standby_cluster_of_patroni_gets_no_advice() {
+    let mut run = patroni(false);
+    run.put("/db/config", 0, r#"{"standby_cluster":{"host":"db"}}"#);
+    run.put("/db/leader", 1, "pg1");
+    report_state(&mut run, 1, "standby_leader", "running");
+    report_state(&mut run, 2, "replica", "start failed");
+    run.wait(40);
+
+    assert_contains(&run.sentence(), "standby cluster");
+    assert!(!run.sentence().contains("keeps trying"));
+}
+
+#[test]
 fn stopped_primary_of_a_paused_cluster_is_critical() {
     let mut run = patroni(true);
     report_state(&mut run, 2, "replica", "running");

@@ -4,7 +4,8 @@ use serde::Deserialize;
 use zooscope_protocol::fact::Guidance;
 
 use super::{
-    ApplicationRoot, Evidence, Fault, KnownApplication, Leadership, Mark, Symptom, SymptomKind,
+    ApplicationRoot, Evidence, Fault, KnownApplication, Leadership, Mark, Mode, Symptom,
+    SymptomKind,
 };
 use crate::members::MemberKind;
 use crate::recipes::{LEADER_ZNODE, Recipe, Structure};
@@ -45,9 +46,23 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         ..Leadership::DEFAULT
     }],
     registries: &["members"],
+    modes: &[Mode {
+        applies: |root, _| {
+            let config = root.child("config");
+            config.is_some_and(|config| config.data_contains("\"standby_cluster\":{\""))
+        },
+        summary: STANDBY_CLUSTER,
+        fix: STANDBY_CLUSTER,
+        has_leader: false,
+    }],
     checks: &[failed_members],
     faults: &[&REPLICA_CANNOT_START, &PRIMARY_STOPPED, &OTHER_FAILURE],
     ..KnownApplication::DEFAULT
+};
+
+const STANDBY_CLUSTER: Guidance = Guidance::UnknownMode {
+    known: "It belongs to a standby cluster of Patroni.",
+    check: "the cluster with `patronictl list`",
 };
 
 /// `/service/<scope>/leader`. Observed with 4.1.5: when it is gone, a replica first asks the primary's Patroni whether it is alive.
@@ -56,8 +71,8 @@ const PATRONI_LEADER: Recipe = Recipe {
     evidence: Evidence::Run,
     layout: "`leader` ephemeral beside `members` and `initialize`, with the member's name as data: its creator is the primary.",
     protection: Some(Guidance::Tried(
-        "Its owner is the primary PostgreSQL server. Deleting it causes no failover while that server and its Patroni are reachable: \
-         the primary takes it again. Use `patronictl switchover`.",
+        "Its owner is the leader of Patroni. In an ordinary cluster that is not paused, deleting it causes no failover while that server \
+         and its Patroni are reachable: the primary takes it again. Use `patronictl switchover` there.",
     )),
     ..LEADER_ZNODE
 };
@@ -81,9 +96,13 @@ fn is_paused(cluster: &ApplicationRoot<'_>) -> bool {
 
 /// After a clean stop, the znode of a member stays until its session expires (4.1.5).
 fn is_shut_down(cluster: &ApplicationRoot<'_>) -> bool {
+    /// Twice Patroni's default `ttl`. A member that is still there after that is alive.
+    const MAX_EXPIRY_MS: u64 = 60_000;
+
     cluster.find("members/*").iter().all(|(_, member)| {
         let report = serde_json::from_slice::<Report<'_>>(member.data());
         report.is_ok_and(|report| report.state == "stopped" && report.role != "uninitialized")
+            && member.stat().mtime.millis_until(cluster.at) < MAX_EXPIRY_MS
     })
 }
 
@@ -135,7 +154,7 @@ fn failed_members(cluster: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
 
         // A server is also `stopped` during a rewind, and a replica of a paused cluster may be stopped for maintenance.
         let fault = match state {
-            "start failed" if !is_leader => &REPLICA_CANNOT_START,
+            "start failed" if !is_leader && !is_paused(cluster) => &REPLICA_CANNOT_START,
             "stopped" if is_leader && is_paused(cluster) => &PRIMARY_STOPPED,
             _ if state == "crashed" || state.contains("failed") => &OTHER_FAILURE,
             _ => continue,
