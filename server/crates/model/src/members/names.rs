@@ -15,13 +15,16 @@ mod zuul;
 pub(crate) use zuul::{REQUESTS, request_kind, request_priority};
 
 /// A claim beside its item has the item's name and one of these suffixes. TaskFlow uses the first, txzookeeper the second.
-pub(crate) const CLAIM_SUFFIXES: [&str; 6] = [
+pub(crate) const CLAIM_SUFFIXES: [&str; 9] = [
     ".lock",
     "-processing",
     ".processing",
     "-lock",
     "_lock",
     "-claim",
+    ".claim",
+    "_claim",
+    "_processing",
 ];
 
 /// The name of the item beside a claim with this name.
