@@ -66,8 +66,12 @@ fn data_bytes(znode: &Znode) -> usize {
 /// Whether a znode is one piece of a larger value, and so is full on purpose. Zuul splits values into chunks of 1,000,000 bytes whose
 /// names are bare numbers, and may keep the first chunk in their parent (`zuul/zk/sharding.py`).
 fn is_chunk(path: &ZnodePath, znode: &Znode) -> bool {
-    data_bytes(znode) >= MIN_BYTES
-        && (sequence::parse(path.name()).is_some() || znode.child("0000000001").is_some())
+    const CHUNK_BYTES: usize = 1_000_000;
+
+    // A time in seconds has ten digits, too.
+    let is_numbered = path.name().starts_with("00000") && sequence::parse(path.name()).is_some();
+    (MIN_BYTES..=CHUNK_BYTES).contains(&data_bytes(znode))
+        && (is_numbered || znode.child("0000000001").is_some())
 }
 
 /// The approximate size of the reply to `getChildren2`. It is estimated from the first and last names, because members of one kind have

@@ -82,6 +82,14 @@ fn chunks_of_one_value_are_not_reported() {
     assert_eq!(find(&now, FindingCode::DataSize), None);
 }
 
+#[test]
+fn numbered_znode_that_is_no_chunk_is_reported() {
+    for (path, bytes) in [("/a/1767225600", 900_000), ("/a/0000000007", 1_020_000)] {
+        let now = with_data(&[path], bytes).revision();
+        assert!(find(&now, FindingCode::DataSize).is_some(), "{path}");
+    }
+}
+
 /// Masks hide data, but not its size.
 #[test]
 fn hidden_znode_is_no_problem_for_its_reader() {
