@@ -48,6 +48,15 @@ fn is_explained(state: &ClusterState, lock: &WatchedLock<'_>, unblocked: &Unbloc
         return false;
     };
 
+    // A paused client cannot set its watch.
+    let silent = &state.session_report.silent;
+    if contender
+        .session
+        .is_some_and(|session| silent.contains(&session))
+    {
+        return false;
+    }
+
     if contender.mode == LockMode::Read {
         let readers = state
             .observations

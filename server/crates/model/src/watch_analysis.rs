@@ -568,12 +568,9 @@ impl<'a> WatchedLock<'a> {
         pairs.into_iter().filter_map(unblocked).collect()
     }
 
-    /// Whether a contender of a read/write lock certainly watches one that blocks it.
+    /// Whether the session of a contender of a read/write lock watches one that blocks it.
     pub(crate) fn watches_blocker(&self, member: &Member) -> bool {
-        let Some(session) = member
-            .session
-            .filter(|session| self.only_member(*session).is_some())
-        else {
+        let Some(session) = member.session else {
             return false;
         };
 

@@ -307,3 +307,17 @@ fn plain_kazoo_lock_holds_beside_a_reader() {
         "its predecessor has left, so it may have been a WriteLock"
     );
 }
+
+#[test]
+fn verdict_is_withdrawn_when_one_of_two_threads_watches() {
+    let (mut scene, writer, reader) = Scene::downgraded(2);
+    scene.join("READ", 3, 1);
+    scene.publish();
+    scene.zk.advance(5);
+    (0..3).for_each(|_| scene.report(&[]));
+    assert!(scene.holders().contains(&reader));
+
+    scene.report(&[(&writer, &[1])]);
+    assert_eq!(scene.holders(), [writer]);
+    assert_eq!(find(&scene.now, CODE), None);
+}
