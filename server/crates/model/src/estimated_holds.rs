@@ -42,10 +42,13 @@ pub(crate) fn may_have_estimate(lock: &DetectedLock) -> bool {
 }
 
 /// An upper bound for the mean hold of a lock that was busy and has stopped. `None` unless the tree tells that from an election.
+///
+/// With `was_lock`, it has told so earlier in this tenure. Waiters that have come or gone since then say nothing about the past.
 pub(crate) fn estimated_hold_ms(
     directory: &Directory<'_>,
     lock: &DetectedLock,
     tenure: &Tenure,
+    was_lock: bool,
     thresholds: &Thresholds,
     now: Timestamp,
 ) -> Option<u32> {
@@ -55,11 +58,9 @@ pub(crate) fn estimated_hold_ms(
     let short_ms = thresholds.short_hold_ms();
     let has_waited_long = past.holder_created.millis_until(tenure.since) >= short_ms;
 
-    let is_lock = !has_waited_long
-        && past.was_busy(short_ms)
-        && past.has_stopped(thresholds, now)
-        && past.rules_out_restarts();
-    is_lock.then(|| round_up(past.interval_ms()))
+    let is_lock =
+        was_lock || !has_waited_long && past.was_busy(short_ms) && past.rules_out_restarts();
+    (is_lock && past.has_stopped(thresholds, now)).then(|| round_up(past.interval_ms()))
 }
 
 impl Past {
@@ -133,6 +134,8 @@ impl Past {
         /// A process that reconnects without a restart is faster, so a few contenders need more attempts.
         const MAX_RECONNECTS: u64 = 1_000;
         const FEW: u64 = 4;
+        /// A standby that times out keeps its session, too.
+        const MAX_TIMEOUTS: u64 = 100;
         /// A later first waiter may be the previous leader, which has been restarted.
         const MAX_GAP_MS: u64 = 60_000;
 
@@ -140,7 +143,8 @@ impl Past {
         let is_sustained = self.attempts >= MAX_RESTARTS && self.interval_ms() < RESTART_MS;
 
         // A restart takes three transactions: a session, a znode and the end of the session. A hold takes two.
-        let has_kept_sessions = self.transactions < self.attempts * 5 / 2;
+        let has_kept_sessions =
+            self.attempts >= MAX_TIMEOUTS && self.transactions < self.attempts * 5 / 2;
         let is_too_fast = self.round_ms() < RESTART_MS
             && (self.contenders > FEW || self.attempts >= MAX_RECONNECTS);
 

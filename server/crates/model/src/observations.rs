@@ -38,6 +38,8 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 pub(crate) struct Observations {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) usual_holds: UsualHolds,
+    /// The locks that their counters have told from an election, each with the czxid of its holder then.
+    pub(crate) estimated_tenures: OrdMap<ZnodePath, Zxid>,
     /// By election.
     pub(crate) short_terms: OrdMap<ZnodePath, ShortTerms>,
     pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,

@@ -174,6 +174,7 @@ impl Revision {
         next.state
             .observations
             .tick(&self.catalog, &self.tree, at, self.thresholds.growing);
+        next.state.observations.estimated_tenures = next.estimated_tenures();
         if !self.is_wait_analysis_final() {
             next.wait_analysis.take();
         }

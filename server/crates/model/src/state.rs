@@ -116,17 +116,43 @@ impl ClusterState {
 
     /// Long holds that the console has seen outrank the counters.
     fn estimated_hold_ms(&self, path: &ZnodePath, lock: &DetectedLock) -> Option<u32> {
-        if !may_have_estimate(lock) {
+        let earlier = self.observations.estimated_tenures.get(path);
+        if earlier.is_none() && !may_have_estimate(lock) {
             return None;
         }
 
         let tenure = self.observations.tenures.get(path)?;
         let directory = self.directory(path)?;
-        let estimate_ms = estimated_hold_ms(&directory, lock, tenure, &self.thresholds, self.at)?;
+        let was_lock = earlier == Some(&tenure.czxid);
+        let estimate_ms = estimated_hold_ms(
+            &directory,
+            lock,
+            tenure,
+            was_lock,
+            &self.thresholds,
+            self.at,
+        )?;
 
         let seen_ms = self.usual_holds().usual_ms(path);
         let are_long = seen_ms.is_some_and(|ms| u64::from(ms) >= self.thresholds.short_hold_ms());
         (!are_long).then_some(estimate_ms)
+    }
+
+    /// The present tenures that have or have had an estimate. Linear in the number of locks.
+    pub(crate) fn estimated_tenures(&self) -> OrdMap<ZnodePath, Zxid> {
+        let locks = self.catalog.locks.iter();
+        let estimated = locks.filter_map(|(path, lock)| {
+            let earlier = self.observations.estimated_tenures.get(path);
+            if earlier.is_none() && !may_have_estimate(lock) {
+                return None;
+            }
+
+            let czxid = self.observations.tenures.get(path)?.czxid;
+            let has_estimate =
+                earlier == Some(&czxid) || self.estimated_hold_ms(path, lock).is_some();
+            has_estimate.then(|| (path.clone(), czxid))
+        });
+        estimated.collect()
     }
 
     /// Whether there is a lock at a path, and nothing tells it from an election.

@@ -237,10 +237,27 @@ fn stuck_lock_stays_critical_while_clients_come_and_go() {
 }
 
 #[test]
+fn verdict_lasts_while_the_line_grows_or_its_head_gives_up() {
+    let mut lock = History::new(Ensemble::Quiet);
+    lock.holds(100, 23).line_up(3).pass(70 * SECOND);
+    let first = lock.first_look(Library::Kazoo);
+    let first = first.tick(first.at).unwrap();
+    assert_eq!(verdicts(&first), [STUCK]);
+
+    lock.line_up(12).leave(1).leave(1).pass(70 * SECOND);
+    let tree = lock.tree(Library::Kazoo);
+    let later = first.next(tree, info(ClusterStatus::Live), Timestamp(lock.now));
+    assert_eq!(verdicts(&later), [STUCK]);
+
+    // The tree alone no longer tells.
+    lock.assert_first_look(UNSURE);
+}
+
+#[test]
 fn few_waiters_need_more_evidence_in_a_busy_ensemble() {
     for (ensemble, holds, hold_ms, expected) in [
-        (Ensemble::Quiet, 30, 400, STUCK),
-        (Ensemble::Quiet, 29, 400, UNSURE),
+        (Ensemble::Quiet, 100, 400, STUCK),
+        (Ensemble::Quiet, 99, 400, UNSURE),
         (Ensemble::Quiet, 300, 5 * SECOND, STUCK),
         (Ensemble::Busy, 300, 5 * SECOND, UNSURE),
         (Ensemble::Busy, 300, 23, UNSURE),
