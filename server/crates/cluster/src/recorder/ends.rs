@@ -196,6 +196,11 @@ impl EndTracker {
         }
 
         let ping_interval = |session: SessionId| {
+            // A silent client may wake up just before its session expires.
+            if report.silent.contains(&session) {
+                return POLL_INTERVAL;
+            }
+
             let timeout_ms = report
                 .clients
                 .get(&session)
@@ -262,7 +267,10 @@ impl Sighting {
         let is_early = after_expiry_ms < -EXPIRY_TOLERANCE_MS;
         let is_late = after_expiry_ms > MAX_TICK_MS + EXPIRY_TOLERANCE_MS;
 
-        if self.is_silent && !is_early && !is_late {
+        // A server expires no session early, so only the clocks may differ.
+        let was_due = after_expiry_ms >= -EXPIRY_TOLERANCE_MS / 2;
+
+        if self.is_silent && was_due && !is_late {
             Verdict::Expired
         } else if !self.is_silent && is_early {
             Verdict::Closed

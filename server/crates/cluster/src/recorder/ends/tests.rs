@@ -108,6 +108,7 @@ fn session_that_is_gone_is_judged_by_its_last_report() {
         (Some(20), false, None),
         // It has woken up, or another client has deleted its znode.
         (Some(30), true, None),
+        (Some(22), true, None),
         (Some(10), true, None),
         (None, false, None),
     ] {
@@ -159,6 +160,8 @@ fn only_long_or_contended_holds_need_queries() {
     assert_eq!(long.interval(10), Some(5));
     long.report(10, Some(connected(Some(40))), false);
     assert_eq!(long.interval(11), Some(10), "a third of the timeout");
+    long.report(11, Some(connected(Some(40))), true);
+    assert_eq!(long.interval(11), Some(5), "the holder is silent");
     long.end_hold(12);
     assert_eq!(long.interval(14), Some(5));
 
