@@ -43,8 +43,23 @@ pub(crate) use detected::{
 };
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use shapes::{is_lease_directory, is_lease_name, is_presence_name, may_be_watched_lock};
-pub use software::{Capability, Evidence, RecipeAction, Software, Subject, known_software};
+pub use software::{Capability, RecipeAction, Software, Subject, known_software};
 pub(crate) use zookeeper::has_lock_word;
+
+/// How a layout, a fault or the effect of an action is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    /// A run of the real software against ZooKeeper showed it.
+    Run,
+    /// From the source or the documentation.
+    Read,
+}
+
+impl Evidence {
+    fn only_if(self, has_run: bool) -> Self {
+        if has_run { self } else { Self::Read }
+    }
+}
 
 /// The recipes that may be anywhere, in the order in which they are tried.
 /// Recipes that check subdirectories or siblings come before those that only check the

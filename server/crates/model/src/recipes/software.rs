@@ -7,7 +7,7 @@ use zooscope_protocol::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
 use super::applications::{APPLICATIONS, KnownApplication};
-use super::{IdentityPin, RECIPES, Recipe, Structure, shapes};
+use super::{Evidence, IdentityPin, RECIPES, Recipe, Structure, shapes};
 
 /// The prefixes of recipe names, each with the versions in which the layouts were found. Libraries that are missing here never ran.
 const LIBRARIES: &[(&str, &str, Evidence)] = &[
@@ -30,15 +30,6 @@ const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("zookeeper-crate", "0.8", Evidence::Read),
     ("zooscope", "", Evidence::Run),
 ];
-
-/// How a layout, a fault or the effect of an action is known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Evidence {
-    /// A run of the real software against ZooKeeper showed it.
-    Run,
-    /// From the source or the documentation.
-    Read,
-}
 
 /// A library or an application.
 #[derive(Debug, Clone)]
@@ -215,12 +206,6 @@ fn actions(recipe: &Recipe, library: &str, layout: Evidence) -> Vec<(RecipeActio
             let revoke = rule.revoke.is_ok().then_some(revoke);
             release.into_iter().chain(revoke).collect()
         }
-    }
-}
-
-impl Evidence {
-    fn only_if(self, has_run: bool) -> Self {
-        if has_run { self } else { Self::Read }
     }
 }
 
