@@ -7,7 +7,7 @@ use harness::lock_fixture::{LockFixture, clause_codes, release_action};
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, create_sequential, options};
 use harness::{Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::json;
-use zooscope_protocol::{Finding, FindingCode, Plan, RefusalCode};
+use zooscope_protocol::{Finding, FindingCode, LockKind, Plan, RefusalCode};
 
 use crate::kazoo_recipes::fixture;
 
@@ -138,7 +138,9 @@ async fn persistent_waiters_and_processes_raise_no_alarm() {
         .map(|finding| finding.members[0].to_string())
         .collect();
     assert_eq!(watched, [last]);
-    assert!(console.lock(processes).await.is_none());
+
+    let group = console.wait_for_lock(processes, |_| true).await;
+    assert_eq!((group.kind, group.findings), (LockKind::Group, Vec::new()));
 }
 
 #[tokio::test]

@@ -146,7 +146,7 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
 
 #[tokio::test]
 async fn late_console_tells_a_stuck_lock_from_a_crash_loop() {
-    const ATTEMPTS: usize = 40;
+    const ATTEMPTS: usize = 100;
     const LOCK: &str = "/locks/payroll";
     const ELECTION: &str = "/locks/scheduler";
 
