@@ -16,7 +16,7 @@ use zooscope_protocol::history::ContentionMap;
 use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
-    ClusterStatus, Finding, FindingScope, SessionId, Severity, Timestamp, ZnodePath, Zxid,
+    ClusterStatus, Finding, FindingScope, LockKind, SessionId, Severity, Timestamp, ZnodePath, Zxid,
 };
 
 use super::incident_record::IncidentRecord;
@@ -469,6 +469,11 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
         nearest.is_some_and(|znode| !znode.readable())
     };
 
+    // The contenders of a lock that is no longer recognised look like members.
+    let is_group = |path: ZnodePath| {
+        views::lock(revision, &path, 0).is_some_and(|lock| lock.kind == LockKind::Group)
+    };
+
     let has_lost_blocker = record.blockers.iter().any(|blocker| {
         let znode = &blocker.client.znode;
         if Mirror::contains(revision, znode, blocker.czxid) {
@@ -476,7 +481,8 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
                 record.finding.about,
                 FindingScope::Lock(_) | FindingScope::Sessions(_)
             );
-            was_in_lock && !revision.is_part_of_lock(znode)
+            was_in_lock
+                && (!revision.is_part_of_lock(znode) || znode.parent().is_some_and(is_group))
         } else {
             znode.parent().is_some_and(is_hidden)
         }
