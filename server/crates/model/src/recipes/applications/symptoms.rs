@@ -325,7 +325,8 @@ impl<'a> ApplicationRoot<'a> {
                 let changed = znode.last_child_change();
                 found.push(Symptom {
                     name,
-                    process: Some(session.to_string()),
+                    // Each role has its own consequence and its own fix.
+                    process: Some(format!("{role} {session}")),
                     unchanged_since: changed.map(|zxid| zxid.max(published.stat().czxid)),
                     ..self.symptom_with_fix(election, path, kind, fix)
                 });
