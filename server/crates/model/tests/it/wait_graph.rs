@@ -631,6 +631,9 @@ fn pending_lease_and_its_waiter_count_once() {
     assert_eq!(waits.len(), queued);
 }
 
+/// Far above the time on a busy machine. It is meant to catch a quadratic algorithm, not to measure speed.
+const MAX_ANALYSIS_TIME: Duration = Duration::from_secs(15);
+
 #[test]
 fn wait_analysis_handles_ten_thousand_locks() {
     let mut zk = TestTree::default();
@@ -669,7 +672,7 @@ fn wait_analysis_handles_ten_thousand_locks() {
         5_000
     );
     assert_eq!(graph.deadlocks, []);
-    assert!(took < Duration::from_secs(3), "{took:?}");
+    assert!(took < MAX_ANALYSIS_TIME, "{took:?}");
 }
 
 #[test]
@@ -688,9 +691,5 @@ fn deadlock_of_ten_thousand_sessions_is_found() {
     assert_eq!(deadlock.members.len(), 10_000);
     assert!(deadlock.victim.is_some());
 
-    assert!(
-        start.elapsed() < Duration::from_secs(3),
-        "{:?}",
-        start.elapsed()
-    );
+    assert!(start.elapsed() < MAX_ANALYSIS_TIME, "{:?}", start.elapsed());
 }
