@@ -1,4 +1,4 @@
-//! A client has one name, and payload is none.
+//! Each client has one name, which is never a state, a version or the data of a job.
 
 use std::sync::Arc;
 

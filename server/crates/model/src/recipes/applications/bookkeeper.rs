@@ -54,7 +54,7 @@ const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     structure: Structure::election(MemberKind::BookkeeperVote),
     layout: "`auditorelection/V_<seq>` ephemeral: the lowest number is the auditor.",
     protection: Some(Guidance::Tried(
-        "It elects the auditor of BookKeeper. If its vote is deleted, the old auditor goes on beside the new one. Another bookie \
+        "It elects the auditor of BookKeeper. If its vote is deleted, the old auditor keeps working beside the new one. Another bookie \
          takes over cleanly when the auditor's process ends.",
     )),
     ..Recipe::DEFAULT

@@ -86,7 +86,7 @@ const HBASE_MASTER: Recipe = Recipe {
     evidence: Evidence::Run,
     layout: "`master` ephemeral beside `hbaseid`: its creator is active.",
     protection: Some(Guidance::Untried {
-        known: "Its owner is the active master of HBase. On a local file system, it goes on if this znode is deleted, while a \
+        known: "Its owner is the active master of HBase. On a local file system, it keeps working if this znode is deleted, while a \
                 backup master takes over, too. A backup takes over cleanly when the master's process ends.",
         untried: "either on HDFS",
         check: "the masters with `status` in the HBase shell",
