@@ -64,15 +64,20 @@ pub enum Level {
     Critical,
 }
 
-/// `–` if unknown, otherwise `0`, `0.02`, `3.1` or `88`.
-pub fn format_rate(per_second: Option<f64>) -> String {
-    match per_second {
-        None => UNKNOWN.to_owned(),
-        Some(rate) if rate < 0.005 => "0".to_owned(),
-        Some(rate) if rate < 0.095 => format!("{rate:.2}"),
-        Some(rate) if rate < 9.95 => format!("{rate:.1}"),
-        Some(rate) => format_number(rate.round() as u64),
+/// `0`, `< 0.01`, `0.02`, `3`, `3.1` or `88`. Only zero is shown as `0`, because it says that nothing happened.
+pub fn format_average(average: f64) -> String {
+    match average {
+        ..=0.0 => "0".to_owned(),
+        ..0.005 => "<\u{202f}0.01".to_owned(),
+        ..0.095 => format!("{average:.2}"),
+        ..9.95 => format!("{average:.1}").trim_end_matches(".0").to_owned(),
+        _ => format_number(average.round() as u64),
     }
+}
+
+/// Like [`format_average`], or `–` if unknown.
+pub fn format_rate(per_second: Option<f64>) -> String {
+    or_unknown(per_second.map(format_average))
 }
 
 /// `1 204`, with a narrow no-break space.
@@ -202,9 +207,16 @@ mod tests {
     fn unknown_rate_is_not_zero() {
         assert_eq!(format_rate(None), "–");
         assert_eq!(format_rate(Some(0.0)), "0");
-        assert_eq!(format_rate(Some(0.02)), "0.02");
-        assert_eq!(format_rate(Some(3.12)), "3.1");
-        assert_eq!(format_rate(Some(88.4)), "88");
+    }
+
+    #[test]
+    fn small_average_is_not_zero() {
+        assert_eq!(format_average(0.0001), "<\u{202f}0.01");
+        assert_eq!(format_average(0.02), "0.02");
+        assert_eq!(format_average(0.049), "0.05");
+        assert_eq!(format_average(3.0), "3");
+        assert_eq!(format_average(3.12), "3.1");
+        assert_eq!(format_average(88.4), "88");
     }
 
     #[test]

@@ -12,7 +12,9 @@ use crate::components::{
     Dynamic, Plot, absence_note, dynamic, footnote, gap_legend, keyed_rows, latest, legend_entry,
     level_mark, lock_level, mark_legend, option_control, path_text, prose, time_axis, time_shapes,
 };
-use crate::format::{Level, UNKNOWN, format_duration_seconds, format_number, or_unknown};
+use crate::format::{
+    Level, UNKNOWN, format_average, format_duration_seconds, format_number, or_unknown,
+};
 use crate::pages::list::Row;
 use crate::pages::locks::{blocked_waiters, holder_names};
 use crate::pages::time_held;
@@ -366,7 +368,7 @@ fn row_chart(
         let waiters = map
             .column_at(at)
             .and_then(|column| *waiters.read().get(column)?);
-        or_unknown(waiters.map(|waiters| format!("{waiters:.1} waiting")))
+        or_unknown(waiters.map(|waiters| format!("{} waiting", format_average(waiters))))
     };
 
     let plot = Plot {

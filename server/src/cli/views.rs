@@ -319,7 +319,8 @@ pub(super) fn holder(lock: &Lock) -> String {
 }
 
 fn queues(page: Page<QueueBody>) -> String {
-    let rate = |rate: Option<f64>| cell(rate.map(|rate| format!("{rate:.1}")));
+    // One item in a minute must not look like a queue that has stopped.
+    let rate = |rate: Option<f64>| cell(rate.map(|rate| format!("{rate:.2}")));
     let row = |QueueBody {
                    queue, oldest_ms, ..
                }| {
