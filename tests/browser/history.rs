@@ -239,24 +239,22 @@ async fn timeline_and_map_show_who_blocked() {
         .script(&format!("document.querySelector({chart:?}).focus()"))
         .await;
     wait_for_focus(&browser, &chart).await;
+
+    // The columns are minutes of the clock, so the wait may be in any of them, or in two.
+    let cursor = async || browser.attribute(&chart, "aria-valuenow").await;
+    browser.press_key(Key::End).await;
     browser
         .wait_for("the arrow keys lead to the waits", async || {
-            browser.press_key(Key::Left).await;
             let value = browser
                 .text(&format!("{row} [data-testid=plot-value]"))
                 .await;
-            let waiters = value
-                .strip_suffix(" waiting")
-                .and_then(|waiters| waiters.parse::<f64>().ok());
-            if waiters.is_some_and(|waiters| waiters > 0.0) {
+            if value.ends_with(" waiting") && value != "0 waiting" {
                 return Ok(());
             }
-            if !value.ends_with("waiting")
-                || browser
-                    .attribute(&chart, "aria-valuenow")
-                    .await
-                    .is_some_and(|now| now.len() < 3)
-            {
+
+            let before = cursor().await;
+            browser.press_key(Key::Left).await;
+            if cursor().await == before {
                 browser.press_key(Key::End).await;
             }
             Err(value)
