@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -158,11 +158,11 @@ pub async fn run(
     let stop = &app.stop;
     let tasks = &app.tasks;
     let limits = || ConnectionLimits::new(&app.config);
+    tokio::spawn(stop_on_signal(app.clone(), terminal_hangups()));
     tasks.spawn(reload::reload_on_sighup(
         app.clone(),
         console.clusters.clone(),
     ));
-    tokio::spawn(stop_on_signal(app.clone()));
 
     if let Some(listener) = ops_listener {
         tasks.spawn(serve(
@@ -229,7 +229,7 @@ async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, So
     Ok((listener, address))
 }
 
-async fn stop_on_signal(app: App) {
+async fn stop_on_signal(app: App, hangups: Option<Signal>) {
     let drain = async {
         terminated().await;
         app.draining.cancel();
@@ -238,18 +238,24 @@ async fn stop_on_signal(app: App) {
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
         () = drain => {}
-        () = terminal_closed() => {}
+        () = terminal_closed(hangups) => {}
     }
     app.stop.cancel();
 }
 
-/// SIGHUP also asks for a reload. Only after a real hangup does the output stop being a terminal.
-async fn terminal_closed() {
-    let has_terminal = || std::io::stdout().is_terminal() || std::io::stderr().is_terminal();
+fn has_terminal() -> bool {
+    std::io::stdout().is_terminal() || std::io::stderr().is_terminal()
+}
 
-    let mut hangups = match signal(SignalKind::hangup()) {
-        Ok(hangups) if has_terminal() => hangups,
-        _ => return std::future::pending().await,
+/// Call it before any other handler of SIGHUP is installed. Otherwise the console would survive a terminal that closes in between.
+fn terminal_hangups() -> Option<Signal> {
+    has_terminal().then(|| signal(SignalKind::hangup()).ok())?
+}
+
+/// SIGHUP also asks for a reload. Only after a real hangup does the output stop being a terminal.
+async fn terminal_closed(hangups: Option<Signal>) {
+    let Some(mut hangups) = hangups else {
+        return std::future::pending().await;
     };
     while hangups.recv().await.is_some() && has_terminal() {}
 }
