@@ -25,8 +25,9 @@ fn old_folders() -> Vec<PathBuf> {
     folders
 }
 
+/// The audit entries of the old folders must not be archived, however old they get.
 fn config(connect: &str) -> String {
-    format!("[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n")
+    format!("[audit]\nkeep_days = 36500\n[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n")
 }
 
 async fn assert_upgraded(trial: &Trial, console: &ApiClient) {
