@@ -509,41 +509,42 @@ async fn purge_free_memory() {
 }
 
 fn announce(app: &App, address: SocketAddr) {
-    let listen = &app.config.listen;
-    println!("listening on {}", listen.url(address));
+    let url = app.config.listen.url(address);
+
+    let mut text = format!("listening on {url}\n");
     if !app.shows_files() {
         let clusters = app.clusters();
-        print(
+        text.extend(
             clusters
                 .iter()
-                .map(|cluster| describe_cluster(&cluster.config))
-                .collect::<String>(),
-        )
-        .ok();
+                .map(|cluster| describe_cluster(&cluster.config)),
+        );
     }
-    println!("{}", describe_auth_mode(&app.config));
-
+    text += &format!("{}\n", describe_auth_mode(&app.config));
     if let Some(key) = &app.authenticator.access_key {
-        announce_access_key(app, &listen.url(address), key);
+        text += &describe_access_key(app, &url, key);
     }
+
+    // `println!` would panic if the terminal has closed.
+    print(text).ok();
+
     if app.config.auth.mode == AuthMode::Key {
         announce_one_time_keys(app, address);
     }
 }
 
 /// The key lasts, so it must not get into a log.
-fn announce_access_key(app: &App, url: &str, key: &Secret) {
+fn describe_access_key(app: &App, url: &str, key: &Secret) -> String {
     if std::io::stdout().is_terminal() {
-        println!("\n  Open {}\n", access_key::link(url, key));
-        return;
+        return format!("\n  Open {}\n\n", access_key::link(url, key));
     }
 
     let data_dir = &app.config.data_dir;
     let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone());
-    println!(
-        "to print that link, run: zooscope link --data-dir {}",
+    format!(
+        "to print that link, run: zooscope link --data-dir {}\n",
         data_dir.display()
-    );
+    )
 }
 
 fn announce_one_time_keys(app: &App, address: SocketAddr) {
