@@ -194,3 +194,29 @@ async fn key_is_printed_only_to_a_terminal() {
         assert_eq!(text.contains("key="), program == "script", "{text}");
     }
 }
+
+#[test]
+fn terminal_that_closes_at_the_start_ends_the_console() {
+    // On one core, the terminal usually closes before the console's tasks have run.
+    const TERMINAL: &str = "
+import os, pty, signal, sys
+os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execv(sys.argv[1], sys.argv[1:])
+signal.signal(signal.SIGALRM, lambda *_: os.kill(pid, signal.SIGKILL))
+signal.alarm(60)
+with open(terminal) as lines:
+    next(line for line in lines if '/?key=' in line)
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))";
+
+    for _ in 0..5 {
+        let folder = tempfile::tempdir().unwrap();
+        let mut command = harness::command("python3");
+        command.args(["-c", TERMINAL]).arg(binary());
+        command.args(["--listen", "127.0.0.1:0"]);
+
+        let output = command.current_dir(folder.path()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+}
