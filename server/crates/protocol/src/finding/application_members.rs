@@ -38,8 +38,8 @@ impl FindingType for NoLeader {
     };
     const MEANING: &str = "\
         An application has live members, but none of them has been the leader for at least 30 \
-        seconds (by default). Any work that needs the leader has stopped. To change the limit, \
-        set the second value of `thresholds.waiting_s`.";
+        seconds (by default). Check whether the work that needs a leader has stopped. To change \
+        the limit, set the second value of `thresholds.waiting_s`.";
     const FIX: &str = "\
         Check the members' logs to see why none is taking over. The problem's description says what \
         is known about this application. Do not create or delete its znodes by hand.";
@@ -122,7 +122,8 @@ impl FindingType for PublishedLeaderDiffers {
         take over. To change the limit, set the second value of `thresholds.waiting_s`.";
     const FIX: &str = "\
         Find the process behind the published session. The problem's description says what is known \
-        about this application. Do not delete candidates: that will not stop the old leader.";
+        about this application. Do not delete candidates: in our runs with Solr and Flink, that did \
+        not stop the old leader.";
 
     fn sentence(&self) -> String {
         let since = self.since;
