@@ -112,7 +112,11 @@ async fn repeated_execution_returns_first_outcome() {
         kazoo.start_acquiring(name).await;
     }
 
-    let lock = wait_for_waiters(console, "/once/lock", 2).await;
+    // The audited plan is made again, and would differ if an address became known in between.
+    let is_complete = |lock: &Lock| {
+        lock.waiter_count == 2 && lock.waiters.iter().all(|waiter| waiter.client.is_some())
+    };
+    let lock = console.wait_for_lock("/once/lock", is_complete).await;
     let plan = console
         .plan(&release_action(&lock.holders[0]))
         .await

@@ -1,5 +1,7 @@
 //! Problems in the stream, their blockers, and their reports.
 
+use harness::console::run_command;
+use harness::history::block_lock;
 use harness::lock_fixture::release_action;
 use harness::stream::StreamClient;
 use harness::zookeeper::{options, wait_for_children};
@@ -106,6 +108,35 @@ async fn wait_for_problem(
     detail.await.problem
 }
 
+#[tokio::test]
+async fn holder_without_a_name_is_called_by_its_address() {
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let console = &fixture.console;
+    let clients = [fixture.client().await, fixture.client().await];
+    block_lock(&clients, "/locks/pay").await;
+
+    let addresses = |lock: &Lock| {
+        let [holder, waiter] = [lock.holders.first()?, lock.waiters.first()?];
+        holder.client.clone().zip(waiter.client.clone())
+    };
+    let lock = console
+        .wait_for_lock("/locks/pay", |lock| addresses(lock).is_some())
+        .await;
+    let (address, waiter) = addresses(&lock).unwrap();
+
+    let row = wait_for_problem(console, "lock:/locks/pay", |row| {
+        row.blocker.as_ref() == Some(&address)
+    })
+    .await;
+    assert!(row.summary.starts_with(&address), "{}", row.summary);
+    assert_eq!(row.clients[0].label(), address);
+
+    let (_, locks) = run_command(&["locks", "--url", &console.url("")]).await;
+    assert!(locks.contains(&address), "{locks}");
+
+    wait_for_report(console, "lock:/locks/pay", &format!("{waiter} requested")).await;
+}
+
 /// Waits until the report has a text. The recording is up to a second behind.
 pub(crate) async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> String {
     let url = format!("/clusters/test/problems/at?key={key}");
@@ -182,12 +213,7 @@ async fn fixed_problem_keeps_its_blocker() {
     );
     assert!(report.contains("ok-1, ok-2, ok-3 requested"), "{report}");
 
-    let masked = wait_for_report(
-        &vic,
-        KEY,
-        &format!("Session {} on 127.0.0.1 held", sessions[0]),
-    )
-    .await;
+    let masked = wait_for_report(&vic, KEY, &format!("(session {}) held", sessions[0])).await;
     assert!(
         !masked.contains("payer") && !masked.contains("ok-"),
         "{masked}"

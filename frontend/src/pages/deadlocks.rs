@@ -93,9 +93,10 @@ fn member_clause(member: &DeadlockMember, punctuation: &'static str) -> impl Int
         let name = path_suffix(&path);
         view! { <a class="link mono" title=path.clone() href=router.live_href(Page::Lock(path.clone()))>{name}</a> }
     };
+    let name = member.identity.as_deref().or(member.client.as_deref());
 
     view! {
-        {session_link(member.session, member.identity.as_deref())}
+        {session_link(member.session, name)}
         <span class="quiet">" holds "</span>
         {lock(member.holds.to_string())}
         <span class="quiet">", waits for "</span>

@@ -530,7 +530,10 @@ fn client_facts(client: &ProblemClient) -> Vec<AnyView> {
 
 fn client_link(client: &ProblemClient) -> AnyView {
     match client.session {
-        Some(session) => session_link(session, client.name.as_deref()),
+        Some(session) => session_link(
+            session,
+            client.name.as_deref().or(client.address.as_deref()),
+        ),
         None => client.label().into_any(),
     }
 }

@@ -113,8 +113,7 @@ fn client_and_host(member: &Member) -> String {
 
     match (identity_name(member.identity.as_deref()), host) {
         (Some(name), Some(host)) if name != host => format!("{name} on {host}"),
-        (_, Some(host)) => format!("A client on {host}"),
-        (Some(name), None) => name,
+        (Some(_), _) | (None, Some(_)) => member_name(member),
         (None, None) if member.session.is_some() => format!("Session {}", member_name(member)),
         (None, None) => "An unknown client".to_owned(),
     }

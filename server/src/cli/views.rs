@@ -306,6 +306,7 @@ pub(super) fn holder(lock: &Lock) -> String {
         member
             .identity
             .clone()
+            .or_else(|| member.client.clone())
             .or(member.session.map(|id| id.to_string()))
             .unwrap_or_else(unnamed)
     };

@@ -405,7 +405,8 @@ fn fold_requests(steps: &[Step]) -> Vec<(Timestamp, String)> {
 
 fn contender_steps(lock: &ZnodePath, contender: &RecordedContender) -> Vec<Step> {
     let session = contender.session.map(|id| format!("Session {id}"));
-    let name = contender.identity.clone().or(session);
+    let known = contender.identity.as_ref().or(contender.client.as_ref());
+    let name = known.cloned().or(session);
     let name = name.unwrap_or_else(|| contender.name.clone());
     let step = |at: Timestamp, verb: &str| Step {
         at,

@@ -55,24 +55,29 @@ impl ClusterState {
 
     /// The client of a member, for a finding or a plan.
     pub(crate) fn client(&self, member: &Member) -> Client {
-        let Some(name) = self.client_names().of_member(member) else {
-            return Client::new(&member.path, None, member.session);
-        };
-
-        Client::new(&member.path, Some(&name.text), member.session)
-            .with_name_sources(name.sources_beside(&member.path))
+        let name = self.client_names().of_member(member);
+        self.named_client(&member.path, name.as_ref(), member.session)
     }
 
     /// The client of a session, which owns `znode`.
     pub(crate) fn session_client(&self, session: SessionId, znode: &ZnodePath) -> Client {
         let name = self.client_names().of_session(session);
-        let Some(name) = name else {
-            return Client::new(znode, None, Some(session));
-        };
+        let main = name.as_ref().and_then(|name| name.sources.first());
+        self.named_client(main.unwrap_or(znode), name.as_ref(), Some(session))
+    }
 
-        let main = name.sources.first().unwrap_or(znode);
-        Client::new(main, Some(&name.text), Some(session))
-            .with_name_sources(name.sources_beside(main))
+    fn named_client(
+        &self,
+        znode: &ZnodePath,
+        name: Option<&ClientName>,
+        session: Option<SessionId>,
+    ) -> Client {
+        let sources = name.map(|name| name.sources_beside(znode));
+        let address = session.and_then(|session| self.session_report.client_address(session));
+
+        Client::new(znode, name.map(|name| name.text.as_str()), session)
+            .with_name_sources(sources.unwrap_or_default())
+            .with_address(address)
     }
 }
 

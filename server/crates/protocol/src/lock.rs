@@ -223,6 +223,7 @@ impl Client {
     pub fn of(member: &Member) -> Self {
         Self::new(&member.path, member.identity.as_deref(), member.session)
             .with_name_sources(member.name_sources.clone())
+            .with_address(member.client.as_deref())
     }
 }
 

@@ -396,7 +396,7 @@ impl ProblemClient {
     pub fn label(&self) -> String {
         let known = self.name.clone().or_else(|| self.address.clone());
         known.unwrap_or_else(|| match self.session {
-            Some(session) => format!("session {session}"),
+            Some(session) => format!("Session {session}"),
             None => self.znode.name().to_owned(),
         })
     }

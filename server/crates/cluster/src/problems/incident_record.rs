@@ -260,7 +260,7 @@ impl IncidentRecord {
     /// A client keeps its first role. Returns whether the client or its address is new.
     fn add_client(&mut self, client: &ProblemClient) -> bool {
         if let Some(known) = self.clients.iter_mut().find(|known| known.is_same(client)) {
-            let has_new_address = known.address.is_none() && client.address.is_some();
+            let has_new_address = client.address.is_some() && client.address != known.address;
             if has_new_address {
                 known.address.clone_from(&client.address);
             }

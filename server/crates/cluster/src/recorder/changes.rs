@@ -126,7 +126,7 @@ fn read_nearest(
         .into_iter()
         .map(|lock| (lock.path, lock.znode))
         .collect();
-    let declarations = read_common(file, *last)?.declarations;
+    let common = read_common(file, *last)?;
 
     // Each contender gets a revision of its own, because successive ones may have the same path.
     let describe = |(at, step, contender): (Timestamp, ContenderStep, &ZnodeRecord)| {
@@ -134,8 +134,12 @@ fn read_nearest(
         let mut znodes = BTreeMap::from([(path.clone(), directory.clone())]);
         znodes.insert(contender.path.clone(), contender.znode.clone());
 
+        let session = contender.znode.record.stat.owner();
+        let client = session.and_then(|id| Some((id, common.clients.get(&id)?.clone())));
+
         let moment = RecordedMoment {
-            declarations: declarations.clone(),
+            declarations: common.declarations.clone(),
+            clients: client.into_iter().collect(),
             znodes,
             ..RecordedMoment::default()
         };

@@ -197,6 +197,13 @@ fn live_and_recorded_changes_have_the_same_words() {
     );
     assert!(read(0, Direction::Next, false).is_empty());
 
+    file.add_client(SessionId(0xb), "10.2.0.7:51234").unwrap();
+    file.commit(Timestamp(4_000)).unwrap();
+    assert_eq!(
+        read(0, Direction::Next, true)[..2],
+        ["10.2.0.7:51234 acquired the lock", expected[1]]
+    );
+
     // A live wait counts from the znode's creation.
     assert_eq!(live[..3], expected[..3]);
     assert_eq!(live[3..], [expected[3].replace("1.0 s", "2.9 s")]);

@@ -123,7 +123,8 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
                 role: Verbatim::new(*role),
                 published: match state.client_names().of_session(*session) {
                     Some(_) => state.session_client(*session, &symptom.evidence),
-                    None => Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session)),
+                    None => Client::new(&symptom.evidence, symptom.name.as_deref(), Some(*session))
+                        .with_address(state.session_report.client_address(*session)),
                 },
                 first_candidate: first.map(|(.., candidate)| state.client(&candidate)),
                 since: first_seen,

@@ -1,6 +1,6 @@
 //! Leaders that change all the time, and released leaders and holders that may still be at work.
 
-use zooscope_protocol::fact::{Client, Verbatim};
+use zooscope_protocol::fact::Client;
 use zooscope_protocol::finding::holders::{LeaderFlapping, ReleasedHolderAlive};
 use zooscope_protocol::{Finding, FindingScope, Severity};
 
@@ -42,8 +42,8 @@ fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
             lock: (&holder.lock).into(),
             kind: holder.kind,
             holder: Client::new(&holder.znode, holder.name.as_deref(), Some(holder.session))
-                .with_name_sources(holder.name_sources.clone()),
-            address: holder.address.as_ref().map(Verbatim::new),
+                .with_name_sources(holder.name_sources.clone())
+                .with_address(holder.address.as_deref()),
             released: holder.released,
             is_confirmed: holder.is_listed || state.owns_znodes(holder.session),
         };

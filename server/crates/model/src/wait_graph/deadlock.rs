@@ -36,11 +36,12 @@ impl TrackedDeadlock {
         members.all(|member| shown.shows(&member.holds))
     }
 
-    /// The deadlock with the identities that are shown.
+    /// The deadlock with the names and addresses that are shown.
     pub(super) fn with_identities(&self, shown: &impl Shown) -> Deadlock {
         let mut deadlock = self.deadlock.clone();
         for member in &mut deadlock.members {
             member.identity = shown.session_name(member.session);
+            member.client = shown.client_address(member.session).map(str::to_owned);
         }
         deadlock
     }
@@ -300,6 +301,7 @@ fn describe(
     let members = with_held_locks(&cycle).map(|(step, held)| DeadlockMember {
         session: input.sessions[step.session].id,
         identity: None,
+        client: None,
         holds: input.locks[held].path.clone(),
         may_be_election: state.may_be_election(&input.locks[held].path),
         waits_for: input.locks[step.lock].path.clone(),
@@ -419,7 +421,8 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 lock: (&lock.path).into(),
                 holder: state.session_client(id, &holder.path),
                 next_holder: next.and_then(|next| {
-                    Some(state.session_client(input.sessions[next.session?].id, &next.path))
+                    let session = input.sessions[next.session?].id;
+                    Some(Box::new(state.session_client(session, &next.path)))
                 }),
             };
 

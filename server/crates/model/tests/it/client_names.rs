@@ -5,12 +5,14 @@ use std::sync::Arc;
 use zooscope_model::{RecordedChanges, RecordedMoment, ReleasedHolder, Revision, plan, views};
 use zooscope_protocol::event::ContenderStep;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::redact::{Masks, Redact as _};
-use zooscope_protocol::{Action, FindingCode, PathPattern};
+use zooscope_protocol::redact::{Masks, Reader, Redact as _};
+use zooscope_protocol::{Action, ClientInfo, FindingCode, PathPattern, ZnodePath};
 
 use crate::recorder::{assert_same_views, recorded_znodes};
 use crate::restricted::NameRules;
-use crate::support::{assert_contains, at, expect_finding, lock_at, target};
+use crate::support::{
+    assert_contains, at, client_report, expect_finding, lock_at, target, with_report,
+};
 use crate::test_tree::{TestTree, guid, hex};
 
 /// A stuck Curator mutex, whose contenders have only an IP address. Each session has published its address as data.
@@ -90,6 +92,66 @@ fn deadlock_uses_the_registered_names() {
         .to_string();
     assert_contains(&sentence, "a:5678");
     assert!(!sentence.contains("10.0.0.7"), "{sentence}");
+}
+
+#[test]
+fn client_without_a_name_is_called_by_its_address() {
+    const ADDRESS: &str = "10.2.0.7:51234";
+
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    zk.kazoo("/m", &[2, 1]);
+    zk.advance(60);
+    let connection = ClientInfo {
+        client: Some(ADDRESS.to_owned()),
+        ..ClientInfo::default()
+    };
+    let revision = with_report(&zk.revision(), client_report(zk.now(), 1, connection));
+
+    // No server has reported the other session.
+    let sentence = expect_finding(&revision, FindingCode::Deadlock)
+        .statement
+        .to_string();
+    assert_contains(&sentence, ADDRESS);
+    assert_contains(&sentence, "0x0000000000000002");
+    assert!(!sentence.contains("0x0000000000000001"), "{sentence}");
+
+    let members = views::deadlocks(&revision).remove(0).members;
+    let addresses: Vec<_> = members
+        .into_iter()
+        .filter_map(|member| member.client)
+        .collect();
+    assert_eq!(addresses, [ADDRESS]);
+
+    let release = Action::Release(target(&revision, &zk.nth_child("/m", 0)));
+    let planned = plan(&revision, "demo", &release).unwrap();
+    assert_contains(&planned.effects[0].to_string(), ADDRESS);
+
+    let holder = at(&zk.nth_child("/l", 0));
+    let (_, note) = revision
+        .lock_note(&holder, ContenderStep::StartedWaiting)
+        .unwrap();
+    let mut event = Statement::from(note);
+    assert_contains(&event.to_string(), ADDRESS);
+
+    event.redact(&HidesEverything);
+    assert!(!format!("{event:?}").contains(ADDRESS), "{event:?}");
+}
+
+struct HidesEverything;
+
+impl Reader for HidesEverything {
+    fn is_unrestricted(&self) -> bool {
+        false
+    }
+
+    fn can_see(&self, _: &ZnodePath) -> bool {
+        false
+    }
+
+    fn can_see_data(&self, _: &ZnodePath) -> bool {
+        false
+    }
 }
 
 #[test]

@@ -35,6 +35,9 @@ pub struct Client {
     name_sources: NameSources,
     /// `null` if the znode is persistent, or its owner is unknown.
     session: Option<SessionId>,
+    /// `HOST:PORT` of its connection, if a server reported it. A client without a name is called by it.
+    #[serde(default)]
+    address: Option<Verbatim>,
 }
 
 /// The further znodes from which the name of a client is taken, such as its registration. A reader gets the name only if none of them
@@ -118,6 +121,15 @@ impl Client {
             name: name.map(|name| Excerpt::new(znode, name)),
             name_sources: NameSources::default(),
             session,
+            address: None,
+        }
+    }
+
+    #[must_use]
+    pub fn with_address(self, address: Option<&str>) -> Self {
+        Self {
+            address: address.map(Verbatim::new),
+            ..self
         }
     }
 
@@ -131,18 +143,26 @@ impl Client {
 
     /// For the start of a sentence.
     pub(crate) fn text(&self) -> String {
-        match (&self.name, self.session) {
-            (Some(name), Some(session)) => format!("{} (session {session})", name.text()),
+        match (self.name_or_address(), self.session) {
+            (Some(name), Some(session)) => format!("{name} (session {session})"),
             (None, Some(session)) => format!("Session {session}"),
-            (Some(name), None) => name.text().to_owned(),
+            (Some(name), None) => name.to_owned(),
             (None, None) => self.znode.name().to_owned(),
         }
     }
 
-    /// For the start of a line in a list of changes. It has the session only if there is no name.
+    /// Like [`Self::text`], with the address also after a name.
+    pub(crate) fn text_with_address(&self) -> String {
+        match (&self.name, &self.address) {
+            (Some(_), Some(address)) => format!("{} at {}", self.text(), address.text()),
+            _ => self.text(),
+        }
+    }
+
+    /// For the start of a line in a list of changes. It has the session only if there is neither a name nor an address.
     pub(crate) fn subject(&self) -> String {
-        match &self.name {
-            Some(name) => name.text().to_owned(),
+        match self.name_or_address() {
+            Some(name) => name.to_owned(),
             None => self.text(),
         }
     }
@@ -166,6 +186,7 @@ impl Client {
         };
 
         match self.visible_name() {
+            None if self.name.is_none() => self.subject(),
             Some(name) if !clients.iter().any(is_namesake) => name.to_owned(),
             _ => self.text(),
         }
@@ -173,10 +194,15 @@ impl Client {
 
     /// The same for the middle of a sentence.
     pub(crate) fn label_in_sentence(&self, clients: &[&Self]) -> String {
-        match (&self.name, self.session) {
+        match (self.name_or_address(), self.session) {
             (None, Some(session)) => format!("session {session}"),
             _ => self.label_among(clients),
         }
+    }
+
+    fn name_or_address(&self) -> Option<&str> {
+        let name = self.name.as_ref().map(Excerpt::text);
+        name.or_else(|| self.address.as_ref().map(Verbatim::text))
     }
 
     fn visible_name(&self) -> Option<&str> {
@@ -196,10 +222,11 @@ impl Redact for Client {
             self.name_sources = NameSources::default();
         }
 
-        // The session would show who has a znode at a hidden path.
+        // The session and the address would show who has a znode at a hidden path.
         if self.znode.is_hidden() {
             self.name = None;
             self.session = None;
+            self.address = None;
         }
     }
 }

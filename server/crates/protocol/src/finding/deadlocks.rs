@@ -104,7 +104,7 @@ impl FindingType for Deadlock {
         let release = DeadlockAdvice::ReleaseLock {
             lock: path("locks/pay"),
             holder: client(),
-            next_holder: Some(unnamed_client()),
+            next_holder: Some(Box::new(unnamed_client())),
         };
 
         vec![example(2, release), example(12, DeadlockAdvice::EndProcess)]
@@ -164,7 +164,7 @@ fact!(
         ReleaseLock {
             lock: FactPath,
             holder: Client,
-            next_holder: Option<Client>,
+            next_holder: Option<Box<Client>>,
         },
         /// No single release resolves it.
         EndProcess,
@@ -189,7 +189,7 @@ impl Wording for DeadlockAdvice {
                 format!(
                     "Release {}, held by {}.{next} This release affects the fewest waiters.",
                     lock.text(),
-                    holder.label_in_sentence(next_holder.as_ref().as_slice())
+                    holder.label_in_sentence(next_holder.as_deref().as_slice())
                 )
             }
             Self::EndProcess => {

@@ -4,7 +4,7 @@ use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{HOLDER, SINCE, client, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
-use crate::fact::{Client, FactPath, Verbatim, fact};
+use crate::fact::{Client, FactPath, fact};
 use crate::{LockKind, SessionId, Timestamp};
 
 fact!(
@@ -218,8 +218,6 @@ fact!(
         pub lock: FactPath,
         pub kind: LockKind,
         pub holder: Client,
-        /// The address of the client, if a server reported it.
-        pub address: Option<Verbatim>,
         pub released: Timestamp,
         /// Whether the session is known to exist. Otherwise the servers do not show it.
         pub is_confirmed: bool,
@@ -249,10 +247,6 @@ impl FindingType for ReleasedHolderAlive {
 
     fn sentence(&self) -> String {
         let released = self.released;
-        let address = match &self.address {
-            Some(address) => format!(" at {}", address.text()),
-            None => String::new(),
-        };
         let session = if self.is_confirmed {
             "Its session is still alive, so"
         } else {
@@ -264,9 +258,9 @@ impl FindingType for ReleasedHolderAlive {
         };
 
         format!(
-            "{}{address} was released from {} at {released:#}. {session} it may still be acting \
+            "{} was released from {} at {released:#}. {session} it may still be acting \
              as the {role}. Stop its process, or dismiss this problem.",
-            self.holder.text(),
+            self.holder.text_with_address(),
             self.lock.text()
         )
     }
@@ -299,8 +293,7 @@ impl FindingType for ReleasedHolderAlive {
         let example = |kind, address: Option<&str>, is_confirmed| Self {
             lock: path("locks/pay"),
             kind,
-            holder: client(),
-            address: address.map(Verbatim::new),
+            holder: client().with_address(address),
             released: SINCE,
             is_confirmed,
         };

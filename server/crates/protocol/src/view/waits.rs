@@ -123,6 +123,8 @@ pub struct DeadlockMember {
     pub session: SessionId,
     /// The client's name, if its library stores one.
     pub identity: Option<String>,
+    /// The address of the client, if a server reported it.
+    pub client: Option<String>,
     /// The lock that it holds.
     pub holds: ZnodePath,
     /// Whether nothing tells that lock from an election. If it is one, the session behind it is a standby, and this is no deadlock.

@@ -77,15 +77,12 @@ impl Blocker {
 
 /// For the start of a sentence.
 fn client_and_host(client: &ProblemClient) -> String {
-    let name = match (&client.name, client.session) {
-        (Some(name), _) => name.clone(),
-        (None, Some(session)) => format!("Session {session}"),
-        (None, None) => client.znode.name().to_owned(),
-    };
     let host = client.address.as_deref().map(host_of);
 
-    match host {
-        Some(host) if host != name => format!("{name} on {host}"),
-        _ => name,
+    match (&client.name, host, client.session) {
+        (Some(name), Some(host), _) if name != host => format!("{name} on {host}"),
+        // Findings call a client by its session if it is masked or has lost its connection.
+        (None, Some(_), Some(session)) => format!("{} (session {session})", client.label()),
+        _ => client.label(),
     }
 }

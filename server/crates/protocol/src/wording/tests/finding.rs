@@ -17,7 +17,7 @@ fn release_advice(next_holder: Option<Client>) -> DeadlockAdvice {
     DeadlockAdvice::ReleaseLock {
         lock: path("locks/pay"),
         holder: client(),
-        next_holder,
+        next_holder: next_holder.map(Box::new),
     }
 }
 
