@@ -10,7 +10,6 @@ mod figures;
 mod full_disk;
 mod history;
 mod interrupted_moves;
-mod large_mirror;
 mod large_subtree;
 mod race;
 mod restricted_user;

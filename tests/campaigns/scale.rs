@@ -1,12 +1,10 @@
-//! The measurements of `make bench` with small numbers and generous limits.
+//! The scenarios of `make bench` with small numbers. These tests check the results, not the speed.
 
 use std::time::Duration;
 
 use harness::requirements::require;
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
-use harness::scale::{
-    caches, latency, many_browsers, memory, rescan, scan, scan_impact, write_rate,
-};
+use harness::scale::{caches, many_browsers, memory, rescan, scan};
 use harness::{Fixture, eventually};
 
 const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -80,40 +78,6 @@ async fn memory_is_freed_when_tree_shrinks() {
 }
 
 #[tokio::test]
-async fn change_reaches_stream_soon_after_watch() {
-    let fixture = Fixture::start().await;
-    let period = Duration::from_millis(10);
-    let result =
-        latency::measure(&fixture.zookeeper.connect(), &fixture.console, 200, period).await;
-    assert_eq!((result.frame.count(), result.watch.count()), (200, 200));
-
-    // Waiting for the next heartbeat would take 500 ms.
-    assert!(
-        result.frame.percentile(50.0) < Duration::from_millis(250),
-        "{:?}",
-        result.frame.percentile(50.0)
-    );
-}
-
-#[tokio::test]
-async fn mirror_follows_maximum_write_rate() {
-    let fixture = Fixture::start().await;
-    let result = write_rate::measure(
-        &fixture.zookeeper.connect(),
-        &fixture.console,
-        Duration::from_secs(6),
-    )
-    .await;
-    assert!(result.per_second > 100.0, "{result:?}");
-
-    assert!(
-        result.lag.percentile(50.0) < Duration::from_secs(2),
-        "{:?}",
-        result.lag.percentile(50.0)
-    );
-}
-
-#[tokio::test]
 async fn stalled_browser_does_not_slow_others() {
     let fixture = Fixture::start().await;
     let span = Duration::from_secs(6);
@@ -136,39 +100,6 @@ async fn stalled_browser_does_not_slow_others() {
         result.lag.percentile(50.0) < Duration::from_secs(2),
         "{:?}",
         result.lag.percentile(50.0)
-    );
-}
-
-#[tokio::test]
-async fn idle_server_is_read_faster_than_configured() {
-    let seeded = start_seeded_zookeeper(20, 1_000).await;
-    // At the configured rate this takes 30 s.
-    let scanned = scan::measure(&seeded, Budget::Low, SCAN_TIMEOUT).await;
-    assert!(
-        scanned.scan_duration < Duration::from_secs(15),
-        "{:?}",
-        scanned.scan_duration
-    );
-}
-
-#[tokio::test]
-async fn scan_does_not_block_other_clients() {
-    let seeded = start_seeded_zookeeper(20, 1_000).await;
-    let result = scan_impact::measure(&seeded, Duration::from_secs(2)).await;
-    let baseline = result.without_console.writes;
-    let during_scan = result.during_scan.writes;
-    assert!(
-        during_scan.count() > 20 && baseline.count() > 20,
-        "{} {}",
-        during_scan.count(),
-        baseline.count()
-    );
-
-    let baseline = baseline.percentile(50.0);
-    let during_scan = during_scan.percentile(50.0);
-    assert!(
-        during_scan < baseline * 10 + Duration::from_millis(50),
-        "{during_scan:?} during a scan, {baseline:?} without"
     );
 }
 

@@ -34,8 +34,6 @@ pub struct SeededZooKeeper {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Budget {
     Default,
-    /// 100 KiB per second while the server is busy.
-    Low,
     Unlimited,
 }
 
@@ -159,7 +157,6 @@ pub async fn start_empty() -> Result<Fixture, Error> {
 pub async fn console(connect: &str, budget: Budget) -> Console {
     let budget = match budget {
         Budget::Default => String::new(),
-        Budget::Low => "requests_per_second = 10\nkib_per_second = 100\n".to_owned(),
         Budget::Unlimited => format!(
             "requests_per_second = {0}\nkib_per_second = {0}\n",
             u32::MAX
