@@ -15,9 +15,10 @@ pub use zooscope_demo::zookeeper::{Error, Options, PrivateZooKeeper};
 use crate::TIMEOUT;
 use crate::requirements::{installed, require, require_file, zookeeper_home};
 
-/// The maximum on the test servers. Clients give up after 2/5 of it without a reply, and a busy machine may take
+/// The maximum with [`options`]. Clients give up after 2/5 of it without a reply, and a busy machine may take
 /// seconds.
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+pub const LONG_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// These options create znodes with an open ACL.
 pub const PERSISTENT: CreateOptions<'_> = CreateMode::Persistent.with_acls(Acls::anyone_all());
@@ -35,6 +36,14 @@ pub fn options() -> Options {
         heap_mib: 256,
         ..Options::default()
     }
+}
+
+/// [`options`] for tests that keep the machine busy. Sessions may last up to [`LONG_SESSION_TIMEOUT`].
+pub fn long_session_options() -> Options {
+    let mut options = options();
+    let millis = LONG_SESSION_TIMEOUT.as_millis();
+    options.extra.push(format!("maxSessionTimeout={millis}"));
+    options
 }
 
 /// [`options`] for a version in `jars/zookeeper.xml`, or for `debian` (3.8.0 in Debian 12). `.ci/install servers`

@@ -184,8 +184,9 @@ pub(super) async fn many_browsers() -> Result<Vec<Row>, Box<dyn Error>> {
                 format_millis(result.lag.percentile(50.0)),
                 format_millis(result.lag.percentile(99.0))
             ),
-            "all",
-            result.converged_after.is_some(),
+            "all, and p50 under 2 s",
+            result.converged_after.is_some()
+                && result.lag.percentile(50.0) < Duration::from_secs(2),
         ),
     ])
 }

@@ -27,7 +27,7 @@ const CONTENDERS_PER_LOCK: usize = 4;
 const SESSIONS: usize = 8;
 /// Browsers that decode each frame immediately, to measure the lag.
 const SAMPLED_BROWSERS: usize = 20;
-/// How long browsers may take after the last change.
+/// How long browsers may take after the console has the last change.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 const CHANGE_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -119,11 +119,11 @@ pub async fn measure(
     };
 
     let after = console.resident_kib();
+    let expected = locks.actual_holders().await;
+    wait_for_holders(console, &expected).await;
+
     // Wait for frames that are still on their way.
     tokio::time::sleep(SETTLE_TIME).await;
-
-    // Read this first: decoding keeps all processors busy for a while.
-    let expected = locks.actual_holders().await;
     stop.send_replace(true);
 
     let (correct, last) = join_browsers(&mut tasks, &expected, ended).await;
@@ -170,6 +170,15 @@ async fn wait_for_locks(console: &Console) {
         if found >= LOCKS { Ok(()) } else { Err(found) }
     })
     .await;
+}
+
+async fn wait_for_holders(console: &Console, expected: &Holders) {
+    let is_current =
+        |content: &Content| matches!(content, Content::Locks(list) if holders(list) == *expected);
+
+    let mut stream = StreamClient::open(console).await;
+    let id = stream.subscribe(view()).await;
+    stream.wait_for(id, "the last holders", is_current).await;
 }
 
 /// Returns how many browsers show the expected holders, and the time of the last update.
