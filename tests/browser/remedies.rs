@@ -1,7 +1,5 @@
 //! The options for a stuck lock: ask the holder, evict a session, fix.
 
-use std::time::Duration;
-
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, create_sequential};
@@ -280,7 +278,7 @@ async fn stuck_lock_is_fixed_from_its_finding() {
         .await;
     confirm_plan(&browser, "an old kazoo", "readers").await;
 
-    let event = tokio::time::timeout(Duration::from_secs(5), watcher.changed()).await;
+    let event = tokio::time::timeout(TIMEOUT, watcher.changed()).await;
     assert!(event.is_ok(), "the reader is notified");
     browser.click("plan-close").await;
     browser.wait_until_gone("[data-testid=fix]").await;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use harness::lock_fixture::matching_lock;
 use harness::stream::StreamClient;
-use harness::{Fixture, Peer, wait};
+use harness::{Fixture, Peer, TIMEOUT, wait};
 use serde_json::{Value, json};
 use zooscope_protocol::lock::{Lock, LockSort};
 use zooscope_protocol::{Content, View};
@@ -132,13 +132,7 @@ async fn console_matches_clients_after_churn() {
         .await;
 
     let observer = fixture.client().await;
-    harness::tree::assert_matches_tree(
-        &fixture.console,
-        &observer,
-        "/churn",
-        Duration::from_secs(5),
-    )
-    .await;
+    harness::tree::assert_matches_tree(&fixture.console, &observer, "/churn", TIMEOUT).await;
 }
 
 /// Puts and takes items for `ZOOSCOPE_CHURN_SECONDS`, and reads the stream meanwhile.

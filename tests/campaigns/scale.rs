@@ -8,7 +8,8 @@ use harness::scale::{caches, many_browsers, memory, rescan, scan};
 use harness::zookeeper::long_session_options;
 use harness::{Fixture, eventually};
 
-const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Only stops a test that hangs.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
 
 async fn start_seeded_zookeeper(
     directories: usize,

@@ -213,11 +213,8 @@ async fn flapping_connection_loses_no_changes() {
         tokio::time::sleep(Duration::from_millis(150)).await;
     }
 
-    assert_matches_tree(console, &client, "/flap", Duration::from_secs(10)).await;
-    wait_for_status(console, Duration::from_secs(5), |status| {
-        status == ClusterStatus::Live
-    })
-    .await;
+    assert_matches_tree(console, &client, "/flap", TIMEOUT).await;
+    wait_for_status(console, TIMEOUT, |status| status == ClusterStatus::Live).await;
 }
 
 #[tokio::test]
@@ -292,6 +289,6 @@ async fn invalid_reply_length_ends_session() {
     }
 
     zookeeper::put(&client, "/sound/after", b"x").await;
-    assert_matches_tree(&console, &client, "/sound", Duration::from_secs(10)).await;
+    assert_matches_tree(&console, &client, "/sound", TIMEOUT).await;
     console.assert_no_panic();
 }

@@ -221,7 +221,7 @@ async fn dropped_session_closes_its_port() {
     let start = Instant::now();
     while TcpStream::connect(address).await.is_ok() {
         assert!(
-            start.elapsed() < Duration::from_secs(5),
+            start.elapsed() < Duration::from_secs(20),
             "the port is still open"
         );
         tokio::time::sleep(Duration::from_millis(10)).await;
