@@ -12,7 +12,7 @@ use harness::exact_tree::{
 use harness::operation::Review;
 use harness::random::Random;
 use harness::wait::env_count;
-use harness::zookeeper::{self, Options, options};
+use harness::zookeeper::{self, Options, long_session_options};
 use harness::{Console, Fixture, TIMEOUT, print_line, write_private_file};
 use serde_json::Value;
 use zooscope_protocol::action::{SetAcl, SetData, WarningCode};
@@ -321,7 +321,7 @@ async fn promised_undo_gives_back_identical_tree() {
 
     let server = zookeeper::start(Options {
         heap_mib: 1_024,
-        ..options()
+        ..long_session_options()
     })
     .await;
     let folder = tempfile::tempdir().unwrap();
@@ -360,7 +360,7 @@ async fn promised_undo_gives_back_identical_tree() {
 
 #[tokio::test]
 async fn counter_is_restored_up_to_limit_and_announced_above() {
-    let fixture = Fixture::start().await;
+    let fixture = Fixture::start_with(long_session_options(), "").await;
     let console = &fixture.console;
     let trees = TreeClient::start(&fixture.zookeeper.connect()).await;
     let queue = |counter| {

@@ -14,7 +14,9 @@ use zooscope_protocol::api::ClusterBody;
 use zooscope_protocol::{AclEntry, Bytes, ClusterStatus};
 
 use crate::console::CLUSTER;
-use crate::zookeeper::{self, PERSISTENT, PERSISTENT_SEQUENTIAL, create_sequential};
+use crate::zookeeper::{
+    self, LONG_SESSION_TIMEOUT, PERSISTENT, PERSISTENT_SEQUENTIAL, create_sequential,
+};
 use crate::{ApiClient, Peer, eventually, private};
 
 /// The digest credentials of a [`TreeClient`].
@@ -158,7 +160,7 @@ impl TreeClient {
         let session = json!({"do": "client", "client": "trees", "digest": OWNER, "timeout": 30});
         kazoo.command(session).await;
 
-        let client = private::client(connect).await;
+        let client = private::client_with_timeout(connect, LONG_SESSION_TIMEOUT).await;
         zookeeper::put(&client, "/~barrier", b"").await;
         Self {
             kazoo,

@@ -11,9 +11,13 @@ static OWNER_ONLY: [Acl; 1] = [Acl::new_const(Permission::ALL, "auth", "")];
 
 /// All such clients have the same credentials.
 pub async fn client(connect: &str) -> Client {
+    client_with_timeout(connect, SESSION_TIMEOUT).await
+}
+
+pub(crate) async fn client_with_timeout(connect: &str, session_timeout: Duration) -> Client {
     // The version makes it send only requests that every server knows.
     let connector = Client::connector()
-        .with_session_timeout(SESSION_TIMEOUT)
+        .with_session_timeout(session_timeout)
         .with_server_version(3, 4, 0);
     let client = connector
         .connect(connect)
