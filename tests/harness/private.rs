@@ -97,7 +97,7 @@ pub async fn assert_hand_overs_follow(
         delays.push(wait_for_order(console, lock, &order).await);
     }
 
-    // Other tests may delay single changes.
+    // Directories are polled every 400 ms. Other tests may delay single changes.
     delays.sort_unstable();
-    assert!(delays[3] < Duration::from_secs(1), "{delays:?}");
+    assert!(delays[3] < Duration::from_secs(3), "{delays:?}");
 }

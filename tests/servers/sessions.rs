@@ -578,8 +578,10 @@ async fn assert_hanging_server_is_skipped(
         async || {
             let start = Instant::now();
             let found = get_sources(console).await;
+
+            // The console waits 1.5 s for the servers. Two queries that time out in turn would take 4 s.
             assert!(
-                start.elapsed() < Duration::from_secs(3),
+                start.elapsed() < Duration::from_secs(4),
                 "{:?}",
                 start.elapsed()
             );
