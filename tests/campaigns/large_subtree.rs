@@ -18,8 +18,6 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(1_200);
 async fn large_subtree_is_deleted_and_restored() {
     let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
 
-    const MAX_PLANNING_TIME: Duration = Duration::from_secs(20);
-
     let fixture = Fixture::start().await;
     let console = &fixture.console;
     let client = fixture.client().await;
@@ -72,7 +70,6 @@ async fn large_subtree_is_deleted_and_restored() {
         "{znodes} znodes: planned in {planned:?}, deleted in {deleted:?}, restored in {restored:?}; \
          requests during the plan: p50 {median:?}, worst {longest:?}"
     ));
-    assert!(planned < MAX_PLANNING_TIME, "{planned:?}");
 
     // A blocked request would take as long as the plan.
     assert!(

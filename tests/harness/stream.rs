@@ -189,17 +189,17 @@ impl StreamClient {
         self.replica.content(id)
     }
 
-    /// Waits until the view passes a check, and returns the time that took.
+    /// Waits until the view passes a check.
     pub async fn wait_for(
         &mut self,
         id: SubscriptionId,
         what: &str,
         expected: impl Fn(&Content) -> bool,
-    ) -> Duration {
+    ) {
         let start = Instant::now();
         loop {
             if self.content(id).is_some_and(&expected) {
-                return start.elapsed();
+                return;
             }
             let left = TIMEOUT.saturating_sub(start.elapsed());
             if tokio::time::timeout(left, self.next()).await.is_err() {

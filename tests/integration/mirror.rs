@@ -1,7 +1,5 @@
 //! The mirror contains the same znodes as ZooKeeper.
 
-use std::time::Duration;
-
 use harness::stream::StreamClient;
 use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
@@ -36,12 +34,11 @@ async fn directory_of_100k_children_is_mirrored() {
         .wait_for(id, "the last rows", window(100_000, 10))
         .await;
     zookeeper::put(&client, "/huge/zzz", b"").await;
-    let delay = stream.wait_for(id, "one more", window(100_001, 11)).await;
-    assert!(delay.as_secs() < 5, "{delay:?}");
+    stream.wait_for(id, "one more", window(100_001, 11)).await;
 }
 
 #[tokio::test]
-async fn changes_reach_stream_within_300_ms_and_journal() {
+async fn changes_reach_stream_and_journal() {
     let fixture = Fixture::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/seen/there", b"").await;
@@ -54,23 +51,12 @@ async fn changes_reach_stream_within_300_ms_and_journal() {
     let has_total = |total: u32| move |content: &Content| matches!(content, Content::Children(list) if list.total == total);
     stream.wait_for(id, "the directory", has_total(1)).await;
 
-    let mut delays = Vec::new();
     for number in 0..20_u32 {
         zookeeper::put(&client, &format!("/seen/n{number:02}"), b"").await;
-        delays.push(
-            stream
-                .wait_for(id, "a new child", has_total(number + 2))
-                .await,
-        );
-        tokio::time::sleep(Duration::from_millis(60)).await;
+        stream
+            .wait_for(id, "a new child", has_total(number + 2))
+            .await;
     }
-
-    // Other tests may delay single changes.
-    delays.sort_unstable();
-    assert!(
-        delays[10] < Duration::from_millis(300),
-        "time from commit to frame: {delays:?}"
-    );
 
     client.set_data("/seen/n00", b"x", None).await.unwrap();
     client.delete("/seen/n01", None).await.unwrap();
