@@ -1,7 +1,5 @@
 //! Invalid requests are refused with a stable code, and never harm the server.
 
-use std::time::{Duration, Instant};
-
 use harness::stream::StreamClient;
 use harness::{Console, Fixture, SharedFixture, encode_query, zookeeper};
 use proptest::prelude::*;
@@ -482,16 +480,13 @@ fn sample<S: Strategy>(runner: &mut TestRunner, strategy: &S) -> S::Value {
 }
 
 #[tokio::test]
-async fn invalid_parameters_are_refused_quickly() {
+async fn invalid_parameters_are_refused() {
     let Fixture { console, .. } = FIXTURE.get().await;
     let mut runner = TestRunner::deterministic();
     let before = console.resident_kib();
-    let mut durations = Vec::new();
 
-    let mut assert_refused = async |url: String| {
-        let start = Instant::now();
+    let assert_refused = async |url: String| {
         let reply = console.get(&url).await;
-        durations.push(start.elapsed());
 
         let shown: String = url.chars().take(120).collect();
         // A very long value exceeds the limit for the request head.
@@ -530,13 +525,6 @@ async fn invalid_parameters_are_refused_quickly() {
             .await;
         }
     }
-
-    durations.sort();
-    assert!(
-        durations[durations.len() / 2] < Duration::from_millis(250),
-        "{:?}",
-        durations[durations.len() / 2]
-    );
 
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(

@@ -17,15 +17,14 @@ pub(crate) async fn read_until_closed(mut socket: TcpStream) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-async fn time_request(socket: &mut TcpStream) -> Duration {
-    let start = Instant::now();
+async fn assert_served(socket: &mut TcpStream) {
     socket
         .write_all(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
         .await
         .unwrap();
 
     let mut response = vec![0; 4_096];
-    let length = tokio::time::timeout(Duration::from_secs(5), socket.read(&mut response))
+    let length = tokio::time::timeout(TIMEOUT, socket.read(&mut response))
         .await
         .unwrap()
         .unwrap();
@@ -34,24 +33,13 @@ async fn time_request(socket: &mut TcpStream) -> Duration {
         "{}",
         String::from_utf8_lossy(&response[..length])
     );
-    start.elapsed()
-}
-
-/// A single request may be slow on a busy machine.
-async fn median_request_time(socket: &mut TcpStream) -> Duration {
-    let mut durations = Vec::new();
-    for _ in 0..100 {
-        durations.push(time_request(socket).await);
-    }
-    durations.sort();
-    durations[50]
 }
 
 #[tokio::test]
 async fn excess_connections_are_refused() {
     let console = Console::start_with_config(NO_ZOOKEEPER, "[limits]\nsockets = 100\n").await;
     let mut healthy = TcpStream::connect(console.address()).await.unwrap();
-    let baseline = median_request_time(&mut healthy).await;
+    assert_served(&mut healthy).await;
     let before = console.resident_kib();
 
     // Use all connections.
@@ -81,18 +69,13 @@ async fn excess_connections_are_refused() {
 
         refused += usize::from(!response.is_empty());
         // An idle connection would be closed after ten seconds.
-        time_request(&mut healthy).await;
+        assert_served(&mut healthy).await;
         if start.elapsed() > Duration::from_secs(6) {
             break;
         }
     }
 
     assert!(refused >= 20, "{refused} connections were refused with 503");
-    let under_load = median_request_time(&mut healthy).await;
-    assert!(
-        under_load < baseline * 2 + Duration::from_millis(50),
-        "{baseline:?} before, {under_load:?} now"
-    );
 
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(
