@@ -1,6 +1,6 @@
 //! The cost of hiding znodes from a user.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness::Fixture;
 use harness::zookeeper;
@@ -8,7 +8,7 @@ use serde_json::Value;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{ChildRange, Content, View, ZnodePath};
 
-/// 40 parallel requests and ten streams of a user with a rule must not slow down others or fill the memory.
+/// The tree is redacted once for a user with a rule, not for each request or stream.
 #[tokio::test]
 async fn restricted_user_costs_no_more_than_others() {
     let rules = "[[policy]]\npath = '/many/hidden-*'\ndeny = { viewer = ['view'] }\n";
@@ -18,37 +18,30 @@ async fn restricted_user_costs_no_more_than_others() {
     zookeeper::create_children(&client, "/many", "file-", 20_000, b"").await;
     zookeeper::create_children(&client, "/many", "hidden-", 1_000, b"").await;
 
-    let [vic, ann, bob] = console.sign_in_each(["vic", "ann", "bob"]).await;
-    let url = "/clusters/test/children?path=/many&limit=100";
+    let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
+    let url = "/clusters/test/children?path=/many&limit=1";
     bob.wait_for_json(url, |page: &Value| page["total"] == 21_000)
         .await;
 
     let page: Value = vic.get_json(url).await;
     assert_eq!(page["total"], 20_000);
 
-    let send_requests = async |_| {
-        for _ in 0..100_000 {
-            vic.get(url).await;
+    // The cheapest round counts, because the console also works in the background.
+    let mut costs = [Duration::MAX; 2];
+    for _ in 0..3 {
+        for (user, cost) in [&vic, &bob].into_iter().zip(&mut costs) {
+            let start = console.cpu_time().unwrap();
+            for _ in 0..100 {
+                assert_eq!(user.get(url).await.status, 200);
+            }
+            *cost = (*cost).min(console.cpu_time().unwrap() - start);
         }
-    };
+    }
 
-    let measure = async {
-        let mut times = Vec::new();
-        for _ in 0..51 {
-            let start = Instant::now();
-            ann.get("/session").await;
-            times.push(start.elapsed());
-        }
-        times.sort();
-        times[times.len() / 2]
-    };
-    let median = tokio::select! {
-        _ = futures::future::join_all((0..40).map(send_requests)) => panic!("the load ended early"),
-        median = measure => median,
-    };
+    let [restricted, unrestricted] = costs;
     assert!(
-        median < Duration::from_millis(500),
-        "others wait {median:?}"
+        restricted < unrestricted * 3 + Duration::from_millis(100),
+        "processor time: {restricted:?} with a rule, {unrestricted:?} without"
     );
 
     let before = console.resident_kib().unwrap();
