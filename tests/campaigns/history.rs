@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness::console::CLUSTER;
 use harness::history::wait_for_recording;
 use harness::peers::workload_options;
 use harness::requirements::require;
 use harness::scale::many_browsers::ContendedLocks;
-use harness::scale::{Quantiles, seeded_zookeeper};
+use harness::scale::seeded_zookeeper;
 use harness::wait::{env_count, env_seconds};
 use harness::{Console, Fixture, print_line};
 use zooscope::clock;
@@ -191,21 +191,17 @@ async fn every_contender_is_recorded_under_load() {
     let after = wait_for_recording(&console).await;
     assert_eq!((after.dropped, after.gaps), (0, Vec::new()));
 
-    let mut times = Vec::new();
+    let start = console.cpu_time().unwrap();
     for at in random_moments(from, to).take(20) {
-        let start = Instant::now();
         console
             .get_json::<Page<LockBody>>(&format!("/clusters/test/locks?at={at}"))
             .await;
-        times.push(start.elapsed());
     }
 
-    let times = Quantiles::of(times);
+    let per_moment = (console.cpu_time().unwrap() - start) / 20;
     print_line(&format!(
-        "{changes} changes in {span:?}: all {recorded} contenders recorded in {} MiB; a past moment takes {:?}, at most {:?}",
+        "{changes} changes in {span:?}: all {recorded} contenders recorded in {} MiB; a past moment takes {per_moment:?} of processor time",
         (after.bytes - before.bytes) >> 20,
-        times.percentile(50.0),
-        times.percentile(100.0),
     ));
-    assert!(times.percentile(50.0) < Duration::from_secs(2));
+    assert!(per_moment < Duration::from_secs(2), "{per_moment:?}");
 }

@@ -1,7 +1,7 @@
 //! Patterns, names and data that try to make the console slow or to exhaust its memory.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zooscope_model::{DeclaredRecipe, Record, Tree};
 use zooscope_protocol::lock::LockSort;
@@ -9,18 +9,17 @@ use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{Content, Declaration, Stat, View, Zxid};
 
 use crate::declared::declared_revision;
-use crate::support::{at, declaration, declarations, record, view_content};
+use crate::support::{at, declaration, declarations, record, view_content, within_cpu_time};
+
+/// For one input. It is meant to catch an explosion, not to measure speed.
+const MAX_CPU_TIME: Duration = Duration::from_secs(2);
 
 fn is_refused(change: impl Fn(&mut Declaration)) -> bool {
     let mut recipe = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
     change(&mut recipe);
-    let start = Instant::now();
-    let is_refused = DeclaredRecipe::new(recipe).is_err();
-    assert!(
-        start.elapsed() < Duration::from_secs(2),
-        "the validation is slow"
-    );
-    is_refused
+    within_cpu_time(MAX_CPU_TIME, "the validation", || {
+        DeclaredRecipe::new(recipe).is_err()
+    })
 }
 
 #[test]
@@ -101,13 +100,9 @@ fn regular_expressions_match_in_linear_time() {
         r"^(([a-z])+.)+(?<sequence>\d+)",
     ] {
         let declared = declaration("d", "/d", DeclaredKind::Mutex, pattern);
-        let start = Instant::now();
-        view(tree_with_member(&name, b""), &declared);
-        assert!(
-            start.elapsed() < Duration::from_secs(2),
-            "{pattern}: {:?}",
-            start.elapsed()
-        );
+        within_cpu_time(MAX_CPU_TIME, pattern, || {
+            view(tree_with_member(&name, b""), &declared)
+        });
     }
 }
 
@@ -140,14 +135,10 @@ fn hostile_data_is_decoded_safely() {
         declared.identity = identity;
 
         for data in &payloads {
-            let start = Instant::now();
-            let content = view(tree_with_member("n-1", data), &declared);
-            let json = serde_json::to_string(&content).unwrap();
-            assert!(
-                start.elapsed() < Duration::from_secs(2),
-                "{:?}",
-                start.elapsed()
-            );
+            let json = within_cpu_time(MAX_CPU_TIME, "the view", || {
+                let content = view(tree_with_member("n-1", data), &declared);
+                serde_json::to_string(&content).unwrap()
+            });
 
             assert!(
                 json.len() < 64 * 1024 + 4 * data.len().min(16 * 1024),
@@ -185,11 +176,7 @@ fn large_declared_lock_is_shown_quickly() {
         );
     }
 
-    let start = Instant::now();
-    view(tree, &declared);
-    assert!(
-        start.elapsed() < Duration::from_secs(30),
-        "{:?}",
-        start.elapsed()
-    );
+    within_cpu_time(Duration::from_secs(30), "the view", || {
+        view(tree, &declared)
+    });
 }

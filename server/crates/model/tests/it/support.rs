@@ -1,6 +1,7 @@
 //! Helpers that several test modules share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use zooscope_model::views::Query;
 use zooscope_model::{
@@ -263,4 +264,26 @@ pub(crate) fn finding_list(
     limit: usize,
 ) -> FindingList {
     FindingsQuery { code, limit }.answer(revision, &Unrestricted)
+}
+
+/// Fails if `work` needs more processor time than `limit`. Unlike elapsed time, that excludes waiting for other programs.
+#[track_caller]
+pub(crate) fn within_cpu_time<T>(limit: Duration, what: &str, work: impl FnOnce() -> T) -> T {
+    let start = thread_cpu_time();
+    let result = work();
+
+    let used = thread_cpu_time() - start;
+    assert!(used < limit, "{what}: {used:?} of processor time");
+    result
+}
+
+fn thread_cpu_time() -> Duration {
+    const MILLIS_PER_TICK: u64 = 10;
+
+    // User and system time are fields 14 and 15 of proc(5). The name in parentheses may contain spaces.
+    let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+    let (_, fields) = stat.rsplit_once(')').unwrap();
+    let times = fields.split_whitespace().skip(11).take(2);
+    let ticks: u64 = times.map(|field| field.parse::<u64>().unwrap()).sum();
+    Duration::from_millis(ticks * MILLIS_PER_TICK)
 }

@@ -1,6 +1,6 @@
 //! The wait graph and deadlocks, also of very large trees.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use zooscope_model::views::deadlocks;
 use zooscope_model::{Revision, views};
@@ -11,7 +11,9 @@ use zooscope_protocol::{
 };
 
 use crate::fixture::{Fixture, fixture};
-use crate::support::{after_seconds, assert_contains, at, client_report, finding_list, lock_at};
+use crate::support::{
+    after_seconds, assert_contains, at, client_report, finding_list, lock_at, within_cpu_time,
+};
 use crate::test_tree::{TestTree, guid, hex};
 
 fn blocked_total(revision: &Revision, session: i64) -> u32 {
@@ -631,7 +633,7 @@ fn pending_lease_and_its_waiter_count_once() {
     assert_eq!(waits.len(), queued);
 }
 
-/// Far above the time on a busy machine. It is meant to catch a quadratic algorithm, not to measure speed.
+/// Far above the processor time on a slow machine. It is meant to catch a quadratic algorithm, not to measure speed.
 const MAX_ANALYSIS_TIME: Duration = Duration::from_secs(15);
 
 #[test]
@@ -652,9 +654,9 @@ fn wait_analysis_handles_ten_thousand_locks() {
     let sessions: Vec<i64> = (300_000..305_001).collect();
     zk.kazoo("/crowd", &sessions);
     let revision = zk.revision();
-    let start = Instant::now();
-    let graph = views::waits(&revision);
-    let took = start.elapsed();
+    let graph = within_cpu_time(MAX_ANALYSIS_TIME, "the wait graph", || {
+        views::waits(&revision)
+    });
     assert_eq!(graph.sessions.len(), WaitGraph::MAX_SESSIONS);
     assert_eq!(
         graph.left_out as usize,
@@ -672,7 +674,6 @@ fn wait_analysis_handles_ten_thousand_locks() {
         5_000
     );
     assert_eq!(graph.deadlocks, []);
-    assert!(took < MAX_ANALYSIS_TIME, "{took:?}");
 }
 
 #[test]
@@ -686,10 +687,8 @@ fn deadlock_of_ten_thousand_sessions_is_found() {
     }
 
     let revision = zk.revision();
-    let start = Instant::now();
-    let [deadlock] = deadlocks(&revision).try_into().unwrap();
+    let found = within_cpu_time(MAX_ANALYSIS_TIME, "the deadlocks", || deadlocks(&revision));
+    let [deadlock] = found.try_into().unwrap();
     assert_eq!(deadlock.members.len(), 10_000);
     assert!(deadlock.victim.is_some());
-
-    assert!(start.elapsed() < MAX_ANALYSIS_TIME, "{:?}", start.elapsed());
 }
