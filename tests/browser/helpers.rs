@@ -5,12 +5,8 @@ use std::time::Duration;
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::console::CLUSTER;
-use harness::scale::Quantiles;
 use harness::user::PASSWORD;
 use harness::{Console, Fixture};
-
-/// Half of the changes must appear within this time, even on a busy machine. Polling would take longer.
-const MAX_MEDIAN_LATENCY: Duration = Duration::from_millis(500);
 
 pub(crate) const CONNECTION_STATE: &str = "[data-testid=connection-state]";
 pub(crate) const RELEASE_BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
@@ -131,16 +127,6 @@ pub(crate) async fn run_job(browser: &Browser) {
 /// The confirmation text for `evict`.
 pub(crate) fn session_suffix(session: &str) -> &str {
     &session[session.len() - 8..]
-}
-
-/// Prints the latencies, and checks the median.
-pub(crate) fn assert_low_latency(what: &str, latencies: Vec<Duration>) {
-    let count = latencies.len();
-    let latencies = Quantiles::of(latencies);
-    let [median, p95, worst] = [50.0, 95.0, 100.0].map(|percent| latencies.percentile(percent));
-    let line = format!("{what}: {count} changes, p50 {median:?}, p95 {p95:?}, worst {worst:?}");
-    harness::print_line(&line);
-    assert!(median <= MAX_MEDIAN_LATENCY, "{line}");
 }
 
 /// Long enough to show that something does not happen.

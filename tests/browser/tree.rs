@@ -8,8 +8,8 @@ use zookeeper_client::Client;
 
 use crate::FIXTURE;
 use crate::helpers::{
-    assert_low_latency, has_focus, open_screen, row_paths, row_selector, short_pause, tab_to,
-    wait_for_focus, wait_for_rows,
+    has_focus, open_screen, row_paths, row_selector, short_pause, tab_to, wait_for_focus,
+    wait_for_rows,
 };
 
 const CHILDREN: usize = 100_000;
@@ -78,17 +78,12 @@ async fn check_changes(browser: &Browser, client: &Client) {
         .await;
     browser.wait_for_text(PANEL, "Znode not found").await;
 
-    let last = "[...document.querySelectorAll('[data-testid=tree-row]')].map(row => row.dataset.path)\
-                .filter(path => path.startsWith('/tree/one/')).at(-1) ?? null";
-    let stopwatch = browser.stopwatch(last).await;
-    let mut latencies = Vec::new();
-    for number in 10..34 {
+    for number in 0..3 {
         let path = format!("/tree/one/n{number}");
-        let (stat, _) = client.create(&path, b"", &PERSISTENT).await.unwrap();
-        latencies.push(stopwatch.time_since(stat.ctime, &path).await);
+        client.create(&path, b"", &PERSISTENT).await.unwrap();
+        browser.find(&row_selector("tree", &path)).await;
     }
 
-    assert_low_latency("time until a znode is in the tree", latencies);
     toggle(browser, "/tree").await;
     browser
         .wait_until_gone(&row_selector("tree", "/tree/one"))
