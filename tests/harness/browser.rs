@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::requirements::{is_root, require};
 use driver::Driver;
-pub use performance::{Frames, Stopwatch};
+pub use performance::Frames;
 
 /// A desktop and a phone.
 pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];

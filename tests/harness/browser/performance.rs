@@ -6,10 +6,6 @@ use serde_json::json;
 
 use super::Browser;
 
-/// Records when the page has drawn a value, by the page's own clock.
-#[derive(Debug)]
-pub struct Stopwatch<'a>(&'a Browser);
-
 /// Times between frames, in milliseconds.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Frames {
@@ -22,27 +18,6 @@ pub struct Frames {
 }
 
 impl Browser {
-    /// Observes a JavaScript expression that returns a string or `null`.
-    pub async fn stopwatch(&self, expression: &str) -> Stopwatch<'_> {
-        // The frame has been drawn when the task after its animation callbacks runs.
-        let script = "
-            const read = () => EXPRESSION;
-            const seen = new Set();
-            const shown = window.shownAt = new Map();
-            const check = () => {
-                const value = read();
-                if (value === null || seen.has(value)) return;
-                seen.add(value);
-                requestAnimationFrame(() => setTimeout(() => shown.set(value, Date.now())));
-            };
-            const all = { subtree: true, childList: true, characterData: true, attributes: true };
-            new MutationObserver(check).observe(document.body, all);
-            check();";
-        self.script(&script.replace("EXPRESSION", expression)).await;
-
-        Stopwatch(self)
-    }
-
     /// Runs a JavaScript statement before each frame.
     pub async fn measure_frames(&self, span: Duration, statement: &str) -> Frames {
         // A script may run for 30 seconds only, so the result is fetched later.
@@ -154,17 +129,5 @@ impl Browser {
             .async_script(&format!("{setup}; const poll = () => {poll}; poll();"))
             .await;
         millis.as_f64().expect("a number of milliseconds")
-    }
-}
-
-impl Stopwatch<'_> {
-    /// Waits until the page shows a value, and returns the time since `start`, in milliseconds since the epoch.
-    pub async fn time_since(&self, start: i64, value: &str) -> Duration {
-        let script = format!("return window.shownAt.get({value:?}) ?? null");
-        let expectation = format!("the page shows {value}");
-        let shown = self.0.wait_for(&expectation, async || {
-            self.0.script(&script).await.as_i64().ok_or(())
-        });
-        Duration::from_millis(u64::try_from(shown.await - start).unwrap_or(0))
     }
 }
