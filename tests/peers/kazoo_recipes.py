@@ -2,6 +2,7 @@
 
 import datetime
 import threading
+import time
 
 from kazoo.exceptions import CancelledError
 from kazoo.recipe.barrier import Barrier, DoubleBarrier
@@ -330,7 +331,8 @@ class PartitionerMember(Recipe):
                     self.inner.release_set()
                 elif self.inner.acquired:
                     self.state = "holding"
-                    self.inner.state_change_event.wait(0.05)
+                    # kazoo never clears `state_change_event`, so waiting for it would return at once.
+                    time.sleep(0.05)
                 else:
                     self.inner.wait_for_acquire(0.05)
             self.state = "idle"
