@@ -158,18 +158,18 @@ pub(crate) async fn tab_to(browser: &Browser, selector: &str) {
     press_until_focused(browser, Key::Tab.into(), selector).await;
 }
 
+/// The limit is a number of keys, because a busy machine needs longer for each.
 pub(crate) async fn press_until_focused(browser: &Browser, key: char, selector: &str) {
-    let step = async || {
-        let focused = has_focus(browser, selector).await;
-        if focused.is_err() {
-            browser.type_keys(&key.to_string()).await;
-        }
-        focused
-    };
+    const MAX_KEYS: usize = 400;
 
-    browser
-        .wait_for(&format!("{selector} has the focus"), step)
-        .await;
+    for _ in 0..MAX_KEYS {
+        if has_focus(browser, selector).await.is_ok() {
+            return;
+        }
+        browser.type_keys(&key.to_string()).await;
+    }
+
+    wait_for_focus(browser, selector).await;
 }
 
 /// Opens the search of the top bar with its shortcut.

@@ -240,24 +240,20 @@ async fn timeline_and_map_show_who_blocked() {
         .await;
     wait_for_focus(&browser, &chart).await;
 
-    // The columns are minutes of the clock, so the wait may be in any of them, or in two.
-    let cursor = async || browser.attribute(&chart, "aria-valuenow").await;
-    browser.press_key(Key::End).await;
+    // The columns are minutes of the clock, so the wait may be in any of the last few, or in two.
+    let shown_value = format!("{row} [data-testid=plot-value]");
     browser
         .wait_for("the arrow keys lead to the waits", async || {
-            let value = browser
-                .text(&format!("{row} [data-testid=plot-value]"))
-                .await;
-            if value.ends_with(" waiting") && value != "0 waiting" {
-                return Ok(());
+            let mut values = Vec::new();
+            for key in [Key::End, Key::Left, Key::Left, Key::Left, Key::Left] {
+                browser.press_key(key).await;
+                let value = browser.text(&shown_value).await;
+                if value.ends_with(" waiting") && value != "0 waiting" {
+                    return Ok(());
+                }
+                values.push(value);
             }
-
-            let before = cursor().await;
-            browser.press_key(Key::Left).await;
-            if cursor().await == before {
-                browser.press_key(Key::End).await;
-            }
-            Err(value)
+            Err(values)
         })
         .await;
 
