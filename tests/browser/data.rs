@@ -43,7 +43,8 @@ async fn data_is_decoded_and_loaded_in_parts() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
     let nested = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
-    let long = "line\n".repeat(100_000) + "the end";
+    // 500 kB. Lines of ordinary length, because the browser's time grows with their number.
+    let long = ("word ".repeat(15) + "line\n").repeat(6_250) + "the end";
 
     for (name, data) in [
         ("gzip", gzip(b"{\"max_batch\":500}")),
