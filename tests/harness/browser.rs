@@ -34,6 +34,13 @@ const REFUSED_PLANS: [&str; 2] = [
 const LAZY_WEBASSEMBLY: &str =
     "--js-flags=--wasm-lazy-validation --no-wasm-tier-up --no-wasm-dynamic-tiering";
 
+/// WebDriver's own command for this takes six times as much processor time. Only HTML elements have an `innerText`.
+const READ_TEXT: &str = r"
+    const element = document.querySelector(arguments[0]);
+    if (!element?.checkVisibility({opacityProperty: true, visibilityProperty: true})) return '';
+    const text = element.innerText ?? element.textContent;
+    return text.replace(/[\t\u00a0]/g, ' ').replace(/\n\s*\n/g, '\n').trim();";
+
 #[derive(Debug)]
 pub struct Browser {
     client: Client,
@@ -181,12 +188,12 @@ impl Browser {
             .map_or(0, |found| found.len())
     }
 
-    /// The text of the first match, or an empty string.
+    /// The visible text of the first match, without empty lines. Empty if there is no match, or while a page loads.
     pub async fn text(&self, selector: &str) -> String {
-        match self.client.find(Locator::Css(selector)).await {
-            Ok(element) => element.text().await.unwrap_or_default(),
-            Err(_) => String::new(),
-        }
+        let text = self.client.execute(READ_TEXT, vec![json!(selector)]).await;
+        text.ok()
+            .and_then(|text| serde_json::from_value(text).ok())
+            .unwrap_or_default()
     }
 
     /// Clicks the element with this `data-testid` as soon as it is enabled.

@@ -10,7 +10,9 @@ use super::Browser;
 use crate::TIMEOUT;
 use crate::requirements::{python_packages, require_file};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(40);
+/// A check costs the browser 10 ms or more, so long waits check less often.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(40);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Includes two rules that are off by default.
 const RUN_AXE: &str = "
@@ -32,17 +34,20 @@ impl Browser {
         what: &str,
         mut check: impl AsyncFnMut() -> Result<T, R>,
     ) -> T {
-        let deadline = Instant::now() + TIMEOUT;
+        let start = Instant::now();
         loop {
             match check().await {
                 Ok(value) => return value,
-                Err(value) if Instant::now() > deadline => {
+                Err(value) if start.elapsed() > TIMEOUT => {
                     self.fail(&format!(
                         "timed out waiting until {what}; last value: {value:?}"
                     ))
                     .await;
                 }
-                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+                Err(_) => {
+                    let pause = (start.elapsed() / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
+                    tokio::time::sleep(pause).await;
+                }
             }
         }
     }
