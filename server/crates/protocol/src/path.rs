@@ -45,6 +45,7 @@ impl ZnodePath {
 
     /// # Errors
     /// If ZooKeeper would reject the path, or it is longer than [`Self::MAX_BYTES`].
+    #[inline]
     pub fn parse(text: &str) -> Result<Self, PathError> {
         if text.len() > Self::MAX_BYTES {
             return Err(PathError::TooLong);
@@ -82,6 +83,7 @@ impl ZnodePath {
     ///
     /// # Errors
     /// If `name` is not exactly one valid segment, or the path would be longer than [`Self::MAX_BYTES`].
+    #[inline]
     pub fn child(&self, name: &str) -> Result<Self, PathError> {
         if name.contains('/') {
             return Err(PathError::EmptySegment);
@@ -102,24 +104,29 @@ impl ZnodePath {
     }
 
     /// Whether a text is a valid name of a znode.
+    #[inline]
     pub fn is_name(text: &str) -> bool {
         !text.contains('/') && check_segment(text).is_ok()
     }
 
+    #[inline]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
+    #[inline]
     pub fn is_root(&self) -> bool {
         self.0.len() == 1
     }
 
     /// The last segment. Empty for the root.
+    #[inline]
     pub fn name(&self) -> &str {
         &self.0[self.last_slash() + 1..]
     }
 
     /// The path of the parent; `None` for the root.
+    #[inline]
     pub fn parent(&self) -> Option<Self> {
         if self.is_root() {
             return None;
@@ -131,11 +138,13 @@ impl ZnodePath {
     }
 
     /// The segments from the root on. None for the root itself.
+    #[inline]
     pub fn segments(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.0.split(SLASH).filter(|segment| !segment.is_empty())
     }
 
     /// The number of segments: 0 for the root.
+    #[inline]
     pub fn depth(&self) -> usize {
         self.segments().count()
     }
@@ -155,6 +164,7 @@ impl ZnodePath {
     }
 
     /// Whether this is `ancestor` or below it.
+    #[inline]
     pub fn is_within(&self, ancestor: &Self) -> bool {
         ancestor.is_root()
             || self
@@ -163,11 +173,13 @@ impl ZnodePath {
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
+    #[inline]
     fn last_slash(&self) -> usize {
         self.0.bytes().rposition(|byte| byte == b'/').unwrap_or(0)
     }
 }
 
+#[inline]
 fn check_segment(segment: &str) -> Result<(), PathError> {
     match segment {
         "" => Err(PathError::EmptySegment),
@@ -185,6 +197,7 @@ fn is_forbidden(c: char) -> bool {
 }
 
 impl std::borrow::Borrow<str> for ZnodePath {
+    #[inline]
     fn borrow(&self) -> &str {
         &self.0
     }
