@@ -66,11 +66,7 @@ pub(crate) fn locate_workspace() -> Result<Workspace> {
 
 /// Compiles the frontend and returns the path of the program.
 pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
-    let (profile, directory) = if release {
-        ("small", "small")
-    } else {
-        ("dev", "debug")
-    };
+    let profile = if release { "small" } else { "browser" };
     let status = cargo()
         .current_dir(&workspace.root)
         .env("CARGO_ENCODED_RUSTFLAGS", rustflags(&workspace.root))
@@ -94,7 +90,7 @@ pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
     Ok(workspace
         .target
         .join(TARGET)
-        .join(directory)
+        .join(profile)
         .join(format!("{PACKAGE}.wasm")))
 }
 
