@@ -52,12 +52,12 @@ test-actions test-problems test-servers test-applications test-campaigns test-pa
 
 test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
 
-# Formatting and lints, for the frontend also with the WebAssembly target.
+# Formatting and lints, for the frontend also with the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
 check:
 	.ci/install frontend
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
-	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown -- --deny warnings
+	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown --profile browser -- --deny warnings
 
 # Licences and sources of all crates, by .cargo/deny.toml.
 TOOLS := PATH="$$PATH:$(CARGO_TARGET_DIR)/peers/linters/bin"
