@@ -581,7 +581,7 @@ async fn assert_hanging_server_is_skipped(
 
             // The console waits 1.5 s for the servers. Two queries that time out in turn would take 4 s.
             assert!(
-                start.elapsed() < Duration::from_secs(4),
+                start.elapsed() < Duration::from_millis(3_500),
                 "{:?}",
                 start.elapsed()
             );

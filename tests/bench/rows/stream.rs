@@ -186,6 +186,7 @@ pub(super) async fn many_browsers() -> Result<Vec<Row>, Box<dyn Error>> {
             ),
             "all, and p50 under 2 s",
             result.converged_after.is_some()
+                && result.lag.count() > 0
                 && result.lag.percentile(50.0) < Duration::from_secs(2),
         ),
     ])
