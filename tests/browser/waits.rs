@@ -71,10 +71,8 @@ async fn waits_match_api_and_open_sessions() {
             .await;
     }
 
-    assert!(
-        !browser.text(graph).await.contains("Root blocker"),
-        "the chain is healthy"
-    );
+    let text = browser.wait_for_text(graph, "bob").await;
+    assert!(!text.contains("Root blocker"), "the chain is healthy");
 
     let bob = format!("{ROWS}[data-session='{}']", sessions[1]);
     press_until_focused(&browser, 'j', &bob).await;

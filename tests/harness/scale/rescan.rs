@@ -68,6 +68,12 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     let live = start.elapsed();
 
     let mut frames = vec![0; views.len()];
+    while frames[..CHANGES.iter().sum()].contains(&0) {
+        let received = timeout(limit, next_changed_screen(&mut stream, &views)).await;
+        frames[received.expect("each changed view gets a frame")] += 1;
+    }
+
+    // No more frames should follow.
     while let Ok(received) = timeout(
         Duration::from_secs(2),
         next_changed_screen(&mut stream, &views),
@@ -78,12 +84,7 @@ pub async fn measure(seeded: &SeededZooKeeper, limit: Duration) -> RescanResult 
     }
 
     let [changed, created, deleted] = CHANGES;
-    memory::wait_for_znodes(
-        &console,
-        znodes + created as u64 - deleted as u64,
-        Duration::from_secs(1),
-    )
-    .await;
+    memory::wait_for_znodes(&console, znodes + created as u64 - deleted as u64, limit).await;
 
     let unchanged = frames.split_off(changed + created + deleted);
     let page: JournalPage = console
