@@ -81,7 +81,7 @@ fn min_duration((now, zk): &(Revision, TestTree)) -> Duration {
     (0..400).map(|_| once()).min().unwrap()
 }
 
-/// Without optimisation, deeper trees cost more.
+/// Debug builds optimise only a part of the code, so deeper trees cost more.
 const MAX_RATIO: u32 = if cfg!(debug_assertions) { 6 } else { 3 };
 
 /// Checks that a change takes about as long with many members as with few.
