@@ -21,8 +21,8 @@ pub(super) const WRITE_LOCK: Recipe = Recipe {
             "If the old holder calls unlock() later, the call succeeds and the new holder keeps the lock.",
         )),
         waiter_deleted: Guidance::Tried(
-            "If another client waits behind it, WriteLock hangs forever: it never creates its znode again and is never \
-             called back.",
+            "If another client waits behind it, WriteLock is not called back, and has no znode until it calls lock() \
+             again.",
         ),
         ..ReleaseRule::COMMON
     },
@@ -48,7 +48,7 @@ pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
             "If the old leader calls stop() later, it gets the event FAILED and the new leader keeps leading.",
         )),
         waiter_deleted: Guidance::Tried(
-            "This client never leads again, and the election may remain without a leader.",
+            "This client does not lead until it calls stop() and start(), so the election may remain without a leader.",
         ),
         ..ReleaseRule::COMMON
     },

@@ -360,14 +360,14 @@ fn non_holders_are_refused_with_reason() {
 
     for (detail, expected) in [
         (waiter("go-zookeeper-lock"), "phantom holder"),
-        (waiter("zk-recipes-write-lock"), "hangs forever"),
+        (waiter("zk-recipes-write-lock"), "is not called back"),
         (waiter("kazoo-2.11-lock"), "queues again at the tail"),
         (waiter("curator-5.7-mutex"), "retry policy"),
         (
             waiter("curator-5.7-leader-latch"),
             "joins again at the tail",
         ),
-        (waiter("zk-recipes-election"), "never leads"),
+        (waiter("zk-recipes-election"), "does not lead"),
         (waiter("kazoo-2.11-semaphore"), "inner lock"),
         (
             refused(
