@@ -1,7 +1,7 @@
 //! The list of locks.
 
-use harness::Peer;
 use harness::browser::Browser;
+use harness::{Peer, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
@@ -139,6 +139,24 @@ async fn lock_with_many_holders_can_show_them_all() {
     check_appearance(&browser, "lock-many-holders").await;
     browser.click_selector(MORE).await;
     browser.wait_for_count(HOLDERS, 11).await;
+    browser.wait_for_text("main", "No waiters").await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn lock_of_one_znode_says_that_its_waiters_are_unknown() {
+    const LEASE: &str = "/one-znode/backup-lease";
+
+    let fixture = FIXTURE.get().await;
+    let client = fixture.client().await;
+    let browser = Browser::start().await;
+
+    let data = br#"{"owner": "cron-2", "expires": 3900000000}"#;
+    zookeeper::put(&client, LEASE, data).await;
+
+    open_screen(&browser, &fixture.console, &format!("lock?path={LEASE}")).await;
+    let text = browser.wait_for_text("main", "cannot list them").await;
+    assert!(!text.contains("No waiters"), "{text}");
     browser.close().await;
 }
 

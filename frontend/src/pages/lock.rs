@@ -13,7 +13,7 @@ use zooscope_protocol::{
 use crate::components::{
     CopyButton, DetailState, Icon, RELEASE, RELEASE_LOCK, absence_note, absence_state,
     application_chip, command_line_copies, detection_note, dynamic, elapsed_with_level,
-    error_state, figure_level, keyed_rows, latest, level_class, level_mark, level_of,
+    error_state, figure_level, footnote, keyed_rows, latest, level_class, level_mark, level_of,
     loading_state, lock_level, locked_chip, option_control, path_links, protection_note,
     recipe_facts, release_lock, release_member, show_more, team_note, text_of, when,
 };
@@ -255,6 +255,20 @@ fn member_list(
             .is_some_and(|lock| matches!(lock.kind, LockKind::Group | LockKind::Barrier))
     });
 
+    let is_single_znode = Memo::new(move |_| match (&*lock.read(), holders.read().first()) {
+        (Some(lock), Some(holder)) => holder.path == lock.path,
+        _ => false,
+    });
+    let waiters_note = move || {
+        if waiter_count.get() > 0 || is_unordered.get() {
+            None
+        } else if is_single_znode.get() {
+            Some(footnote(text::WAITERS_UNKNOWN))
+        } else {
+            Some(absence_note("No waiters"))
+        }
+    };
+
     let limit = move || {
         if shows_all.get() {
             usize::MAX
@@ -304,7 +318,7 @@ fn member_list(
             {rows(waiters)}
             {dynamic(move || more(waiters, waiter_count, "marker waits"))}
         </ol>
-        {dynamic(move || (waiter_count.get() == 0 && !is_unordered.get()).then(|| absence_note("No waiters")))}
+        {dynamic(waiters_note)}
     }
 }
 

@@ -4,7 +4,7 @@ use zooscope_protocol::action::{Effect, NamedLock};
 use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{LockKind, LockMode, Member};
 
-use crate::holders::blocks;
+use crate::holders::{HolderRule, blocks};
 use crate::plan::holder::LockMember;
 use crate::recipes::DetectedLock;
 use crate::saturating_u32;
@@ -75,6 +75,11 @@ fn next_holders(
     named_lock: Option<&NamedLock>,
 ) -> Vec<Effect> {
     const MAX_NAMED: usize = 3;
+
+    if matches!(lock.rule, HolderRule::Znode { .. }) {
+        let lock = named_lock.cloned();
+        return vec![Effect::WaitersUnknown { lock }];
+    }
 
     let Some(first) = waiters.first() else {
         let lock = named_lock.cloned();

@@ -7,7 +7,7 @@ use zooscope_protocol::{
 };
 
 use crate::support::{
-    Watches, after_seconds, all_locks, all_queues, assert_nothing_found, at, declaration,
+    Watches, after_seconds, all_locks, all_queues, assert_nothing_found, at, codes, declaration,
     declarations, expect_finding, findings, item, lock_at, target, try_plan, with_same_reports,
 };
 use crate::test_tree::TestTree;
@@ -226,11 +226,12 @@ fn declared_single_znode_can_be_released() {
     );
 
     let release = Action::Release(Target::from(&lock.holders[0]));
-    let steps = try_plan(&revision, &release).unwrap().work.steps;
+    let plan = try_plan(&revision, &release).unwrap();
     assert!(matches!(
-        steps[..],
+        plan.work.steps[..],
         [Step::Touch { .. }, Step::Delete { .. }]
     ));
+    assert_eq!(codes(&plan.effects)[0], "waiters_unknown");
 }
 
 #[test]

@@ -32,7 +32,7 @@ fact!(
         PersistentHolder,
         /// The console knows the library of a lock, but not the application that uses it.
         UnknownApplication,
-        /// No client is waiting for `lock`, nor for `more` other locks of the plan.
+        /// The tree shows no waiter of `lock`, nor of `more` other locks of the plan.
         NoWaiters {
             lock: FactPath,
             more: u32,

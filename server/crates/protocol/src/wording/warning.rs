@@ -176,8 +176,8 @@ fn no_waiters(lock: &FactPath, more: u32) -> String {
     };
 
     format!(
-        "No client is waiting for `{}`{others}. A lock like this often signals that its owner is alive, so releasing it may trigger the \
-         application's cleanup while the owner is still working.",
+        "The console sees no client waiting for `{}`{others}. A lock like this often signals that its owner is alive, so releasing it may \
+         trigger the application's cleanup while the owner is still working.",
         lock.text()
     )
 }

@@ -11,6 +11,10 @@ fact!(
         NoWaiters {
             lock: Option<NamedLock>,
         },
+        /// The lock is one znode, so clients that wait for it create none.
+        WaitersUnknown {
+            lock: Option<NamedLock>,
+        },
         NextHolder {
             lock: Option<NamedLock>,
             client: Client,

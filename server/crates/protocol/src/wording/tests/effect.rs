@@ -28,6 +28,7 @@ fn lock_effects() -> Vec<Effect> {
 
     vec![
         Effect::NoWaiters { lock: None },
+        Effect::WaitersUnknown { lock: None },
         Effect::NextHolder {
             lock: None,
             client: client(),
