@@ -394,14 +394,7 @@ impl<'a> WatchedLock<'a> {
             let is_deleted = |path: &&ZnodePath| self.directory.tree.get(path).is_none();
             let deleted: BTreeSet<ZnodePath> = watched.iter().filter(is_deleted).cloned().collect();
 
-            // A server that is behind still has the watch on a znode whose deletion it has not seen.
-            let siblings_changed = self
-                .directory
-                .tree
-                .get(&waiter.path.parent()?)?
-                .stat()
-                .pzxid;
-            if !deleted.is_empty() && !self.watches.covers(session, siblings_changed) {
+            if watched.iter().any(|path| self.is_outdated(session, path)) {
                 return None;
             }
 
@@ -483,6 +476,9 @@ impl<'a> WatchedLock<'a> {
 
             let watched = by_session.get(&session).into_iter().flatten();
             let others: Vec<&ZnodePath> = watched.filter(|path| **path != member.path).collect();
+            if others.iter().any(|path| self.is_outdated(session, path)) {
+                check = HolderCheck::Pending;
+            }
 
             // The first waiter of a semaphore watches the children of a directory, which no server reports.
             let expected = || member.waits_for.as_ref().and_then(|path| self.member(path));
@@ -644,6 +640,15 @@ impl<'a> WatchedLock<'a> {
             })
             .map(|(path, session)| (path.clone(), session))
             .collect()
+    }
+
+    /// Whether the watched znode is deleted, and the session's server may not have seen that before it reported.
+    fn is_outdated(&self, session: SessionId, watched: &ZnodePath) -> bool {
+        let tree = self.directory.tree;
+        let parent = watched.parent().and_then(|parent| tree.get(&parent));
+
+        tree.get(watched).is_none()
+            && parent.is_some_and(|parent| !self.watches.covers(session, parent.stat().pzxid))
     }
 
     fn watches_by_session(&self) -> BTreeMap<SessionId, BTreeSet<ZnodePath>> {

@@ -1,6 +1,7 @@
 //! Before a release the holder is compared with the servers' watches.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use zooscope_model::{Revision, unchecked_locks};
 use zooscope_protocol::action::SessionTarget;
@@ -64,6 +65,29 @@ fn release_is_refused_when_holder_waits() {
         Ok(vec!["holder_waits".to_owned()])
     );
     assert_eq!(find(&declared, FindingCode::HolderWaits), None);
+}
+
+#[test]
+fn report_from_before_a_contender_left_does_not_clear_the_holder() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2, 3]);
+    let [first, second, third] = [0, 1, 2].map(|index| zk.nth_child("/l", index));
+    let newest_first: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
+    let before = with_same_reports(&zk.revision(), "/l", newest_first);
+
+    let mut report = watches(&zk.revision(), "/l", 8, newest_first);
+    let applied = before.tree.get(&at("/l")).unwrap().stat().pzxid;
+    let reported = [1, 2, 3].map(|session| (SessionId(session), applied));
+    report.watches.get_mut(&at("/l")).unwrap().reported = Arc::new(reported.into());
+
+    zk.delete(&third);
+    let now = with_report(&zk.after(&before), report);
+    assert_eq!(outcome(&now, &first), Err(RefusalCode::HolderWaits));
+
+    // A server that has seen the deletion may still list a watch that a client set later.
+    let in_order: Watches<'_> = &[(&first, &[2]), (&third, &[1])];
+    let now = with_same_reports(&now, "/l", in_order);
+    assert_eq!(outcome(&now, &first), Ok(vec![]));
 }
 
 #[test]
