@@ -50,6 +50,8 @@ struct LockReports {
 struct WatchProblems {
     /// Whether the first waiter had enough time to set its watch.
     settled: bool,
+    /// The watched znodes that the tree lacked. If one exists later, the tree was behind the report.
+    missing: Vec<ZnodePath>,
     silent_waiters: BTreeMap<ZnodePath, SilentWaiter>,
     /// Sessions that watch a contender and have no znode here.
     phantoms: BTreeSet<(ZnodePath, SessionId)>,
@@ -219,6 +221,7 @@ impl WatchAnalysis {
         &self,
         lock: &ZnodePath,
         holder: &Member,
+        tree: &Tree,
         now: Timestamp,
     ) -> HolderCheck {
         /// Older reports cannot pass the holder check.
@@ -233,7 +236,10 @@ impl WatchAnalysis {
             return HolderCheck::Failed;
         }
 
-        let is_conclusive = reports.latest.settled && reports.at.millis_until(now) <= MAX_AGE_MS;
+        let exists = |path| tree.get(path).is_some();
+        let is_conclusive = reports.latest.settled
+            && reports.at.millis_until(now) <= MAX_AGE_MS
+            && !reports.latest.missing.iter().any(exists);
         match reports.latest.holder_checks.get(&key) {
             Some(HolderCheck::Unavailable) => HolderCheck::Unavailable,
             Some(HolderCheck::Passed) if is_conclusive => HolderCheck::Passed,
@@ -316,7 +322,11 @@ impl<'a> WatchedLock<'a> {
         let failed = holder_checks
             .iter()
             .filter(|(_, check)| **check == HolderCheck::Failed);
+        let is_missing = |path: &&ZnodePath| self.directory.tree.get(path).is_none();
+        let missing = self.watches.by_path.keys().filter(is_missing);
+
         let mut problems = WatchProblems {
+            missing: missing.cloned().collect(),
             settled: counts
                 .waiting_since
                 .is_some_and(|first| first.millis_until(self.watches.at) >= WATCH_DELAY_MS),

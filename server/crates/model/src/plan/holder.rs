@@ -133,7 +133,7 @@ impl<'a> LockMember<'a> {
         is_comparable.then(|| {
             state
                 .watch_analysis
-                .check_holder(&self.lock_path, &self.member, state.at)
+                .check_holder(&self.lock_path, &self.member, &state.tree, state.at)
         })
     }
 

@@ -14,7 +14,7 @@ use crate::support::{
     Watches, at, codes, declaration, declarations, expect_finding, find, findings, incomplete,
     target, watches, with_report, with_reports, with_same_reports,
 };
-use crate::test_tree::TestTree;
+use crate::test_tree::{TestTree, hex};
 
 /// A lock with three contenders, and their paths. By the layout the first one holds.
 fn contenders() -> (Revision, [String; 3]) {
@@ -88,6 +88,24 @@ fn report_from_before_a_contender_left_does_not_clear_the_holder() {
     let in_order: Watches<'_> = &[(&first, &[2]), (&third, &[1])];
     let now = with_same_reports(&now, "/l", in_order);
     assert_eq!(outcome(&now, &first), Ok(vec![]));
+}
+
+#[test]
+fn report_that_was_ahead_of_the_tree_does_not_clear_the_holder() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    let behind = zk.revision();
+
+    let [first, second] = [0, 1].map(|index| zk.nth_child("/l", index));
+    let third = format!("/l/{}__lock__0000000002", hex(99));
+    let newest_first: Watches<'_> = &[(&second, &[1]), (&third, &[2])];
+    let behind = with_report(&behind, watches(&behind, "/l", 2, newest_first));
+
+    zk.ephemeral(&third, 3);
+    assert_eq!(
+        outcome(&zk.after(&behind), &first),
+        Ok(vec!["holder_unchecked".to_owned()])
+    );
 }
 
 #[test]
