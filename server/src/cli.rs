@@ -323,8 +323,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     let client = until_interrupted(Client::connect(&flags.connection, is_past)).await?;
     if client.is_direct() && matches!(view, ViewCommand::Problems { .. }) && !flags.watch {
         note!(
-            "Stalled queues, locks of unknown libraries, problems of the ensemble and some faults of applications are found only with a \
-             running console or with --watch."
+            "Stalled queues, problems of the ensemble, some faults of applications and some locks of unknown libraries are found only \
+             with a running console or with --watch."
         );
     }
 

@@ -155,7 +155,7 @@ async fn lock_of_one_znode_says_that_its_waiters_are_unknown() {
     zookeeper::put(&client, LEASE, data).await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={LEASE}")).await;
-    let text = browser.wait_for_text("main", "cannot list them").await;
+    let text = browser.wait_for_text("main", "cannot see whether").await;
     assert!(!text.contains("No waiters"), "{text}");
     browser.close().await;
 }

@@ -11,7 +11,7 @@ impl Wording for Effect {
     fn sentence(&self) -> String {
         match self {
             Self::NoWaiters { lock } => at_lock(lock.as_ref(), "No client is waiting. The next one to ask gets the lock."),
-            Self::WaitersUnknown { lock } => at_lock(lock.as_ref(), "Waiting clients create no znodes here, so the next holder is unknown."),
+            Self::WaitersUnknown { lock } => at_lock(lock.as_ref(), "The console cannot see whether a client is waiting, so the next holder is unknown."),
             Self::NextHolder { lock, client } => at_lock(lock.as_ref(), &format!("{} gets the lock next.", client.text())),
             Self::MoreNextHolders { lock, count } => at_lock(lock.as_ref(), &more_next_holders(*count)),
             Self::NextStillWaits { lock, client, readers } => at_lock(lock.as_ref(), &next_still_waits(client, *readers)),
