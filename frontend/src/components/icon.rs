@@ -62,8 +62,10 @@ impl Icon {
     pub(crate) const CLOSE: Self = Self("M3.75 3.75l8.5 8.5M12.25 3.75l-8.5 8.5");
     pub(crate) const BACK: Self = Self("M9.75 3.25 5 8l4.75 4.75");
     pub(crate) const CHEVRON: Self = Self("M6.25 3.75 10.5 8l-4.25 4.25");
-    pub(crate) const INFO: Self = Self(
-        "M1.5 8s2.4-4.25 6.5-4.25S14.5 8 14.5 8s-2.4 4.25-6.5 4.25S1.5 8 1.5 8zM8 6.4a1.6 1.6 0 1 0 0 3.2a1.6 1.6 0 1 0 0-3.2",
+    pub(crate) const INFO: Self =
+        Self("M8 1.75a6.25 6.25 0 1 0 0 12.5a6.25 6.25 0 1 0 0-12.5M8 7.4v3.6M8 5.1h.01");
+    pub(crate) const UNKNOWN: Self = Self(
+        "M8 1.75a6.25 6.25 0 1 0 0 12.5a6.25 6.25 0 1 0 0-12.5M6.2 6.4a1.85 1.85 0 1 1 2.7 1.65c-.55.3-.9.6-.9 1.15M8 11.3h.01",
     );
     pub(crate) const WARN: Self = Self("M8 2.25 14.5 13.5h-13zM8 6.5v3.25M8 11.6h.01");
     pub(crate) const CRITICAL: Self =

@@ -96,6 +96,17 @@ pub(crate) fn level_mark(level: Level) -> impl IntoView + use<> {
     })
 }
 
+/// For something that the console could not check. `reason` is the tooltip, such as "not checked".
+pub(crate) fn unknown_mark(reason: &'static str) -> AnyView {
+    view! {
+        <span class="mark unknown" title=reason>
+            {icon(Icon::UNKNOWN)}
+            <span class="hidden-label">{reason}</span>
+        </span>
+    }
+    .into_any()
+}
+
 pub(crate) fn level_pill(level: Level) -> AnyView {
     let class = format!("pill severity {}", level_class(level));
     view! { <span class=class>{level_icon(level).map(icon)} {level_name(level)}</span> }.into_any()

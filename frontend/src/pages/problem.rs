@@ -326,7 +326,7 @@ fn step_line(step: &ProblemStep) -> AnyView {
         StepKind::Action => (Icon::PERSON, "soft"),
         StepKind::HolderLeft => (Icon::LEAVE, "soft"),
         StepKind::HolderExpired => (Icon::LEAVE, "warn"),
-        StepKind::Unwatched => (Icon::INFO, "quiet"),
+        StepKind::Unwatched => (Icon::UNKNOWN, "quiet"),
         StepKind::Resolved => (Icon::CHECK, "ok"),
     };
     let note = step

@@ -8,11 +8,11 @@ use zooscope_protocol::{
 
 use crate::components::{
     CopyButton, DetailState, Icon, absence_note, absence_state, config_line, countdown, dynamic,
-    elapsed, error_state, evict_button, figure, icon, keyed_rows, latest, level_mark,
-    loading_state, lower_bound_sign, path_text, prose, release_membership, section, show_more,
-    text_of,
+    elapsed, error_state, evict_button, figure, icon, keyed_rows, latest, loading_state,
+    lower_bound_sign, path_text, prose, release_membership, section, show_more, text_of,
+    unknown_mark,
 };
-use crate::format::{Level, format_duration_seconds, format_number, identity_name, or_unknown};
+use crate::format::{format_duration_seconds, format_number, identity_name, or_unknown};
 use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::detail_head;
 use crate::router::{Page, Router};
@@ -360,7 +360,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
             <span class="source">
                 <span class="mono">{source.server.clone()}</span> " "
                 <span class="quiet">{text::source_name(source.by)}</span>
-                {(!source.problems.is_empty() || has_no_data).then(|| level_mark(Level::Info))}
+                {(!source.problems.is_empty() || has_no_data).then(|| unknown_mark("details are missing"))}
             </span>
         }
     };

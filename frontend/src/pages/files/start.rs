@@ -28,7 +28,7 @@ fn verdict_panel(check: &StartCheck) -> AnyView {
         StartVerdict::Starts => ("ok", Icon::CHECK),
         StartVerdict::StartsWithLoss => ("warn", Icon::WARN),
         StartVerdict::DoesNotStart => ("critical", Icon::CRITICAL),
-        StartVerdict::Unknown => ("info", Icon::INFO),
+        StartVerdict::Unknown => ("unknown", Icon::UNKNOWN),
     };
 
     let last_good = check
