@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 
-use crate::components::{level_class, when};
+use crate::components::{level_class, when, wrapping_path};
 use crate::format::{
     Level, TextPart, format_countdown, format_duration_seconds, format_time, format_timestamp,
     or_unknown, polyline_points, split_timestamps,
@@ -144,8 +144,7 @@ pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
 pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
     let part = |(index, part): (usize, &str)| {
         if index % 2 == 1 {
-            let code = part.to_owned();
-            return view! { <code>{code}</code> }.into_any();
+            return view! { <code>{wrapping_path(part)}</code> }.into_any();
         }
         with_local_times(part)
     };

@@ -26,6 +26,13 @@ pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
     }
 }
 
+/// A whole path in running text. Lines break after its slashes instead of inside its names.
+pub(crate) fn wrapping_path(path: &str) -> AnyView {
+    let segment = |segment: &str| (segment.to_owned(), leptos::html::wbr());
+    let segments = path.split_inclusive('/').map(segment);
+    segments.collect::<Vec<_>>().into_any()
+}
+
 /// The console lists such a znode, but refuses requests that name it.
 pub(crate) fn is_too_long(path: &str) -> bool {
     path.len() > ZnodePath::MAX_OPEN_BYTES
