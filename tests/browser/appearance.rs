@@ -65,6 +65,8 @@ async fn every_screen_fits_and_is_accessible() {
         check_appearance(&browser, name).await;
     }
 
+    check_search_for_broken_words(&browser).await;
+
     let (item, session) = create_sample_data(&connect, &kazoo).await;
     for (screen, name, text) in [
         ("overview", "overview", "waiting for each other"),
@@ -129,9 +131,15 @@ async fn every_screen_fits_and_is_accessible() {
     browser.close().await;
 }
 
-/// Checks the current page in every width and colour scheme.
+/// Checks the current page in every width and colour scheme. Defects fail the test when it closes the browser.
 pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
     for width in SCREEN_WIDTHS {
+        let report = |defect: &str, found: Vec<String>| {
+            if !found.is_empty() {
+                browser.report_defect(format!("{name} at {width}: {defect}: {found:?}"));
+            }
+        };
+
         browser.set_width(width).await;
         // axe-core is slow, so each width is checked in one colour scheme.
         let axe_scheme = if width == SCREEN_WIDTHS[0] {
@@ -148,34 +156,46 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
 
             if scheme == axe_scheme {
                 browser.finish_animations().await;
-                let problems = browser.accessibility_problems().await;
-                assert!(
-                    problems.is_empty(),
-                    "{name} at {width}, {scheme}: {problems:#?}"
-                );
+                report(scheme, browser.accessibility_problems().await);
             }
         }
 
-        assert_eq!(
-            browser.horizontal_overflow().await,
-            0,
-            "{name} scrolls sideways at {width}"
-        );
+        let overflow = browser.horizontal_overflow().await;
+        if overflow != 0 {
+            report("scrolls sideways", vec![format!("{overflow} px")]);
+        }
 
-        for (script, problem) in [
+        report("broken across lines", browser.broken_words().await);
+        for (script, defect) in [
             (FIND_UNLABELLED, "controls without a label"),
             (FIND_CLIPPED, "text is cut off"),
             (FIND_BACKTICKS, "raw backticks"),
         ] {
-            assert_eq!(
-                browser.script(script).await,
-                json!([]),
-                "{name} at {width}: {problem}"
-            );
+            report(defect, browser.script_as(script).await);
         }
     }
 
     browser.set_width(SCREEN_WIDTHS[0]).await;
+}
+
+/// Shows that the check can fail: a narrow element breaks a word and a duration, a wide one does not.
+async fn check_search_for_broken_words(browser: &Browser) {
+    const ADD: &str =
+        "const sample = document.querySelector('main').appendChild(document.createElement('p'));
+        sample.id = 'sample';
+        sample.textContent = 'Undo 2m 14s';
+        sample.style.overflowWrap = 'anywhere';";
+
+    browser.script(ADD).await;
+    assert_eq!(browser.broken_words().await, Vec::<String>::new());
+
+    browser.script("sample.style.width = '28px'").await;
+    let broken = browser.broken_words().await;
+    assert!(
+        matches!(&broken[..], [word, duration] if word.starts_with("Undo") && duration.starts_with("2m 14s")),
+        "{broken:?}"
+    );
+    browser.script("sample.remove()").await;
 }
 
 /// Returns the name of an item and the session of a deadlocked worker.

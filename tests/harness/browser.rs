@@ -21,6 +21,30 @@ use crate::requirements::{is_root, require};
 use driver::Driver;
 pub use performance::Frames;
 
+/// Data and generated names, such as a UUID, may break anywhere.
+const FIND_BROKEN_WORDS: &str = r"
+    const WORDS = /\d+[dhm]\s\d+[hms]\b|\d[\d.,]*\sm?s\b|[A-Za-z0-9]{2,}/g;
+    const isGenerated = word => word.length > 20 || /[0-9a-f]{10}/.test(word);
+    const broken = [];
+    const range = document.createRange();
+    const lineCount = () => new Set([...range.getClientRects()].filter(box => box.width > 0).map(box => Math.round(box.top))).size;
+
+    const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+    for (let text; (text = texts.nextNode()); ) {
+        const element = text.parentElement;
+        range.selectNodeContents(text);
+        if (lineCount() < 2 || !element.checkVisibility() || element.closest('pre, textarea, .data, .diff, .merge')) continue;
+
+        for (const word of text.data.matchAll(WORDS)) {
+            range.setStart(text, word.index);
+            range.setEnd(text, word.index + word[0].length);
+            if (lineCount() > 1 && !isGenerated(word[0])) {
+                broken.push(`${word[0]} in ${element.closest('[class]')?.className}: ${text.data.slice(0, 80)}`);
+            }
+        }
+    }
+    return broken;";
+
 /// A desktop and a phone.
 pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];
 
@@ -48,6 +72,7 @@ pub struct Browser {
     driver: Driver,
     console_errors: Mutex<Vec<ConsoleLine>>,
     ignored_failures: Mutex<Vec<&'static str>>,
+    defects: Mutex<Vec<String>>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -152,6 +177,7 @@ impl Browser {
             driver,
             console_errors: Mutex::default(),
             ignored_failures: Mutex::new(REFUSED_PLANS.to_vec()),
+            defects: Mutex::default(),
         }
     }
 
@@ -395,7 +421,22 @@ impl Browser {
             self.fail(&format!("errors on the console at {url:?}: {errors:#?}"))
                 .await;
         }
+
+        let defects = self.defects.lock().clone();
+        assert!(defects.is_empty(), "{defects:#?}");
         self.client.close().await.expect("the browser closes");
+    }
+
+    /// Fails the test in [`Browser::close`], so that one run reports the defects of all its screens.
+    pub fn report_defect(&self, defect: String) {
+        // The test may fail for another reason before it closes the browser.
+        eprintln!("{defect}");
+        self.defects.lock().push(defect);
+    }
+
+    /// The visible words and durations that are broken across lines, each with the class of its element.
+    pub async fn broken_words(&self) -> Vec<String> {
+        self.script_as(FIND_BROKEN_WORDS).await
     }
 
     /// Saves a screenshot and panics.
