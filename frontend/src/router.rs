@@ -52,8 +52,94 @@ pub enum Page {
     Audit(Option<String>),
 }
 
+/// An entry of the sidebar. Its pages are its tabs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    Overview,
+    Problems,
+    Locks,
+    Queues,
+    Tree,
+    Applications,
+    Ensemble,
+    History,
+    Approvals,
+    Settings,
+}
+
+impl Place {
+    /// In the order of the sidebar.
+    pub const ALL: [Self; 10] = [
+        Self::Overview,
+        Self::Problems,
+        Self::Locks,
+        Self::Queues,
+        Self::Tree,
+        Self::Applications,
+        Self::Ensemble,
+        Self::History,
+        Self::Approvals,
+        Self::Settings,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Overview => "Overview",
+            Self::Problems => "Problems",
+            Self::Locks => "Locks",
+            Self::Queues => "Queues",
+            Self::Tree => "Tree",
+            Self::Applications => "Applications",
+            Self::Ensemble => "Ensemble",
+            Self::History => "History",
+            Self::Approvals => "Approvals",
+            Self::Settings => "Settings",
+        }
+    }
+
+    /// The sidebar leads to the first one.
+    pub fn pages(self) -> impl Iterator<Item = &'static ListPage> {
+        PAGES.iter().filter(move |known| known.page.place() == self)
+    }
+}
+
+/// Decides which pages the navigation offers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Audience {
+    pub capabilities: Capabilities,
+    pub is_administrator: bool,
+    /// Whether a policy requires approvals, or there are requests.
+    pub has_approvals: bool,
+}
+
+impl Audience {
+    /// Empty if the place is not offered.
+    pub fn pages(self, place: Place) -> Vec<&'static ListPage> {
+        let is_offered = |known: &&ListPage| match known.page {
+            _ if !known.page.is_available(self.capabilities) => false,
+            Page::Clusters => self.is_administrator,
+            Page::Approvals => self.has_approvals,
+            _ => true,
+        };
+        place.pages().filter(is_offered).collect()
+    }
+
+    /// Empty if there is nothing to choose, and on the page of a single lock.
+    pub fn tabs(self, page: &Page) -> Vec<&'static ListPage> {
+        let tabs = self.pages(page.place());
+        let list = page.clone().list_page();
+
+        let is_tab = !matches!(page, Page::Lock(_)) && tabs.iter().any(|tab| tab.page == list);
+        if is_tab && tabs.len() > 1 {
+            tabs
+        } else {
+            Vec::new()
+        }
+    }
+}
+
 /// A page without a selected object.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct ListPage {
     pub page: Page,
     pub name: &'static str,
@@ -61,31 +147,54 @@ pub struct ListPage {
     pub key: &'static str,
 }
 
+/// In the order of the sidebar and of the tabs.
 #[rustfmt::skip]
 pub static PAGES: [ListPage; 16] = [
     ListPage { page: Page::Overview, name: "Overview", key: "o" },
     ListPage { page: Page::Problems, name: "Problems", key: "i" },
     ListPage { page: Page::Locks, name: "Locks", key: "l" },
-    ListPage { page: Page::Queues, name: "Queues", key: "q" },
-    ListPage { page: Page::Waits, name: "Waits", key: "w" },
+    ListPage { page: Page::Waits, name: "Wait graph", key: "w" },
     ListPage { page: Page::Sessions, name: "Sessions", key: "s" },
-    ListPage { page: Page::Recipes, name: "Recipes", key: "r" },
-    ListPage { page: Page::Applications, name: "Applications", key: "m" },
+    ListPage { page: Page::Queues, name: "Queues", key: "q" },
     ListPage { page: Page::Tree(None), name: "Tree", key: "t" },
-    ListPage { page: Page::Ensemble, name: "Ensemble", key: "z" },
-    ListPage { page: Page::Compare, name: "Compare", key: "c" },
     ListPage { page: Page::Search, name: "Search", key: "/" },
+    ListPage { page: Page::Compare, name: "Compare", key: "c" },
+    ListPage { page: Page::Applications, name: "Applications", key: "m" },
+    ListPage { page: Page::Ensemble, name: "Ensemble", key: "z" },
     ListPage { page: Page::Events, name: "Events", key: "e" },
+    ListPage { page: Page::Audit(None), name: "Audit log", key: "a" },
     ListPage { page: Page::Approvals, name: "Approvals", key: "p" },
-    ListPage { page: Page::Audit(None), name: "Audit", key: "a" },
+    ListPage { page: Page::Recipes, name: "Recipes", key: "r" },
     ListPage { page: Page::Clusters, name: "Clusters", key: "u" },
 ];
 
 impl Page {
-    pub fn name(&self) -> &'static str {
+    pub fn place(&self) -> Place {
+        match self {
+            Self::Overview => Place::Overview,
+            Self::Problems | Self::Problem(_) => Place::Problems,
+            Self::Locks | Self::Lock(_) => Place::Locks,
+            Self::Waits | Self::Sessions | Self::Session(_) => Place::Locks,
+            Self::Queues | Self::Queue(_) => Place::Queues,
+            Self::Tree(_) | Self::Search | Self::Compare => Place::Tree,
+            Self::Applications | Self::Application(_) => Place::Applications,
+            Self::Ensemble => Place::Ensemble,
+            Self::Events | Self::Audit(_) => Place::History,
+            Self::Approvals => Place::Approvals,
+            Self::Recipes | Self::Clusters => Place::Settings,
+        }
+    }
+
+    /// The list from which the page is opened, even if it is not shown beside it.
+    pub fn origin(&self) -> &'static ListPage {
         let list = self.clone().list_page();
-        let known = PAGES.iter().find(|known| known.page == list);
-        known.map_or("", |known| known.name)
+        let own = PAGES.iter().find(|known| known.page == list);
+        own.or_else(|| self.place().pages().next())
+            .unwrap_or(&PAGES[0])
+    }
+
+    pub fn name(&self) -> &'static str {
+        self.origin().name
     }
 
     fn segment(&self) -> &'static str {
@@ -452,6 +561,53 @@ mod tests {
             let (path, query) = href.split_once('?').unwrap_or((&href, ""));
             assert_eq!(Route::parse(path, query), Some(route));
         }
+    }
+
+    const ADMINISTRATOR: Audience = Audience {
+        capabilities: Capabilities::ZOOKEEPER,
+        is_administrator: true,
+        has_approvals: false,
+    };
+
+    fn tab_names(audience: Audience, page: Page) -> Vec<&'static str> {
+        audience.tabs(&page).iter().map(|tab| tab.name).collect()
+    }
+
+    #[test]
+    fn approvals_are_a_tenth_place_only_if_needed() {
+        let count = |audience: Audience| {
+            let places = Place::ALL.into_iter();
+            places
+                .filter(|place| !audience.pages(*place).is_empty())
+                .count()
+        };
+        let with_policy = Audience {
+            has_approvals: true,
+            ..ADMINISTRATOR
+        };
+        assert_eq!((count(ADMINISTRATOR), count(with_policy)), (9, 10));
+
+        let offered = Place::ALL.map(|place| with_policy.pages(place)).concat();
+        assert!(offered.into_iter().eq(&PAGES), "each page has a place");
+    }
+
+    #[test]
+    fn tabs_follow_the_page_the_role_and_the_source() {
+        assert_eq!(
+            tab_names(ADMINISTRATOR, Page::Session("0x1".to_owned())),
+            ["Locks", "Wait graph", "Sessions"]
+        );
+        assert!(tab_names(ADMINISTRATOR, Page::Lock("/l".to_owned())).is_empty());
+        assert!(tab_names(ADMINISTRATOR, Page::Queues).is_empty());
+
+        let mut audience = ADMINISTRATOR;
+        assert_eq!(tab_names(audience, Page::Recipes), ["Recipes", "Clusters"]);
+        audience.is_administrator = false;
+        assert!(tab_names(audience, Page::Recipes).is_empty());
+
+        assert_eq!(tab_names(audience, Page::Events), ["Events", "Audit log"]);
+        audience.capabilities.audit_log = false;
+        assert!(tab_names(audience, Page::Events).is_empty());
     }
 
     #[test]
