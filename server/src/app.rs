@@ -227,6 +227,11 @@ impl MirroredCluster {
         stats
     }
 
+    /// How many of the last holds of a lock the console has seen from start to end: at most 15. Not redacted.
+    pub fn observed_holds(&self, lock: &ZnodePath) -> usize {
+        self.unredacted.mirror().current().usual_holds().count(lock)
+    }
+
     pub fn changes(&self) -> ChangeReceiver {
         self.unredacted.mirror().changes()
     }

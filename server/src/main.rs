@@ -18,31 +18,32 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use zooscope::access::access_key::{self, SavedAccess};
 use zooscope::access::password::Phc;
 use zooscope::alerts::send_test;
-use zooscope::app::App;
+use zooscope::app::{App, MirroredCluster};
 use zooscope::audit::ExpectedEntry;
 use zooscope::clusters::{self, KnownClusters};
 use zooscope::config::{self, Config, Setting};
 use zooscope::recipes::Recipes;
 use zooscope::{data_dir, invitations, telemetry};
-use zooscope_demo::ClientLog;
 use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
-use zooscope_demo::zookeeper;
+use zooscope_demo::{ClientLog, Observer, Pace, zookeeper};
 use zooscope_host::secret::Secret;
 use zooscope_host::storage;
-use zooscope_protocol::AuthMode;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
+use zooscope_protocol::{AuthMode, ZnodePath};
 use zooscope_replay::DirectoryListing;
 
 use crate::cli::{Failure, print};
@@ -74,11 +75,13 @@ enum Command {
     Log(cli::log::LogFlags),
     /// Start a private ensemble, clients that use it, and the console.
     Demo(DemoFlags),
-    /// Run only the clients of the demo. They write below /app and /jobs, so use a ZooKeeper for tests.
+    /// Run only the clients of the demo. They write below /app, /jobs and /locks, so use a ZooKeeper for tests.
     DemoClients {
         /// The ZooKeeper, as HOST:PORT.
         #[arg(long, value_name = "CONNECT")]
         zookeeper: String,
+        #[command(flatten)]
+        pace: PaceFlag,
     },
     /// Print the configuration in force and the source of each value, without secrets.
     Config(config::Flags),
@@ -188,6 +191,24 @@ struct DemoFlags {
     /// A Python that can import kazoo. Default: python3.
     #[arg(long, value_name = "FILE", env = "ZOOSCOPE_PYTHON")]
     python: Option<PathBuf>,
+    #[command(flatten)]
+    pace: PaceFlag,
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+struct PaceFlag {
+    /// Begin with the stuck lock, the poison item and the deadlock, instead of one after the other.
+    #[arg(long)]
+    fast_forward: bool,
+}
+
+impl From<PaceFlag> for Pace {
+    fn from(flag: PaceFlag) -> Self {
+        match flag.fast_forward {
+            true => Self::FastForward,
+            false => Self::Story,
+        }
+    }
 }
 
 const VERSION: &str = concat!(
@@ -221,7 +242,9 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Demo(flags) => block_on(run_demo(flags))?,
         Command::Client(command) => run_client(command)?,
         Command::Log(flags) => cli::log::run(&flags)?,
-        Command::DemoClients { zookeeper } => block_on(run_demo_clients(zookeeper))?,
+        Command::DemoClients { zookeeper, pace } => {
+            block_on(run_demo_clients(zookeeper, pace.into()))?
+        }
         Command::Config(flags) => print_settings(&Config::load(&flags)?)?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
@@ -575,15 +598,16 @@ fn announce_one_time_keys(app: &App, address: SocketAddr) {
     });
 }
 
-async fn run_demo_clients(zookeeper: String) -> anyhow::Result<()> {
-    let workload =
-        Workload::start(workload::Options::new(zookeeper, ClientLog::to_stdout()?)).await;
+async fn run_demo_clients(zookeeper: String, pace: Pace) -> anyhow::Result<()> {
+    let options = workload::Options::new(zookeeper, ClientLog::to_stdout()?);
+    let workload = Workload::start(workload::Options { pace, ..options }).await;
     zooscope::interrupted().await;
     workload.stop().await;
     Ok(())
 }
 
 async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
+    let started = Instant::now();
     let folder = tempfile::tempdir().context("cannot create the demo's folder")?;
     let data_dir = flags.data_dir.unwrap_or_else(|| folder.path().to_owned());
     let log_path = flags
@@ -599,20 +623,19 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
 
     let options = zookeeper::Options {
         home: flags.zookeeper_home,
+        // ZooKeeper's default, so that the console has a limit to compare each host with.
+        extra: vec!["maxClientCnxns=60".to_owned()],
         ..zookeeper::Options::default()
     };
     let ensemble = PrivateEnsemble::start(options)
         .await
         .context("cannot start the demo's ZooKeeper")?;
-    let options = workload::Options::new(ensemble.connect(), client_log);
-    let workload = Workload::start(workload::Options {
+    let options = workload::Options {
         python: flags.python,
-        ..options
-    })
-    .await;
-    if let Some(missing) = workload.missing_kazoo() {
-        note!("{missing}");
-    }
+        pace: flags.pace.into(),
+        started,
+        ..workload::Options::new(ensemble.connect(), client_log)
+    };
 
     let flags = config::Flags {
         zookeeper: vec![format!("demo={}", ensemble.connect())],
@@ -622,13 +645,59 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
         ..config::Flags::default()
     };
 
+    let (send_cluster, cluster) = oneshot::channel();
     let ready = |app: &App, address| {
+        send_cluster.send(app.cluster("demo")).ok();
         announce(app, address);
         println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
         println!("  The clients' log is {}\n", log_path.display());
     };
 
-    let result = async { Ok(serve(Config::load(&flags)?, None, ready).await?) }.await;
-    workload.stop().await;
-    result
+    let serving = serve(Config::load(&flags)?, None, ready);
+    let mut workload = None;
+    let working = async {
+        if let Ok(Some(cluster)) = cluster.await {
+            workload = Some(start_workload_when_live(cluster, options).await);
+        }
+        std::future::pending().await
+    };
+
+    let result = tokio::select! {
+        result = serving => result,
+        result = working => result,
+    };
+    if let Some(workload) = workload {
+        workload.stop().await;
+    }
+    Ok(result?)
+}
+
+/// The console has then seen all that the clients do.
+async fn start_workload_when_live(
+    cluster: MirroredCluster,
+    options: workload::Options,
+) -> Workload {
+    let mut changes = cluster.changes();
+    while !cluster.stats().is_live {
+        changes.changed(false).await;
+    }
+
+    let workload = Workload::start(workload::Options {
+        observer: Some(Arc::new(DemoObserver(cluster))),
+        ..options
+    })
+    .await;
+    if let Some(missing) = workload.missing_kazoo() {
+        note!("{missing}");
+    }
+    workload
+}
+
+#[derive(Debug)]
+struct DemoObserver(MirroredCluster);
+
+impl Observer for DemoObserver {
+    fn hold_count(&self, lock: &str) -> usize {
+        ZnodePath::parse(lock).map_or(0, |lock| self.0.observed_holds(&lock))
+    }
 }

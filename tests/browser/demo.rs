@@ -5,6 +5,7 @@ use std::time::Duration;
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{Console, eventually};
+use zooscope_demo::Pace;
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::view::Deadlock;
 
@@ -58,7 +59,7 @@ const SCREENS: [(&str, &str); 22] = [
 
 #[tokio::test]
 async fn demo_has_no_clipped_text() {
-    let console = Console::start_demo().await;
+    let console = Console::start_demo(Pace::FastForward).await;
     let browser = Browser::start().await;
     let session = wait_for_workload(&console).await;
 
@@ -96,7 +97,7 @@ async fn hints_commands_and_completion_guide_the_user() {
     const SUGGESTIONS: &str = "#compare-source-paths";
     const SOURCE: &str = "return document.querySelector('[data-testid=compare-source]').value";
 
-    let console = Console::start_demo().await;
+    let console = Console::start_demo(Pace::FastForward).await;
     let browser = Browser::start().await;
     wait_for_workload(&console).await;
     browser.open(&console.url("/c/demo/overview")).await;
@@ -224,7 +225,9 @@ async fn wait_for_workload(console: &Console) -> String {
             let locks: Page<LockBody> = console.get_json("/clusters/demo/locks").await;
             let queues: Page<QueueBody> = console.get_json("/clusters/demo/queues").await;
             let deadlocks: Vec<Deadlock> = console.get_json("/clusters/demo/deadlocks").await;
-            let counts = (locks.items.len(), queues.items.len(), deadlocks.len());
+            let is_order = |body: &&LockBody| body.lock.path.as_str().starts_with("/locks/");
+            let single_locks = locks.items.iter().filter(|body| !is_order(body)).count();
+            let counts = (single_locks, queues.items.len(), deadlocks.len());
 
             let session = locks
                 .items

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use zooscope_demo::Pace;
 use zooscope_demo::child::Child;
 
 use crate::requirements::{python_packages, zookeeper_home};
@@ -116,7 +117,12 @@ impl Console {
     }
 
     /// Starts `zooscope demo`, whose cluster is named `demo`.
-    pub async fn start_demo() -> Self {
+    pub async fn start_demo(pace: Pace) -> Self {
+        let mut arguments = vec!["demo".to_owned()];
+        if pace == Pace::FastForward {
+            arguments.push("--fast-forward".to_owned());
+        }
+
         let command = |_: &Path| {
             let mut command = crate::command(binary());
             command
@@ -124,7 +130,7 @@ impl Console {
                 .env("PYTHONPATH", python_packages());
             command
         };
-        Self::launch(vec!["demo".to_owned()], "", HTTP.clone(), command).await
+        Self::launch(arguments, "", HTTP.clone(), command).await
     }
 
     /// `http` may, for example, trust the console's certificate.

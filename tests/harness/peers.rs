@@ -36,7 +36,7 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use zookeeper_client::Client;
 use zooscope_demo::child::Child;
-use zooscope_demo::{ClientLog, workload};
+use zooscope_demo::{ClientLog, Pace, workload};
 
 use crate::TIMEOUT;
 use crate::requirements::{
@@ -78,10 +78,11 @@ pub(crate) fn python_command(name: &str) -> Result<Command, MissingRequirement> 
     Ok(command)
 }
 
-/// Options for the clients of the demo, with the kazoo of the tests.
+/// Options for the clients of the demo, with the kazoo of the tests. All faults begin at once.
 pub fn workload_options(connect: &str, log: ClientLog) -> workload::Options {
     workload::Options {
         python_path: Some(python_packages()),
+        pace: Pace::FastForward,
         ..workload::Options::new(connect, log)
     }
 }

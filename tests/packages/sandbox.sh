@@ -61,7 +61,7 @@ zookeeper_command=("$(realpath "$(command -v java)")" -Xmx256m -XX:+UseSerialGC 
 # Starts ZooKeeper at zk1:2181, with the clients of the demo.
 start_zookeeper() {
   "${zookeeper_command[@]}" zookeeper >zookeeper.log 2>&1 &
-  zooscope/bin/zooscope demo-clients --zookeeper zk1:2181 >clients.log &
+  zooscope/bin/zooscope demo-clients --fast-forward --zookeeper zk1:2181 >clients.log &
   within 60 grep -q 'acquired.*/app/locks/billing' clients.log
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use harness::{Console, eventually, zookeeper};
-use zooscope_demo::ClientEvent;
+use zooscope_demo::{ClientEvent, Pace};
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
 
@@ -76,7 +76,7 @@ async fn shown_holders(console: &Console) -> Holders {
 
 #[tokio::test]
 async fn demo_locks_match_client_log() {
-    let console = Console::start_demo().await;
+    let console = Console::start_demo(Pace::FastForward).await;
     eventually(
         "the demo is live with all its locks and queues",
         Duration::from_secs(60),
@@ -145,7 +145,7 @@ async fn demo_locks_match_client_log() {
 #[tokio::test]
 async fn released_billing_lock_stays_healthy() {
     const BILLING: &str = "/app/locks/billing";
-    let console = Console::start_demo().await;
+    let console = Console::start_demo(Pace::FastForward).await;
     let url = format!("/clusters/demo/locks/at?path={BILLING}");
     let billing = async || {
         console

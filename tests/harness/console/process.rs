@@ -11,7 +11,7 @@ use crate::requirements::{binary, is_root};
 use crate::reverse_proxy::base_path;
 use crate::wait::wait_for_output;
 
-/// The demo starts a ZooKeeper and its clients first.
+/// The demo starts a ZooKeeper first.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The benchmarks' reference, an older console, reads all files before it listens.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(900);

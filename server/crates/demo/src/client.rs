@@ -15,9 +15,10 @@ const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts clients.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Clients {
-    pub(crate) connect: String,
+    /// The connect string of each host. Not empty.
+    pub(crate) hosts: Vec<String>,
     pub(crate) log: ClientLog,
     pub(crate) stop: CancellationToken,
     pub(crate) tasks: TaskTracker,
@@ -32,7 +33,7 @@ pub(crate) struct Client {
 }
 
 impl Clients {
-    /// Runs a client until the demo stops. After an error it gets a new session and runs again.
+    /// Runs a client on the next host until the demo stops. After an error it gets a new session and runs again.
     pub(crate) fn spawn<F>(
         &self,
         name: impl Into<String>,
@@ -40,15 +41,12 @@ impl Clients {
     ) where
         F: Future<Output = Result<(), Error>> + Send,
     {
-        let Self {
-            connect,
-            log,
-            stop,
-            tasks,
-        } = self.clone();
+        let connect = self.hosts[self.tasks.len() % self.hosts.len()].clone();
+        let log = self.log.clone();
+        let stop = self.stop.clone();
 
         let name = name.into();
-        tasks.spawn(stop.run_until_cancelled_owned(async move {
+        self.tasks.spawn(stop.run_until_cancelled_owned(async move {
             loop {
                 let connector =
                     zookeeper_client::Client::connector().with_session_timeout(SESSION_TIMEOUT);

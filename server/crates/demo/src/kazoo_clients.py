@@ -1,11 +1,14 @@
 """The kazoo clients of Zooscope's demo, each with a session of its own.
 
-Arguments: ZooKeeper's connect string, the seconds between two deadlocks, and the seconds for which a fixed fault stays away. It exits
-when its standard input is closed, and writes one JSON object per event to the standard output.
+Arguments: the connect string of each host, separated by spaces; the seconds between two deadlocks; and the seconds for which a fixed
+fault stays away. The deadlocks begin with the first line of its standard input, and it exits when that is closed. It writes one JSON
+object per event to the standard output.
 """
 
+import itertools
 import json
 import logging
+import math
 import os
 import sys
 import threading
@@ -18,18 +21,17 @@ from kazoo.recipe.lock import Lock, ReadLock, Semaphore, WriteLock
 from kazoo.recipe.queue import LockingQueue, Queue
 
 logging.disable(logging.CRITICAL)
-CONNECT = sys.argv[1]
+HOSTS = itertools.cycle(sys.argv[1].split())
 DEADLOCK_PERIOD = float(sys.argv[2])
 FIX_DURATION = float(sys.argv[3])
 CLIENTS = []
-# Deadlocks begin at this time and after each period. A fix moves it into the future.
-first_deadlock = time.monotonic()
+next_deadlock = math.inf
 
 
 class Client:
-    def __init__(self, name):
+    def __init__(self, name, connect):
         self.name = name
-        self.zk = KazooClient(hosts=CONNECT, timeout=10)
+        self.zk = KazooClient(hosts=connect, timeout=10)
         CLIENTS.append(self.zk)
         self.zk.start(timeout=30)
 
@@ -56,13 +58,14 @@ def end(zk):
 
 
 def spawn(name, behavior):
-    """Runs a client in a thread. After an error it gets a new session and runs again."""
+    """Runs a client on the next host, in a thread. After an error it gets a new session and runs again."""
+    connect = next(HOSTS)
 
     def run():
         while True:
             client = None
             try:
-                client = Client(name)
+                client = Client(name, connect)
                 while True:
                     behavior(client)
             except (KazooException, OSError, RuntimeError):
@@ -187,33 +190,47 @@ def stuck_consumer(path):
     return behavior
 
 
-def transfer(first, second, timeout):
-    """Holds one lock and waits for the other, which its counterpart holds, until one of them gives up."""
+def postpone_deadlock(seconds):
+    global next_deadlock
+    next_deadlock = time.monotonic() + seconds
 
-    def behavior(client):
-        global first_deadlock
+
+# The two transfers lock the accounts in opposite orders. They deadlock only if they start together.
+ONE_TRANSFER = threading.Lock()
+BOTH_TRANSFERS = threading.Barrier(2, action=lambda: postpone_deadlock(DEADLOCK_PERIOD))
+
+
+def transfer(first, second, timeout):
+    """Holds one lock and acquires the other, or gives up after the timeout."""
+
+    def lock_both(client, work):
         mine, other = Lock(client.zk, first, client.name), Lock(client.zk, second, client.name)
         client.report("waits", lock=first)
         with mine:
             client.report("acquired", lock=first, node=client.lock_node(mine))
-            time.sleep(2)
+            time.sleep(work)
             client.report("waits", lock=second)
             try:
                 other.acquire(timeout=timeout)
                 client.report("acquired", lock=second, node=client.lock_node(other))
-                time.sleep(3)
+                time.sleep(1)
                 other.release()
                 client.report("released", lock=second)
             except LockTimeout:
                 client.report("gave_up", lock=second)
             lost = client.zk.exists(client.lock_node(mine)) is None
         client.report("lost" if lost else "released", lock=first)
-        if lost:
-            first_deadlock = time.monotonic() + FIX_DURATION
+        return lost
 
-        # Both clients must start at the same time, or they would not deadlock again.
-        time.sleep(DEADLOCK_PERIOD - (time.monotonic() - first_deadlock) % DEADLOCK_PERIOD)
-        time.sleep(max(0, first_deadlock - time.monotonic()))
+    def behavior(client):
+        if time.monotonic() < next_deadlock:
+            with ONE_TRANSFER:
+                lock_both(client, 0.5)
+        else:
+            BOTH_TRANSFERS.wait()
+            if lock_both(client, 2):
+                postpone_deadlock(FIX_DURATION)
+        time.sleep(4)
 
     return behavior
 
@@ -240,6 +257,10 @@ def main():
     # The first gives up after two thirds of the period, which resolves the deadlock until the next period.
     spawn("transfer-01", transfer("/app/locks/account-a", "/app/locks/account-b", DEADLOCK_PERIOD * 2 / 3))
     spawn("transfer-02", transfer("/app/locks/account-b", "/app/locks/account-a", DEADLOCK_PERIOD))
+
+    if sys.stdin.readline():
+        postpone_deadlock(0)
+
     # The demo closes this pipe when it stops.
     sys.stdin.read()
     endings = [threading.Thread(target=end, args=(zk,), daemon=True) for zk in list(CLIENTS)]

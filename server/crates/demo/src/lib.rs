@@ -3,14 +3,18 @@
 //! Everything stops with this process, even if it is killed; see [`child`].
 
 mod application;
+mod billing;
 pub mod child;
 mod client;
 mod client_log;
 pub mod ensemble;
 mod fault;
+mod hosts;
 mod locks;
 mod queues;
+mod story;
 pub mod workload;
 pub mod zookeeper;
 
 pub use client_log::{ClientEvent, ClientLog};
+pub use story::{Observer, Pace};

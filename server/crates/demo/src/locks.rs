@@ -1,20 +1,19 @@
-//! Locks and an election with the lock of `zookeeper-client`, in each of its naming schemes.
+//! Locks and an election with the lock of `zookeeper-client`, in each of its naming schemes, and a family with one lock for each order.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
-use zookeeper_client::{Acls, CreateMode, Error, LockOptions, LockPrefix};
+use zookeeper_client::{Acls, CreateMode, Error, LockClient, LockOptions, LockPrefix};
 
 use crate::client::{Client, Clients};
-use crate::fault::Fault;
 
-/// Its holder hangs until it is released by force.
-const STUCK_LOCK: &str = "/app/locks/billing";
-/// The short holds before the hang show the console that this is a lock, not an election, and how long a hold usually is.
-const HEALTHY_START: Duration = Duration::from_secs(5);
+pub(crate) const CURATOR: NodeNames = NodeNames::Curator("lock-");
+
+const ORDER_LOCKS: &str = "/locks";
 
 /// How the clients name their znodes.
 #[derive(Debug, Clone, Copy)]
-enum NodeNames {
+pub(crate) enum NodeNames {
     /// `_c_<uuid>-`, this prefix and the number, as in Curator.
     Curator(&'static str),
     /// This prefix and the number.
@@ -33,21 +32,31 @@ struct Turns {
     pause: Duration,
 }
 
+/// A lock that a client has acquired.
+#[derive(Debug)]
+pub(crate) struct Hold<'a> {
+    client: &'a Client,
+    path: &'a str,
+    lock: LockClient<'a>,
+}
+
 pub(crate) fn start(clients: &Clients) {
-    const CURATOR: NodeNames = NodeNames::Curator("lock-");
+    start_turns(clients);
+
+    let opened = Instant::now();
+    for number in 1..=6 {
+        clients.spawn(format!("order-service-{number:02}"), move |client| {
+            process_orders(client, opened)
+        });
+    }
+}
+
+fn start_turns(clients: &Clients) {
     const LATCH: NodeNames = NodeNames::Curator("latch-");
 
     let minutes = |minutes: u64| Duration::from_secs(60 * minutes);
     let millis = Duration::from_millis;
     let groups = [
-        (
-            "billing-worker",
-            20,
-            STUCK_LOCK,
-            CURATOR,
-            millis(300),
-            millis(15_000),
-        ),
         (
             "indexer",
             4,
@@ -99,78 +108,121 @@ pub(crate) fn start(clients: &Clients) {
     ];
 
     for (name, count, path, names, hold, pause) in groups {
-        let hang = (path == STUCK_LOCK).then(|| Fault::due_at(Instant::now() + HEALTHY_START));
+        let turns = Turns {
+            path,
+            names,
+            hold,
+            pause,
+        };
         for number in 1..=count {
-            let turns = Turns {
-                path,
-                names,
-                hold,
-                pause,
-            };
-            let hang = hang.clone();
             clients.spawn(format!("{name}-{number:02}"), move |client| {
-                take_turns(client, turns, hang.clone())
+                take_turns(client, turns)
             });
         }
     }
 }
 
-async fn take_turns(client: Client, turns: Turns, hang: Option<Fault>) -> Result<(), Error> {
+async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
     // Created here, so that the directory remains while the lock is idle.
     client.create_directory(turns.path).await?;
+
     loop {
-        take_turn(&client, turns, hang.as_ref()).await?;
+        let hold = Hold::acquire(&client, turns.path, turns.names).await?;
+        tokio::time::sleep(turns.hold).await;
+        hold.release().await?;
         tokio::time::sleep(turns.pause).await;
     }
 }
 
-async fn take_turn(client: &Client, turns: Turns, hang: Option<&Fault>) -> Result<(), Error> {
-    let Turns {
-        path, names, hold, ..
-    } = turns;
-    let shared;
-    let prefix = match names {
-        NodeNames::Curator(name) => LockPrefix::new_curator(path, name)?,
-        NodeNames::Shared(prefix) => {
-            shared = format!("{path}/{prefix}");
-            LockPrefix::new_shared(&shared)?
-        }
-        NodeNames::Custom(name) => {
-            LockPrefix::new_custom(format!("{path}/{}-{name}", client.name), name)?
-        }
-    };
+/// Locks one of the newest orders again and again. There is a new one each second.
+/// Sometimes another client has picked the same one.
+async fn process_orders(client: Client, opened: Instant) -> Result<(), Error> {
+    const FIRST_ORDER: u64 = 48_200;
+    const OPEN_ORDERS: u32 = 3;
+    /// The numbers repeat, which limits the directories even if ZooKeeper removes none.
+    const MAX_ORDERS: u64 = 500;
 
-    let options = LockOptions::new(Acls::anyone_all())
-        .with_ancestor_options(CreateMode::Persistent.with_acls(Acls::anyone_all()))?;
-    client.log_lock("waits", path, None);
+    let millis = |least: u32, spread| Duration::from_millis((least + random_below(spread)).into());
+    client.create_directory(ORDER_LOCKS).await?;
 
-    let lock = client
-        .zookeeper
-        .lock(prefix, client.name.as_bytes(), options)
-        .await?;
-    let node = lock.lock_path().to_owned();
-    client.log_lock("acquired", path, Some(&node));
-    match hang.and_then(|hang| hang.begin(Instant::now())) {
-        Some(_hang) => wait_for_forced_release(client, &node).await?,
-        None => tokio::time::sleep(hold).await,
+    loop {
+        tokio::time::sleep(millis(500, 3_000)).await;
+
+        let oldest = opened.elapsed().as_secs();
+        let order = FIRST_ORDER + (oldest + u64::from(random_below(OPEN_ORDERS))) % MAX_ORDERS;
+        let path = format!("{ORDER_LOCKS}/order-{order}");
+
+        let hold = Hold::acquire(&client, &path, CURATOR).await?;
+        tokio::time::sleep(millis(800, 1_200)).await;
+        hold.release().await?;
     }
-
-    // The library does not watch its own znode, which may have been released by force.
-    if client.zookeeper.check_stat(&node).await?.is_none() {
-        client.log_lock("lost", path, Some(&node));
-        return Ok(());
-    }
-
-    drop(lock);
-    client.log_lock("released", path, Some(&node));
-    Ok(())
 }
 
-/// Polls, because a holder that watches its own znode would look as if it could be asked to release.
-async fn wait_for_forced_release(client: &Client, node: &str) -> Result<(), Error> {
-    while client.zookeeper.check_stat(node).await?.is_some() {
-        tokio::time::sleep(Duration::from_secs(1)).await;
+/// `limit` must not be 0.
+pub(crate) fn random_below(limit: u32) -> u32 {
+    RandomState::new().hash_one(()) as u32 % limit
+}
+
+impl<'a> Hold<'a> {
+    /// As in Curator, a missing directory is created as a container, which ZooKeeper removes once it is empty.
+    pub(crate) async fn acquire(
+        client: &'a Client,
+        path: &'a str,
+        names: NodeNames,
+    ) -> Result<Self, Error> {
+        let shared;
+        let prefix = match names {
+            NodeNames::Curator(name) => LockPrefix::new_curator(path, name)?,
+            NodeNames::Shared(prefix) => {
+                shared = format!("{path}/{prefix}");
+                LockPrefix::new_shared(&shared)?
+            }
+            NodeNames::Custom(name) => {
+                LockPrefix::new_custom(format!("{path}/{}-{name}", client.name), name)?
+            }
+        };
+        let options = LockOptions::new(Acls::anyone_all())
+            .with_ancestor_options(CreateMode::Container.with_acls(Acls::anyone_all()))?;
+
+        client.log_lock("waits", path, None);
+        let lock = client
+            .zookeeper
+            .lock(prefix, client.name.as_bytes(), options)
+            .await?;
+        client.log_lock("acquired", path, Some(lock.lock_path()));
+
+        Ok(Self { client, path, lock })
     }
 
-    Ok(())
+    pub(crate) async fn release(self) -> Result<(), Error> {
+        // The library does not watch its own znode, which may have been released by force.
+        let event = if self.exists().await? {
+            "released"
+        } else {
+            "lost"
+        };
+
+        let node = self.lock.lock_path().to_owned();
+        drop(self.lock);
+        self.client.log_lock(event, self.path, Some(&node));
+        Ok(())
+    }
+
+    /// Polls, because a holder that watches its own znode would look as if it could be asked to release.
+    pub(crate) async fn wait_for_forced_release(&self) -> Result<(), Error> {
+        loop {
+            // The hang must outlast a lost connection, as the session does.
+            match self.exists().await {
+                Ok(true) | Err(Error::ConnectionLoss) => {}
+                Ok(false) => return Ok(()),
+                Err(error) => return Err(error),
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn exists(&self) -> Result<bool, Error> {
+        let stat = self.client.zookeeper.check_stat(self.lock.lock_path());
+        Ok(stat.await?.is_some())
+    }
 }

@@ -7,6 +7,7 @@ use zookeeper_client::{Acls, CreateMode, Error};
 
 use crate::client::{Client, Clients};
 use crate::fault::FIX_DURATION;
+use crate::story::{Chapter, Story};
 
 const WEBHOOKS: &str = "/jobs/webhooks";
 const IMPORTS: &str = "/jobs/imports";
@@ -18,12 +19,20 @@ const FAILING_ITEM: &str = "poison";
 /// Producers pause at this depth.
 const MAX_DEPTH: i32 = 500;
 
-pub(crate) fn start(clients: &Clients) {
+pub(crate) fn start(clients: &Clients, story: &Story) {
     let millis = Duration::from_millis;
     clients.spawn("webhook-gateway", move |client| async move {
-        let deliveries = produce(&client, WEBHOOKS, "delivery", millis(800));
-        put_failing_item(&client).await?;
-        tokio::try_join!(deliveries, restore_failing_item(&client)).map(drop)
+        produce(&client, WEBHOOKS, "delivery", millis(800)).await
+    });
+
+    let story = story.clone();
+    clients.spawn("webhook-importer", move |client| {
+        let story = story.clone();
+        async move {
+            story.wait_for(Chapter::PoisonItem).await;
+            put_failing_item(&client).await?;
+            restore_failing_item(&client).await
+        }
     });
 
     for number in 1..=2 {

@@ -2,29 +2,33 @@
 //!
 //! | path | what | by |
 //! |---|---|---|
-//! | `/app/locks/billing` | a mutex whose holder hangs, 19 waiters | zookeeper-client, Curator's names |
+//! | `/app/locks/billing` | a mutex of eight workers, one of which hangs after 25 seconds | zookeeper-client, Curator's names |
+//! | `/locks/order-*` | a family of mutexes in containers, some of them contended | zookeeper-client, Curator's names |
 //! | `/app/locks/index` | a mutex with a new holder every second | zookeeper-client, Curator's names |
 //! | `/app/locks/report` | a mutex with two waiters | zookeeper-client, `lock-` |
 //! | `/app/locks/ledger` | a mutex with three waiters | zookeeper-client, `<host>-lock-` |
 //! | `/app/locks/schema` | a mutex without waiters | zookeeper-client, Curator's names |
 //! | `/app/locks/nightly` | a mutex that is free most of the time | zookeeper-client, Curator's names |
 //! | `/app/election/scheduler` | a latch with three candidates | zookeeper-client, `latch-` |
-//! | `/jobs/webhooks` | a fast queue with one item that always fails and comes back | Curator's format |
+//! | `/jobs/webhooks` | a fast queue; 70 seconds after the hang it gets an item that always fails and comes back | Curator's format |
 //! | `/jobs/imports` | a slow queue whose items are locked while they are processed | Curator's format |
 //! | `/jobs/audit` | a queue whose backlog grows and drains | Curator's format |
 //! | `/app/locks/inventory`, `/app/rw/catalog`, `/app/semaphores/uploads`, `/app/election/leader` | lock, read/write lock, semaphore with 2 leases, election | kazoo |
 //! | `/jobs/mail`, `/jobs/thumbs` | a queue that grows, and a locking queue with an item that is never finished | kazoo |
-//! | `/app/locks/account-a`, `/app/locks/account-b` | two sessions that deadlock for two minutes, every three minutes | kazoo |
+//! | `/app/locks/account-a`, `/app/locks/account-b` | two sessions that deadlock two minutes after the hang, and then for two of every three minutes | kazoo |
 //! | `/app/config` | the JSON settings of staging and production, with five differences | zookeeper-client |
 //! | `/app/members` | the ephemeral members of two services | zookeeper-client |
 //!
 //! A fault that the user has fixed returns after five minutes. The fix of the growing queue is to delete its items.
 //!
-//! Every client has a session of its own, and writes its name as data if the library allows it.
+//! Every client has a session of its own, and writes its name as data if the library allows it. On Linux, the clients of a local
+//! ZooKeeper connect from five loopback addresses.
 
+use std::io::Write as _;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::{ChildStdin, Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -33,7 +37,8 @@ use crate::child::Child;
 use crate::client::Clients;
 use crate::client_log::ClientLog;
 use crate::fault::FIX_DURATION;
-use crate::{application, locks, queues};
+use crate::story::{Chapter, Observer, Pace, Story};
+use crate::{application, billing, hosts, locks, queues};
 
 const KAZOO_SCRIPT: &str = include_str!("kazoo_clients.py");
 const KAZOO_STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -50,6 +55,11 @@ pub struct Options {
     /// The time between two deadlocks, at least 18 seconds. Each lasts for two thirds of it.
     pub deadlock_period: Duration,
     pub client_log: ClientLog,
+    pub pace: Pace,
+    /// The start of the program, from which the time of the hang is counted. Default: when the options were made.
+    pub started: Instant,
+    /// The hang waits until this console has seen enough holds. Without one, it waits until the clients have finished as many.
+    pub observer: Option<Arc<dyn Observer>>,
 }
 
 impl Options {
@@ -61,6 +71,9 @@ impl Options {
             python_path: None,
             deadlock_period,
             client_log,
+            pace: Pace::Story,
+            started: Instant::now(),
+            observer: None,
         }
     }
 }
@@ -79,22 +92,29 @@ impl Workload {
     pub async fn start(options: Options) -> Self {
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
+        let story = Story::new(options.pace, options.started, options.observer.clone());
         let clients = Clients {
-            connect: options.connect.clone(),
+            hosts: hosts::start(&options.connect, &stop).await,
             log: options.client_log.clone(),
             stop: stop.clone(),
             tasks: tasks.clone(),
         };
+
+        billing::start(&clients, &story);
         application::start(&clients);
         locks::start(&clients);
-        queues::start(&clients);
+        queues::start(&clients, &story);
+
+        let mut kazoo = start_kazoo(options, clients.hosts).await;
+        if let Ok(kazoo) = &mut kazoo
+            && let Some(input) = kazoo.process().stdin.take()
+        {
+            let directing = direct_kazoo(input, story);
+            tasks.spawn(stop.clone().run_until_cancelled_owned(directing));
+        }
         tasks.close();
 
-        Self {
-            stop,
-            tasks,
-            kazoo: start_kazoo(options).await,
-        }
+        Self { stop, tasks, kazoo }
     }
 
     /// The error message if the kazoo clients did not start.
@@ -105,8 +125,6 @@ impl Workload {
     pub async fn stop(mut self) {
         self.stop.cancel();
         if let Ok(kazoo) = &mut self.kazoo {
-            // The script closes its sessions when its standard input ends.
-            drop(kazoo.process().stdin.take());
             kazoo.wait_for_exit(KAZOO_STOP_TIMEOUT).await;
             kazoo.kill();
         }
@@ -128,10 +146,20 @@ impl Drop for Workload {
     }
 }
 
+/// Tells the script when to deadlock. The script closes its sessions when this future is dropped, because its input then ends.
+async fn direct_kazoo(mut input: ChildStdin, story: Story) {
+    story.wait_for(Chapter::Deadlock).await;
+    if let Err(error) = input.write_all(b"deadlock\n") {
+        tracing::warn!(%error, "the kazoo clients of the demo have stopped");
+    }
+
+    std::future::pending().await
+}
+
 /// The error is a message for the user.
-async fn start_kazoo(options: Options) -> Result<Child, String> {
+async fn start_kazoo(options: Options, hosts: Vec<String>) -> Result<Child, String> {
     // The import check blocks.
-    let spawned = tokio::task::spawn_blocking(move || spawn_kazoo(&options)).await;
+    let spawned = tokio::task::spawn_blocking(move || spawn_kazoo(&options, &hosts)).await;
     spawned.unwrap_or_else(|error| Err(error.to_string())).map_err(|reason| {
         format!(
             "The demo runs WITHOUT its kazoo clients (lock, read/write lock, semaphore, election, queues, deadlock): {reason}. To \
@@ -140,7 +168,7 @@ async fn start_kazoo(options: Options) -> Result<Child, String> {
     })
 }
 
-fn spawn_kazoo(options: &Options) -> Result<Child, String> {
+fn spawn_kazoo(options: &Options, hosts: &[String]) -> Result<Child, String> {
     let python = options
         .python
         .clone()
@@ -175,7 +203,7 @@ fn spawn_kazoo(options: &Options) -> Result<Child, String> {
             "-u",
             "-c",
             KAZOO_SCRIPT,
-            &options.connect,
+            &hosts.join(" "),
             &options.deadlock_period.as_secs().to_string(),
             &FIX_DURATION.as_secs().to_string(),
         ])

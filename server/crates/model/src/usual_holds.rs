@@ -45,6 +45,12 @@ impl UsualHolds {
     /// Beyond this number, the half with the fewest and oldest holds is forgotten.
     pub const MAX_FAMILIES: usize = 10_000;
 
+    /// How many holds of a lock and its siblings are remembered: at most 15.
+    pub fn count(&self, lock: &ZnodePath) -> usize {
+        let recent = self.0.get(&family(lock));
+        recent.map_or(0, |recent| recent.durations_ms.len())
+    }
+
     /// The median of the last holds.
     pub(crate) fn usual_ms(&self, lock: &ZnodePath) -> Option<u32> {
         let mut durations = self.0.get(&family(lock))?.durations_ms.clone();

@@ -1,0 +1,110 @@
+//! The order of the demo's faults: a billing worker hangs, then an item begins to fail, then two clients deadlock.
+//!
+//! With default thresholds, a stuck lock is a warning 30 seconds after its first waiter came, and critical after 60. The other faults
+//! come later than that, so that the stuck lock is the only problem at first.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio_util::sync::CancellationToken;
+
+/// From the start of the program. It is as late as a warning within the first minute allows.
+const HANG_AFTER: Duration = Duration::from_secs(25);
+/// The console tells a lock from an election after ten short holds.
+const MIN_HOLDS: usize = 12;
+
+/// How soon the faults begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pace {
+    /// One fault after the other. The clients work normally at first.
+    Story,
+    /// All faults as soon as possible.
+    FastForward,
+}
+
+/// The console that watches the clients.
+pub trait Observer: Debug + Send + Sync {
+    /// How many of the last holds of a lock the console has seen from start to end. Must not block.
+    fn hold_count(&self, lock: &str) -> usize;
+}
+
+/// A fault that follows the hang.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Chapter {
+    PoisonItem,
+    Deadlock,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Story {
+    pub(crate) pace: Pace,
+    started: Instant,
+    observer: Option<Arc<dyn Observer>>,
+    first_hang: CancellationToken,
+}
+
+impl Story {
+    pub(crate) fn new(pace: Pace, started: Instant, observer: Option<Arc<dyn Observer>>) -> Self {
+        Self {
+            pace,
+            started,
+            observer,
+            first_hang: CancellationToken::new(),
+        }
+    }
+
+    pub(crate) fn earliest_hang(&self) -> Instant {
+        match self.pace {
+            Pace::Story => self.started + HANG_AFTER,
+            Pace::FastForward => self.started,
+        }
+    }
+
+    /// Whether a long hold can no longer look like an election. `finished_holds` counts only if there is no observer.
+    pub(crate) fn is_known_as_lock(&self, lock: &str, finished_holds: usize) -> bool {
+        let observer = self.observer.as_ref();
+        observer.map_or(finished_holds, |observer| observer.hold_count(lock)) >= MIN_HOLDS
+    }
+
+    pub(crate) fn report_hang(&self) {
+        self.first_hang.cancel();
+    }
+
+    pub(crate) async fn wait_for(&self, chapter: Chapter) {
+        let after_hang = match (self.pace, chapter) {
+            (Pace::FastForward, _) => return,
+            (Pace::Story, Chapter::PoisonItem) => Duration::from_secs(70),
+            (Pace::Story, Chapter::Deadlock) => Duration::from_secs(120),
+        };
+
+        self.first_hang.cancelled().await;
+        tokio::time::sleep(after_hang).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug)]
+    struct SeenHolds(usize);
+
+    impl Observer for SeenHolds {
+        fn hold_count(&self, _: &str) -> usize {
+            self.0
+        }
+    }
+
+    #[test]
+    fn holds_that_the_console_missed_do_not_count() {
+        let is_known = |observer: Option<Arc<dyn Observer>>, finished_holds| {
+            Story::new(Pace::Story, Instant::now(), observer).is_known_as_lock("/a", finished_holds)
+        };
+
+        assert!(!is_known(Some(Arc::new(SeenHolds(9))), 1_000));
+        assert!(is_known(Some(Arc::new(SeenHolds(15))), 1_000));
+        assert!(!is_known(None, 9));
+        assert!(is_known(None, 15));
+    }
+}
