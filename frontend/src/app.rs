@@ -273,6 +273,7 @@ fn page_view(page: &Page) -> AnyView {
     match page {
         Page::Overview => pages::overview::Overview().into_any(),
         Page::Locks | Page::Lock(_) => pages::locks::Locks().into_any(),
+        Page::Family(_) => pages::locks::Locks().into_any(),
         Page::Queues | Page::Queue(_) => pages::queues::Queues().into_any(),
         Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),
         Page::Waits => pages::waits::Waits().into_any(),

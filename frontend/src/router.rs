@@ -29,6 +29,8 @@ pub enum Page {
     Overview,
     Locks,
     Lock(String),
+    /// Its pattern, such as `/locks/order-*`.
+    Family(String),
     Queues,
     Queue(String),
     Waits,
@@ -124,12 +126,13 @@ impl Audience {
         place.pages().filter(is_offered).collect()
     }
 
-    /// Empty if there is nothing to choose, and on the page of a single lock.
+    /// Empty if there is nothing to choose, and on the page of a single lock or family.
     pub fn tabs(self, page: &Page) -> Vec<&'static ListPage> {
         let tabs = self.pages(page.place());
         let list = page.clone().list_page();
 
-        let is_tab = !matches!(page, Page::Lock(_)) && tabs.iter().any(|tab| tab.page == list);
+        let is_tab = !matches!(page, Page::Lock(_) | Page::Family(_))
+            && tabs.iter().any(|tab| tab.page == list);
         if is_tab && tabs.len() > 1 {
             tabs
         } else {
@@ -173,7 +176,7 @@ impl Page {
         match self {
             Self::Overview => Place::Overview,
             Self::Problems | Self::Problem(_) => Place::Problems,
-            Self::Locks | Self::Lock(_) => Place::Locks,
+            Self::Locks | Self::Lock(_) | Self::Family(_) => Place::Locks,
             Self::Waits | Self::Sessions | Self::Session(_) => Place::Locks,
             Self::Queues | Self::Queue(_) => Place::Queues,
             Self::Tree(_) | Self::Search | Self::Compare => Place::Tree,
@@ -202,6 +205,7 @@ impl Page {
             Self::Overview => "overview",
             Self::Locks => "locks",
             Self::Lock(_) => "lock",
+            Self::Family(_) => "family",
             Self::Queues => "queues",
             Self::Queue(_) => "queue",
             Self::Waits => "waits",
@@ -227,6 +231,7 @@ impl Page {
     pub fn parameter(&self) -> Option<(&'static str, &str)> {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Tree(Some(path)) => Some(("path", path)),
+            Self::Family(pattern) => Some(("pattern", pattern)),
             Self::Session(id) | Self::Audit(Some(id)) => Some(("id", id)),
             Self::Problem(key) | Self::Application(key) => Some(("key", key)),
             _ => None,
@@ -236,7 +241,7 @@ impl Page {
     /// The list that stays open when the selected object is closed.
     pub fn list_page(self) -> Self {
         match self {
-            Self::Lock(_) => Self::Locks,
+            Self::Lock(_) | Self::Family(_) => Self::Locks,
             Self::Queue(_) => Self::Queues,
             Self::Session(_) => Self::Sessions,
             Self::Problem(_) => Self::Problems,
@@ -262,6 +267,7 @@ impl Page {
             Self::Overview
             | Self::Locks
             | Self::Lock(_)
+            | Self::Family(_)
             | Self::Queues
             | Self::Queue(_)
             | Self::Waits
@@ -339,6 +345,7 @@ impl Route {
 
         let page = match segment {
             "lock" => Page::Lock(take("path")?),
+            "family" => Page::Family(take("pattern")?),
             "queue" => Page::Queue(take("path")?),
             "session" => Page::Session(take("id")?),
             "problem" => Page::Problem(take("key")?),

@@ -175,6 +175,7 @@ fn cluster_routes() -> Routes {
 fn lock_and_queue_routes() -> Routes {
     Routes::default()
         .read::<request::LocksRequest>("List locks")
+        .read::<request::FamiliesRequest>("List families of locks")
         .read::<request::LockRequest>("Get a lock")
         .read::<request::QueuesRequest>("List queues")
         .read::<request::QueueRequest>("Get a queue")

@@ -263,7 +263,9 @@ mod tests {
     use zooscope_model::{Record, Tree};
     use zooscope_protocol::lock::LockSort;
     use zooscope_protocol::queue::QueueSort;
-    use zooscope_protocol::view::{ChildPageQuery, FindingsQuery, ListQuery, LocksQuery};
+    use zooscope_protocol::view::{
+        ChildPageQuery, FindingsQuery, ListQuery, LockScope, LocksQuery,
+    };
     use zooscope_protocol::{
         ChildRange, ClusterInfo, ClusterStatus, Content, SessionId, Stat, Timestamp, View, Zxid,
     };
@@ -434,7 +436,7 @@ mod tests {
                 prop_assert_eq!(leak(&findings), None, "{:?}", findings);
 
                 let list = ListQuery::first("canary", LockSort::Path, 1);
-                let found = visible.get(&LocksQuery { list, without_groups: false, max_holders: 0, max_waiters: 0 });
+                let found = visible.get(&LocksQuery { list, without_groups: false, scope: LockScope::All, max_holders: 0, max_waiters: 0 });
                 prop_assert_eq!(found.total, 0, "found by masked data");
             }
         }

@@ -18,7 +18,7 @@ use zooscope_model::views::{Statistics, StatisticsQuery};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::{
-    DeadlocksQuery, ListQuery, LocksQuery, SeveritiesQuery, StatusQuery,
+    DeadlocksQuery, ListQuery, LockScope, LocksQuery, SeveritiesQuery, StatusQuery,
 };
 use zooscope_protocol::{PathPattern, Role, Timestamp};
 
@@ -402,6 +402,7 @@ impl ClusterGauges<'_> {
         let paths = Some(paths);
         let locks = revision.get(&LocksQuery {
             without_groups: false,
+            scope: LockScope::All,
             list: ListQuery {
                 paths,
                 ..ListQuery::first("", LockSort::Worst, MAX_PATHS)
@@ -423,12 +424,14 @@ impl ClusterGauges<'_> {
 
         for lock in locks.rows {
             let labels = [("path", lock.path.as_str())];
-            self.add_with(
-                &labels,
-                "lock_waiters",
-                "Clients that wait for this lock",
-                f64::from(lock.waiter_count),
-            );
+            if lock.waiters_are_known() {
+                self.add_with(
+                    &labels,
+                    "lock_waiters",
+                    "Clients that wait for this lock",
+                    f64::from(lock.waiter_count),
+                );
+            }
             self.add_with(
                 &labels,
                 "lock_held_seconds",

@@ -523,6 +523,7 @@ fn request_session_details(app: &App, subscriptions: &Subscriptions) {
             View::Watchers { path } => demand.request_watchers(path),
             View::Overview
             | View::Locks { .. }
+            | View::Family { .. }
             | View::Sessions { .. }
             | View::Session { .. }
             | View::Applications { .. }

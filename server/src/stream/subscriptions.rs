@@ -443,6 +443,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
 
     let (limit, query) = match view {
         View::Locks { limit, query, .. }
+        | View::Family { limit, query, .. }
         | View::Queues { limit, query, .. }
         | View::Children(ChildRange { limit, query, .. })
         | View::Problems(ProblemFilter { limit, query, .. })

@@ -104,6 +104,11 @@ impl HolderRule {
         }
     }
 
+    /// False if waiters create no znodes. They only watch or poll, so the tree says nothing about them.
+    pub(crate) fn shows_waiters(&self) -> bool {
+        !matches!(self, Self::Znode { .. } | Self::Child { .. } | Self::Listed)
+    }
+
     pub(crate) fn counts(&self, directory: &Directory<'_>) -> LockCounts {
         let Some(contenders) = self.contenders(directory) else {
             return LockCounts::default();

@@ -1,4 +1,4 @@
-//! State derived from successive revisions: lock tenures, queue rates, and the former content of empty directories.
+//! State derived from successive revisions: lock tenures, families, rates, and the former content of empty directories.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use zooscope_protocol::{
 };
 
 use crate::catalog::Catalog;
+use crate::families::Families;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
@@ -18,6 +19,7 @@ use crate::tree::{Difference, Name, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
 use crate::{saturating_u32, set_entry};
 
+mod acquisitions;
 mod change_counts;
 mod downgrades;
 mod failed_attempts;
@@ -26,6 +28,7 @@ mod missing_sessions;
 mod queue_growth;
 mod returning_items;
 
+use acquisitions::Acquisitions;
 pub(crate) use change_counts::ChangeCounts;
 pub(crate) use failed_attempts::FailedAttempts;
 pub(crate) use holds::{ShortTerms, Tenure};
@@ -38,6 +41,8 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 pub(crate) struct Observations {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) usual_holds: UsualHolds,
+    pub(crate) families: Families,
+    pub(crate) acquisitions: Acquisitions,
     /// The locks that their counters have told from an election, each with the czxid of its holder then.
     pub(crate) estimated_tenures: OrdMap<ZnodePath, Zxid>,
     /// By election.
@@ -161,11 +166,13 @@ impl Observations {
                 && !is_recognised
                 && !change.old_catalog.queues.contains_key(path)
                 && !self.idle_queues.contains_key(path)
+                && !self.observe_unseen_member(path, change)
             {
                 continue;
             }
 
             self.observe_idle(path, change);
+            self.observe_acquisitions(path, change);
             let old_holder = self.tenures.get(path).map(|tenure| tenure.czxid);
             self.observe_stall(path, change);
             self.observe_holder(path, change, was_followed);
@@ -433,6 +440,8 @@ impl Observations {
     }
 
     pub(crate) fn observe_status(&mut self, is_live: bool, at: Timestamp) {
+        self.acquisitions.observe_status(is_live, at);
+
         if is_live {
             self.change_counts
                 .get_or_insert_with(|| ChangeCounts::new(at))

@@ -21,13 +21,13 @@ use crate::observations::Change;
 use crate::out_of_turn::evidence_of_holders;
 use crate::recipes::DetectedLock;
 use crate::released_holders::ReleasedHolder;
-use crate::saturating_u32;
 use crate::session_report::SessionReport;
 use crate::state::ClusterState;
 use crate::thresholds::Thresholds;
 use crate::tree::{Difference, Tree, TreeRules, Znode, diff};
 use crate::usual_holds::UsualHolds;
 use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
+use crate::{saturating_u32, set_entry};
 
 mod causes;
 mod followed_holds;
@@ -155,6 +155,7 @@ impl Revision {
         let change_counts = self.observations.change_counts.as_ref();
         let depends_on_time = self.queues().next().is_some()
             || change_counts.is_some_and(|counts| counts.are_outdated(at))
+            || self.observations.acquisitions.are_outdated(self.at, at)
             || !self.observations.failed_attempts.is_empty()
             || !self.observations.short_terms.is_empty()
             || self.observations.missing_sessions.depends_on_time(self.at)
@@ -397,6 +398,8 @@ impl Revision {
         state.observations.idle_queues =
             visible_entries(&state, earlier, |state| &state.observations.idle_queues);
 
+        restrict_families_and_rates(&mut state, rules, earlier);
+
         // They would show when hidden znodes come and go.
         state
             .observations
@@ -594,35 +597,86 @@ fn shows_data<'a>(rules: &impl TreeRules, mut path: impl Iterator<Item = &'a str
         }
 }
 
-/// The entries of a restricted state whose znode is visible. With an earlier revision and its restricted one, only the difference is visited.
+/// Whether the rules hide the znode at a path, which need not exist.
+fn hides<'a>(rules: &impl TreeRules, mut path: impl Iterator<Item = &'a str>) -> bool {
+    let child = path.next().and_then(|name| rules.of_child(name));
+    rules.is_hidden() || child.is_some_and(|rules| hides(&rules, path))
+}
+
+/// Removes hidden locks from the families, and each rate that may include hidden locks or contenders.
+fn restrict_families_and_rates(
+    state: &mut ClusterState,
+    rules: &impl TreeRules,
+    earlier: Option<(&Revision, &Revision)>,
+) {
+    if !may_hide(rules, ZnodePath::root().segments()) {
+        return;
+    }
+
+    state.observations.families.by_pattern = restricted_entries(
+        state,
+        earlier,
+        |state| &state.observations.families.by_pattern,
+        |pattern, family| {
+            if !may_hide(rules, pattern.parent()?.segments()) {
+                return Some(Arc::clone(family));
+            }
+            family
+                .restricted(|lock| !hides(rules, lock.segments()))
+                .map(Arc::new)
+        },
+    );
+
+    state.observations.acquisitions.by_lock = restricted_entries(
+        state,
+        earlier,
+        |state| &state.observations.acquisitions.by_lock,
+        |path, meter| (!may_hide(rules, path.segments())).then(|| Arc::clone(meter)),
+    );
+    state.observations.acquisitions.total = None;
+}
+
+/// The entries of a restricted state whose znode is visible.
 fn visible_entries<T: PartialEq>(
     state: &ClusterState,
     earlier: Option<(&Revision, &Revision)>,
     entries_of: fn(&ClusterState) -> &Entries<T>,
 ) -> Entries<T> {
+    restricted_entries(state, earlier, entries_of, |path, entry| {
+        state.tree.get(path).map(|_| Arc::clone(entry))
+    })
+}
+
+/// Applies `restrict` to each entry. With an earlier revision and its restricted one, only the difference is visited.
+fn restricted_entries<T: PartialEq>(
+    state: &ClusterState,
+    earlier: Option<(&Revision, &Revision)>,
+    entries_of: fn(&ClusterState) -> &Entries<T>,
+    restrict: impl Fn(&ZnodePath, &Arc<T>) -> Option<Arc<T>>,
+) -> Entries<T> {
     let entries = entries_of(state);
-    let is_visible = |path: &ZnodePath| state.tree.get(path).is_some();
     let Some((before, restricted)) = earlier else {
         let mut visible = entries.clone();
-        entries
-            .keys()
-            .filter(|path| !is_visible(path))
-            .for_each(|path| drop(visible.remove(path)));
+        for (path, entry) in entries {
+            let restricted = restrict(path, entry);
+            if !restricted
+                .as_ref()
+                .is_some_and(|restricted| Arc::ptr_eq(restricted, entry))
+            {
+                set_entry(&mut visible, path, restricted);
+            }
+        }
         return visible;
     };
 
     let mut visible = entries_of(restricted).clone();
     for change in entries_of(before).diff(entries) {
         match change {
-            DiffItem::Remove(path, _) => drop(visible.remove(path)),
+            DiffItem::Remove(path, _) => set_entry(&mut visible, path, None),
             DiffItem::Add(path, entry)
             | DiffItem::Update {
                 new: (path, entry), ..
-            } => {
-                if is_visible(path) {
-                    visible.insert(path.clone(), entry.clone());
-                }
-            }
+            } => set_entry(&mut visible, path, restrict(path, entry)),
         }
     }
 

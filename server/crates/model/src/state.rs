@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::lock::KindEvidence;
@@ -19,6 +20,7 @@ use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
 use crate::observations::{Observations, ReturningItem, StalledWaiter, ZnodeId};
 use crate::queue_items::QueueItems;
+use crate::rate_meter::RateMeter;
 use crate::recipes::{ApplicationRoots, DetectedLock, DetectedQueue, outer_directory};
 use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
@@ -62,6 +64,47 @@ impl ClusterState {
 
     pub fn usual_holds(&self) -> &UsualHolds {
         &self.observations.usual_holds
+    }
+
+    /// The pattern of a lock's family, if lists show the family as one row. Takes logarithmic time.
+    pub fn family_of(&self, lock: &ZnodePath) -> Option<ZnodePath> {
+        let (pattern, family) = self.observations.families.folded_at(lock, self.at)?;
+        family.members.contains(lock).then(|| pattern.clone())
+    }
+
+    /// The holds that have ended since an earlier state of the same mirror, including those that no revision shows. They are
+    /// listed by pattern if [the family is one row](Self::family_of), and else by lock. Linear in the size of the difference.
+    pub fn acquisitions_since(&self, earlier: &Self) -> Vec<(ZnodePath, u32)> {
+        let old = &earlier.observations;
+        let new = &self.observations;
+
+        let families = changed_values(&old.families.by_pattern, &new.families.by_pattern);
+        let families = families
+            .filter(|(_, _, family)| family.is_folded(self.at))
+            .map(|(pattern, old, new)| {
+                (
+                    pattern,
+                    old.and_then(|old| old.acquisitions),
+                    new.acquisitions,
+                )
+            });
+
+        let locks = changed_values(&old.acquisitions.by_lock, &new.acquisitions.by_lock);
+        let locks = locks
+            .filter(|(path, ..)| self.family_of(path).is_none())
+            .map(|(path, old, new)| (path, old.map(|old| old.meter), Some(new.meter)));
+
+        let total = |meter: Option<RateMeter>| meter.map_or(0, |meter| meter.total);
+        let counts = families.chain(locks).filter_map(|(path, old, new)| {
+            let count = u32::try_from(total(new).saturating_sub(total(old))).ok()?;
+            (count > 0).then(|| (path.clone(), count))
+        });
+        counts.collect()
+    }
+
+    /// Acquisitions per second. `None` if they have not been measured.
+    pub(crate) fn rate(&self, meter: Option<&RateMeter>) -> Option<f64> {
+        self.observations.acquisitions.rate(meter, self.at)
     }
 
     /// The znodes in which the recognised applications keep keys or passwords.
@@ -436,4 +479,19 @@ fn surrounding_directories(path: &ZnodePath) -> impl Iterator<Item = ZnodePath> 
     let parent = path.parent();
     let outer = parent.as_ref().and_then(outer_directory);
     parent.into_iter().chain(outer)
+}
+
+/// The new and changed entries of a map, each with its old and its new value.
+fn changed_values<'a, T: PartialEq>(
+    before: &'a OrdMap<ZnodePath, T>,
+    after: &'a OrdMap<ZnodePath, T>,
+) -> impl Iterator<Item = (&'a ZnodePath, Option<&'a T>, &'a T)> {
+    before.diff(after).filter_map(|change| match change {
+        DiffItem::Add(path, new) => Some((path, None, new)),
+        DiffItem::Update {
+            old: (_, old),
+            new: (path, new),
+        } => Some((path, Some(old), new)),
+        DiffItem::Remove(..) => None,
+    })
 }

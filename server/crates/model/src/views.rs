@@ -14,6 +14,7 @@ use crate::revision::Revision;
 mod applications;
 mod backlogs;
 mod causes;
+mod families;
 mod findings;
 mod frames;
 mod list;

@@ -14,8 +14,8 @@ use crate::problem::ProblemRow;
 use crate::recipe::DetectionReason;
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
-use crate::view::{ChildList, Journal};
-use crate::{Child, Content, Event, Item, Lock, Member, Queue};
+use crate::view::{ChildList, Journal, SectionCounts};
+use crate::{Child, Content, Event, Item, Lock, LockFamily, Member, Queue};
 
 /// The changes of a content.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -27,6 +27,8 @@ pub enum Delta {
     Locks {
         total: u32,
         rows: RowChanges<Lock>,
+        families: RowChanges<LockFamily>,
+        counts: SectionCounts,
     },
     /// Changes of one lock.
     Lock {
@@ -112,6 +114,8 @@ impl Delta {
             (Content::Locks(a), Content::Locks(b)) if a.sort == b.sort => Some(Self::Locks {
                 total: b.total,
                 rows: RowChanges::between(&a.rows, &b.rows),
+                families: RowChanges::between(&a.families, &b.families),
+                counts: b.counts,
             }),
             (Content::Lock(a), Content::Lock(b)) => Some(Self::Lock {
                 lock: a.lock.as_ref().and(b.lock.clone())?,
@@ -167,10 +171,20 @@ impl Content {
     pub fn apply(&mut self, delta: Delta) -> Result<(), DeltaMismatch> {
         match (self, delta) {
             (content, Delta::Replace(after)) => *content = after,
-            (Self::Locks(list), Delta::Locks { total, rows }) => {
+            (
+                Self::Locks(list),
+                Delta::Locks {
+                    total,
+                    rows,
+                    families,
+                    counts,
+                },
+            ) => {
                 let sort = list.sort;
                 list.total = total;
-                rows.apply(&mut list.rows, |a, b| a.order(b, sort));
+                list.counts = counts;
+                rows.apply(&mut list.rows, |a, b| a.order_by_section(b, sort));
+                families.apply(&mut list.families, |a, b| a.order(b, sort));
             }
             (
                 Self::Lock(detail),
@@ -350,6 +364,7 @@ macro_rules! keyed_by {
 }
 
 keyed_by!(path: Lock, Member, HolderRemedies, Queue);
+keyed_by!(pattern: LockFamily);
 keyed_by!(name: Item, Child);
 keyed_by!(id: Operation);
 keyed_by!(key: ProblemRow);

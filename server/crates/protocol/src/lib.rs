@@ -16,6 +16,7 @@ pub mod ensemble;
 pub mod escape;
 pub mod event;
 pub mod fact;
+pub mod family;
 pub mod files;
 pub mod finding;
 pub mod frame;
@@ -60,6 +61,7 @@ pub use cluster::{
 };
 pub use delta::Delta;
 pub use event::{Event, EventKind};
+pub use family::LockFamily;
 pub use finding::{Finding, FindingCode, FindingCount, FindingFact, FindingScope, Severity};
 pub use frame::{ClientFrame, ServerFrame, SubscriptionId};
 pub use ids::{RevisionId, SessionId, Timestamp, Zxid};

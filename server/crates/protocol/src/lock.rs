@@ -12,11 +12,13 @@ use crate::redact::nothing_to_redact;
 use crate::{Finding, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
 /// Anything that contenders hold and wait for: a lock, an election, a semaphore.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Lock {
     /// The directory by which clients know the lock.
     pub path: ZnodePath,
+    /// The pattern of its family, such as `/locks/order-*`, if lists show the family as one row.
+    pub family: Option<ZnodePath>,
     pub kind: LockKind,
     /// Why it is taken for this kind.
     pub kind_evidence: KindEvidence,
@@ -34,8 +36,10 @@ pub struct Lock {
     pub waiters: Vec<Member>,
     /// The number of all holders.
     pub held_by: u32,
-    /// The number of all waiters, or of the standbys of an election.
+    /// The number of all waiters, or of the standbys of an election. Not meaningful if `waiters_unknown`.
     pub waiter_count: u32,
+    /// Whether waiters create no znodes, as at a lock of one znode. Any number of clients may then be waiting.
+    pub waiters_unknown: bool,
     /// The number of contenders that wait for it, directly or through other locks. At least `blocked`.
     pub blocked_total: u32,
     /// Whether it is in the cycle of a confirmed deadlock.
@@ -53,6 +57,9 @@ pub struct Lock {
     pub usual_hold_estimated: bool,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
+    /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Includes holds that were too short to be
+    /// seen. `None` until it is measured, in a recording, in an election, and if no directory counts the holders.
+    pub rate: Option<f64>,
     /// Why actions on it are disabled. For example, it belongs to an application that a release would harm.
     pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
@@ -185,9 +192,20 @@ pub enum LockSort {
     Worst,
     /// Those that have been held longest first.
     Held,
-    /// Those with the longest wait first.
+    /// Those with the longest wait first, then those that have been held longest.
     Waiting,
     Path,
+}
+
+/// The part of the list in which a lock is shown, in the order of these parts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum LockSection {
+    /// Locks and elections with a problem.
+    Attention,
+    /// Locks without a problem, including those that may be elections.
+    Other,
+    /// Known elections without a problem.
+    Elections,
 }
 
 impl Member {
@@ -233,6 +251,36 @@ impl Lock {
         (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
     }
 
+    /// Like [`Self::order`], within each [section](Self::section).
+    pub fn order_by_section(&self, other: &Self, sort: LockSort) -> Ordering {
+        let by_section = self.section().cmp(&other.section());
+        by_section.then_with(|| self.order(other, sort))
+    }
+
+    pub fn section(&self) -> LockSection {
+        if self.has_problem() {
+            LockSection::Attention
+        } else if self.kind == LockKind::Election {
+            LockSection::Elections
+        } else {
+            LockSection::Other
+        }
+    }
+
+    pub fn has_problem(&self) -> bool {
+        self.harm_level.is_problem()
+    }
+
+    /// Whether it is a known election without a problem.
+    pub fn is_quiet_election(&self) -> bool {
+        self.section() == LockSection::Elections
+    }
+
+    /// False if its waiters create no znodes, so that [`Self::waiter_count`] says nothing.
+    pub fn waiters_are_known(&self) -> bool {
+        !self.waiters_unknown
+    }
+
     /// Whether no client holds it. A lease that has ended is free, although [`Self::holders`] still has its last holder.
     pub fn is_free(&self) -> bool {
         self.held_by == 0
@@ -266,7 +314,7 @@ impl Lock {
         match sort {
             LockSort::Worst => [self.harm_level.rank(), -i64::from(self.deadlocked), 0],
             LockSort::Held => [held, blocked_total, waiter_count],
-            LockSort::Waiting => [waiting, blocked_total, waiter_count],
+            LockSort::Waiting => [waiting, blocked_total, held],
             LockSort::Path => [0; 3],
         }
     }

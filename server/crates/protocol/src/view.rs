@@ -31,7 +31,10 @@ pub use applications::{
 };
 pub use findings::{FindingList, FindingsQuery, SeveritiesQuery};
 pub use list::{ListCursor, ListPage, ListQuery, SortedList};
-pub use locks::{IsLockQuery, LockDetail, LockList, LockQuery, LocksQuery, MemberQuery};
+pub use locks::{
+    FamiliesQuery, IsLockQuery, LockDetail, LockList, LockListQuery, LockQuery, LockScope,
+    LocksQuery, MemberQuery, SectionCounts,
+};
 pub use overview::{Overview, OverviewQuery, StatusQuery};
 pub use problems::ProblemFilter;
 pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
@@ -51,9 +54,19 @@ pub enum View {
     Status,
     /// The most urgent problems, locks and queues.
     Overview,
-    /// The locks and elections. Groups of members belong to [`View::Application`].
+    /// The locks, their families and the elections. Without a query, a member of a family has a row only if it has a problem. Groups
+    /// of members belong to [`View::Application`].
     Locks {
         /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
+        query: String,
+        sort: LockSort,
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    /// One family with its locks. The content is that of [`View::Locks`]; it has no family if the pattern is unknown.
+    Family {
+        pattern: ZnodePath,
+        /// Only the locks whose path, identity or session contains this text, ignoring case. Empty for all.
         query: String,
         sort: LockSort,
         /// The maximum number of rows, up to [`View::MAX_ROWS`].
@@ -139,6 +152,7 @@ impl View {
     pub fn path(&self) -> Option<&ZnodePath> {
         match self {
             Self::Lock { path }
+            | Self::Family { pattern: path, .. }
             | Self::Queue { path, .. }
             | Self::Node { path }
             | Self::Watchers { path }
@@ -166,6 +180,7 @@ impl View {
     pub fn with_limit(mut self, max_rows: u32) -> Self {
         match &mut self {
             Self::Locks { limit, .. }
+            | Self::Family { limit, .. }
             | Self::Queues { limit, .. }
             | Self::Queue { limit, .. }
             | Self::Children(ChildRange { limit, .. })

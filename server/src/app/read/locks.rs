@@ -1,13 +1,14 @@
-//! Locks and their deadlocks.
+//! Locks, their families and their deadlocks.
 
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::{DeadlocksRequest, LockRequest, LocksRequest};
+use zooscope_protocol::request::{DeadlocksRequest, FamiliesRequest, LockRequest, LocksRequest};
 use zooscope_protocol::view::{
-    Deadlock, DeadlocksQuery, IsLockQuery, ListQuery, LockQuery, LocksQuery,
+    Deadlock, DeadlocksQuery, FamiliesQuery, IsLockQuery, ListQuery, LockQuery, LockScope,
+    LocksQuery,
 };
-use zooscope_protocol::{Refusal, ZnodePath};
+use zooscope_protocol::{LockFamily, Refusal, ZnodePath};
 
 use super::{Read, Source, check_limit, invalid_path, page_body};
 
@@ -18,12 +19,18 @@ impl Read for LocksRequest {
     async fn answer(self, source: Source) -> Result<Page<LockBody>, Refusal> {
         let after = self.after.as_deref().map(str::parse).transpose();
         let after = after.map_err(invalid_path)?;
+        let scope = match &self.family {
+            Some(pattern) => LockScope::Family(pattern),
+            None if self.fold_families => LockScope::Folded,
+            None => LockScope::All,
+        };
         let query = LocksQuery {
             list: ListQuery {
                 after: after.as_ref(),
                 ..ListQuery::first(&self.q, self.sort, check_limit(self.limit, 500)?)
             },
             without_groups: self.without_groups,
+            scope,
             max_holders: LISTED_MEMBERS,
             max_waiters: LISTED_MEMBERS,
         };
@@ -37,6 +44,13 @@ impl Read for LocksRequest {
         let now = self.at.unwrap_or_else(|| source.visible.now());
         let body = |lock| LockBody::at(lock, now);
         Ok(page_body(revision.id(), page, body))
+    }
+}
+
+impl Read for FamiliesRequest {
+    async fn answer(self, source: Source) -> Result<Vec<LockFamily>, Refusal> {
+        let revision = source.visible.revision_at(self.at).await?;
+        Ok(revision.get(&FamiliesQuery))
     }
 }
 

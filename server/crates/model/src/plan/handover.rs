@@ -4,7 +4,7 @@ use zooscope_protocol::action::{Effect, NamedLock};
 use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{LockKind, LockMode, Member};
 
-use crate::holders::{HolderRule, blocks};
+use crate::holders::blocks;
 use crate::plan::holder::LockMember;
 use crate::recipes::DetectedLock;
 use crate::saturating_u32;
@@ -76,7 +76,7 @@ fn next_holders(
 ) -> Vec<Effect> {
     const MAX_NAMED: usize = 3;
 
-    if matches!(lock.rule, HolderRule::Znode { .. }) {
+    if !lock.rule.shows_waiters() {
         let lock = named_lock.cloned();
         return vec![Effect::WaitersUnknown { lock }];
     }

@@ -338,6 +338,10 @@ fn recorded_observations(
 ) -> Observations {
     let mut observations = Observations::default();
     for (path, lock) in &catalog.locks {
+        observations
+            .families
+            .update(path, Some(lock), Timestamp::default());
+
         let Some(directory) = catalog.directory(tree, path) else {
             continue;
         };

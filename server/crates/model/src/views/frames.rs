@@ -2,12 +2,13 @@
 
 use std::fmt;
 
+use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
-    ApplicationQuery, ApplicationsQuery, ItemStart, ListQuery, LockQuery, LocksQuery, NodeQuery,
-    OverviewQuery, ProblemFilter, QueueQuery, SessionQuery, SessionsQuery, SortedList, StatusQuery,
-    WaitsQuery, WatchersQuery,
+    ApplicationQuery, ApplicationsQuery, ItemStart, ListQuery, LockListQuery, LockQuery, LockScope,
+    NodeQuery, OverviewQuery, ProblemFilter, QueueQuery, SessionQuery, SessionsQuery, SortedList,
+    StatusQuery, WaitsQuery, WatchersQuery,
 };
 use zooscope_protocol::{ClusterInfo, Content, RevisionId, View, ZnodePath};
 
@@ -16,8 +17,6 @@ use crate::revision::Revision;
 
 /// The maximum number of holders, and of waiters, in the view of one lock.
 const MAX_MEMBERS: usize = 1_000;
-const MAX_LISTED_HOLDERS: usize = 4;
-const MAX_LISTED_WAITERS: usize = 1;
 
 /// Where the content of a view comes from. All but the first outlive revisions, so the server has to read them.
 #[derive(Debug)]
@@ -54,14 +53,20 @@ impl<'a> ContentSource<'a> {
                 Content::Overview(Box::new(overview))
             }),
             View::Locks { query, sort, limit } => {
-                let query = LocksQuery {
-                    list: ListQuery::first(query, *sort, *limit as usize),
-                    without_groups: true,
-                    max_holders: MAX_LISTED_HOLDERS,
-                    max_waiters: MAX_LISTED_WAITERS,
+                // A search finds every member of a family.
+                let scope = if query.is_empty() {
+                    LockScope::Folded
+                } else {
+                    LockScope::All
                 };
-                Self::query(query, |page| Content::Locks(SortedList::new(page, *sort)))
+                Self::lock_list(query, *sort, *limit, scope)
             }
+            View::Family {
+                pattern,
+                query,
+                sort,
+                limit,
+            } => Self::lock_list(query, *sort, *limit, LockScope::Family(pattern)),
             View::Lock { path } => {
                 let query = LockQuery {
                     path,
@@ -122,6 +127,16 @@ impl<'a> ContentSource<'a> {
             Self::Revision(query) => Some(query),
             _ => None,
         }
+    }
+
+    fn lock_list(text: &'a str, sort: LockSort, limit: u32, scope: LockScope<'a>) -> Self {
+        let query = LockListQuery {
+            text,
+            sort,
+            limit: limit as usize,
+            scope,
+        };
+        Self::query(query, Content::Locks)
     }
 
     fn query<Q: Query + Send + Sync + 'a>(

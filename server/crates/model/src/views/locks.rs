@@ -6,7 +6,7 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
-    IsLockQuery, ListPage, LockDetail, LockQuery, LocksQuery, MemberQuery,
+    IsLockQuery, ListPage, LockDetail, LockQuery, LockScope, LocksQuery, MemberQuery,
 };
 use zooscope_protocol::{
     Finding, FindingFact, Lock, LockKind, LockMode, Member, MemberState, SessionId, Severity,
@@ -26,7 +26,7 @@ impl Query for LocksQuery<'_> {
     type Answer = ListPage<Lock>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        let mut positions = lock_positions(revision, self.list.text, self.list.sort);
+        let mut positions = lock_positions(revision, self.list.text, self.list.sort, self.scope);
         if self.without_groups {
             positions.retain(|(_, path)| !revision.is_group(path));
         }
@@ -109,12 +109,16 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     findings.extend(lease_finding(revision, lock, &directory));
 
     let (kind, kind_evidence) = revision.kind_of(path, lock);
+    let meter = revision.observations.acquisitions.by_lock.get(path);
     let usual = revision
         .usual_hold(path, lock)
         .filter(|_| changes_hands(revision, path, lock));
     Some(Lock {
+        family: revision.family_of(path),
         kind,
         kind_evidence,
+        waiters_unknown: !lock.rule.shows_waiters(),
+        rate: revision.rate(meter.map(|lock| &lock.meter)),
         usual_hold_ms: usual.map(|usual| usual.ms),
         usual_hold_estimated: usual.is_some_and(|usual| usual.is_estimate),
         recipe: lock.recipe.libraries(),
@@ -128,7 +132,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
 }
 
 /// Fills in only the sort fields, because this runs for every lock.
-fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
+pub(super) fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
     let has_ended = lock.kind == LockKind::Lease
         && revision
             .full()
@@ -225,24 +229,64 @@ pub fn lock_around(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
 }
 
 pub fn lock_paths(revision: &Revision, query: &str, sort: LockSort) -> Vec<ZnodePath> {
-    lock_positions(revision, query, sort)
+    lock_positions(revision, query, sort, LockScope::All)
         .into_iter()
         .map(|(_, path)| path)
         .collect()
 }
 
-/// The sorted positions of the locks that match: the path, an identity or a session contains the query, ignoring case.
-fn lock_positions(revision: &Revision, query: &str, sort: LockSort) -> Vec<ListPosition> {
-    let query = query.to_lowercase();
-    let locks = revision
-        .locks()
-        .filter(|(path, lock)| matches(revision, path, lock, &query));
+fn lock_positions(
+    revision: &Revision,
+    query: &str,
+    sort: LockSort,
+    scope: LockScope<'_>,
+) -> Vec<ListPosition> {
     let position = |(path, lock): (&ZnodePath, _)| {
         (summary(revision, path, lock).sort_key(sort), path.clone())
     };
-    let mut positions: Vec<ListPosition> = locks.map(position).collect();
+
+    let locks = matching_locks(revision, query, scope);
+    let mut positions: Vec<ListPosition> = locks.into_iter().map(position).collect();
     positions.sort_unstable();
     positions
+}
+
+/// The locks in a scope whose path, or an identity or a session in them, contains the query, ignoring case.
+pub(super) fn matching_locks<'a>(
+    revision: &'a Revision,
+    query: &str,
+    scope: LockScope<'_>,
+) -> Vec<(&'a ZnodePath, &'a DetectedLock)> {
+    let mut locks: Vec<_> = match scope {
+        LockScope::All => revision.locks().collect(),
+        LockScope::Folded => {
+            let locks = revision.locks();
+            locks
+                .filter(|(path, _)| !is_folded(revision, path))
+                .collect()
+        }
+        LockScope::Family(pattern) => {
+            let family = revision.observations.families.by_pattern.get(pattern);
+            let members = family.into_iter().flat_map(|family| &family.members);
+            members
+                .filter_map(|path| Some((path, revision.lock(path)?)))
+                .collect()
+        }
+    };
+
+    let query = query.to_lowercase();
+    locks.retain(|(path, lock)| matches(revision, path, lock, &query));
+    locks
+}
+
+/// Whether the row of its family stands for a lock.
+pub(super) fn is_folded(revision: &Revision, path: &ZnodePath) -> bool {
+    revision.family_of(path).is_some() && !has_problem(revision, path)
+}
+
+/// Like [`Lock::has_problem`].
+pub(super) fn has_problem(revision: &Revision, path: &ZnodePath) -> bool {
+    revision.causes().level(path).is_problem()
 }
 
 fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &str) -> bool {

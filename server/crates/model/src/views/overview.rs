@@ -7,14 +7,18 @@ use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{FindingsQuery, Overview, OverviewQuery, StatusQuery};
-use zooscope_protocol::{ClusterInfo, Lock, LockKind, Queue, ZnodePath};
+use zooscope_protocol::{ClusterInfo, Lock, LockFamily, LockKind, Queue, ZnodePath};
 
+use super::families::folded_families;
+use super::locks::{has_problem, is_folded, summary};
 use super::queues::{all_queues, item_count};
 use super::{Query, deadlocks, lock, queue, queue_paths};
 use crate::revision::Revision;
 use crate::saturating_u32;
 
 const MAX_FINDINGS: usize = 20;
+const MAX_ROWS: usize = 10;
+const MAX_FAMILIES: usize = 5;
 
 impl Query for StatusQuery {
     type Answer = ClusterInfo;
@@ -33,90 +37,123 @@ impl Query for OverviewQuery {
 }
 
 fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
-    const MAX_ROWS: usize = 10;
-
-    let catalog = &revision.catalog;
-    let waits = revision.waits();
-    let mut contended: Vec<_> = catalog
-        .locks
-        .iter()
-        .filter(|(path, lock)| revision.blocked_count(path, lock) > 0)
+    let in_use = || revision.catalog.locks.iter();
+    let contended: Vec<(&ZnodePath, u32)> = in_use()
+        .map(|(path, lock)| (path, revision.blocked_count(path, lock)))
+        .filter(|(_, blocked)| *blocked > 0)
         .collect();
-    contended.sort_by_key(|(path, lock)| {
-        (
-            Reverse(waits.blocked_by_lock(path)),
-            Reverse(revision.blocked_count(path, lock)),
-            *path,
-        )
-    });
+    let waiter_count =
+        sum_of_waiters(&contended).saturating_sub(revision.waits().repeated_waiters());
 
-    let deadlocks = deadlocks(revision);
-    let causes = revision.causes();
-    let mut troubled: Vec<&ZnodePath> = causes.paths().collect();
-    troubled.sort_by_cached_key(|path| Reverse((causes.level(path), waits.blocked_by_lock(path))));
+    let mut blocking = contended.clone();
+    blocking.retain(|(path, _)| has_problem(revision, path));
 
-    let held = catalog
-        .locks
+    let (elections, others): (Vec<_>, Vec<_>) = revision
+        .locks()
+        .filter(|(_, lock)| lock.kind != LockKind::Group)
+        .partition(|(path, lock)| revision.is_election(path, lock));
+    let held = others
         .iter()
-        .filter(|(path, lock)| revision.blocked_count(path, lock) == 0 && lock.counts.held_by > 0);
+        .filter(|(path, lock)| lock.counts.held_by > 0 && !summary(revision, path, lock).is_free());
 
-    // Locks with problems, then those that block the most, then others that are held.
-    let candidates = troubled.iter().copied();
-    let candidates = candidates.chain(contended.iter().map(|(path, _)| *path));
-    let candidates = candidates.chain(held.map(|(path, _)| path));
-    let mut known = BTreeSet::new();
-    let top = candidates
-        .filter(|path| {
-            revision.lock(path).is_some() && !revision.is_group(path) && known.insert(*path)
-        })
-        .take(MAX_ROWS);
-    let mut top_locks: Vec<Lock> = top.filter_map(|path| lock(revision, path, 1)).collect();
-
-    // Healthy rows are sorted by path, so that they keep their positions while the numbers change.
-    top_locks.sort_by_cached_key(|lock| {
-        let harm = Some(lock.harm()).filter(|harm| harm.level != HarmLevel::None);
-        (Reverse(harm), lock.path.clone())
-    });
-
-    let mut queues = queue_paths(revision, "", QueueSort::Oldest);
-    queues.sort_by_key(|path| Reverse(causes.level(path)));
-    queues.truncate(MAX_ROWS);
-    queues.sort_by_cached_key(|path| (Reverse(causes.level(path)), path.clone()));
-    let top_queues: Vec<Queue> = queues
+    let recipes = others
         .iter()
-        .filter_map(|path| queue(revision, path))
-        .collect();
+        .chain(&elections)
+        .map(|(_, lock)| &lock.recipe);
+    let mut recipes = recipes.chain(revision.queues().map(|(_, queue)| &queue.recipe));
 
-    let blocked = contended
-        .iter()
-        .map(|(path, lock)| revision.blocked_count(path, lock));
     let query = FindingsQuery {
         code: None,
         limit: MAX_FINDINGS,
     };
     let listed = query.answer(revision, reader);
 
-    let locks = || {
-        revision
-            .locks()
-            .filter(|(_, lock)| lock.kind != LockKind::Group)
-    };
-    let recipes = locks().map(|(_, lock)| &lock.recipe);
-    let mut recipes = recipes.chain(revision.queues().map(|(_, queue)| &queue.recipe));
-
     Overview {
-        locks: saturating_u32(locks().count()),
+        locks: saturating_u32(elections.len() + others.len()),
+        elections: saturating_u32(elections.len()),
+        held: saturating_u32(held.count()),
+        rate: revision.rate(revision.observations.acquisitions.total.as_ref()),
         has_own_locks: recipes.any(|recipe| recipe.application.is_none()),
         contended: saturating_u32(contended.len()),
-        waiter_count: blocked
-            .fold(0, u32::saturating_add)
-            .saturating_sub(waits.repeated_waiters()),
+        waiter_count,
+        blocking: saturating_u32(blocking.len()),
+        blocked: sum_of_waiters(&blocking).min(waiter_count),
         queues: saturating_u32(all_queues(revision).count()),
         items: item_count(revision),
         findings: listed.rows,
         finding_counts: listed.counts,
-        top_locks,
-        top_queues,
-        deadlocks,
+        top_locks: top_locks(revision, contended),
+        top_families: top_families(revision),
+        top_queues: top_queues(revision),
+        deadlocks: deadlocks(revision),
     }
+}
+
+fn sum_of_waiters(locks: &[(&ZnodePath, u32)]) -> u32 {
+    let counts = locks.iter().map(|(_, blocked)| *blocked);
+    counts.fold(0, u32::saturating_add)
+}
+
+/// Locks with problems, then those that block the most, then others that are held.
+fn top_locks(revision: &Revision, mut contended: Vec<(&ZnodePath, u32)>) -> Vec<Lock> {
+    let waits = revision.waits();
+    let causes = revision.causes();
+
+    let mut troubled: Vec<&ZnodePath> = causes.paths().collect();
+    troubled.sort_by_cached_key(|path| Reverse((causes.level(path), waits.blocked_by_lock(path))));
+    contended
+        .sort_by_key(|(path, blocked)| (Reverse((waits.blocked_by_lock(path), *blocked)), *path));
+    let held = revision.catalog.locks.iter();
+    let held = held.filter(|(_, lock)| lock.counts.held_by > 0);
+
+    let has_own_row = |path: &ZnodePath| {
+        revision.lock(path).is_some_and(|lock| {
+            let is_quiet_election =
+                revision.is_election(path, lock) && !has_problem(revision, path);
+            lock.kind != LockKind::Group && !is_quiet_election && !is_folded(revision, path)
+        })
+    };
+
+    let candidates = troubled.iter().copied();
+    let candidates = candidates.chain(contended.iter().map(|(path, _)| *path));
+    let candidates = candidates.chain(held.map(|(path, _)| path));
+    let mut known = BTreeSet::new();
+    let top = candidates
+        .filter(|path| has_own_row(path) && known.insert(*path))
+        .take(MAX_ROWS);
+    let mut top: Vec<Lock> = top.filter_map(|path| lock(revision, path, 1)).collect();
+
+    // Healthy rows are sorted by path, so that they keep their positions while the numbers change.
+    top.sort_by_cached_key(|lock| {
+        let harm = Some(lock.harm()).filter(|harm| harm.level != HarmLevel::None);
+        (Reverse(harm), lock.path.clone())
+    });
+    top
+}
+
+/// Chosen by their rate, which changes more slowly than their waiters.
+fn top_families(revision: &Revision) -> Vec<LockFamily> {
+    let rate = |family: &LockFamily| family.rate.unwrap_or_default();
+
+    let mut families = folded_families(revision);
+    families.sort_by(|first, second| {
+        let by_rate = rate(second).total_cmp(&rate(first));
+        by_rate.then(second.locks.cmp(&first.locks))
+    });
+    families.truncate(MAX_FAMILIES);
+    families.sort_by(|first, second| first.pattern.cmp(&second.pattern));
+    families
+}
+
+fn top_queues(revision: &Revision) -> Vec<Queue> {
+    let causes = revision.causes();
+
+    let mut paths = queue_paths(revision, "", QueueSort::Oldest);
+    paths.sort_by_key(|path| Reverse(causes.level(path)));
+    paths.truncate(MAX_ROWS);
+    paths.sort_by_cached_key(|path| (Reverse(causes.level(path)), path.clone()));
+    paths
+        .iter()
+        .filter_map(|path| queue(revision, path))
+        .collect()
 }

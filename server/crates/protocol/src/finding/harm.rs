@@ -30,9 +30,14 @@ pub enum HarmLevel {
 }
 
 impl HarmLevel {
-    /// The ascending key of lists with the worst first. `Info` comes and goes under load, so it counts as healthy.
+    /// `Info` comes and goes under load, so it counts as healthy.
+    pub fn is_problem(self) -> bool {
+        self >= Self::Warn
+    }
+
+    /// The ascending key of lists with the worst first.
     pub fn rank(self) -> i64 {
-        if self < Self::Warn { 0 } else { -(self as i64) }
+        if self.is_problem() { -(self as i64) } else { 0 }
     }
 
     /// The level of a problem that a finding causes.

@@ -1,4 +1,4 @@
-//! Locks and their deadlocks.
+//! Locks, their families and their deadlocks.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use crate::api::{LockBody, Page};
 use crate::lock::LockSort;
 use crate::redact::{Reader, Redact};
 use crate::view::Deadlock;
-use crate::{Timestamp, ZnodePath};
+use crate::{LockFamily, Timestamp, ZnodePath};
 
 /// A page of locks, each with its first 100 holders and waiters.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -20,6 +20,11 @@ pub struct LocksRequest {
     /// Leave out the groups of members, which have nothing to hold.
     #[serde(default)]
     pub without_groups: bool,
+    /// Leave out the members of families, unless they have a problem. `locks/families` lists the families.
+    #[serde(default)]
+    pub fold_families: bool,
+    /// Only the members of the family with this pattern, such as `/locks/order-*`.
+    pub family: Option<ZnodePath>,
     #[serde(default)]
     pub sort: LockSort,
     /// The maximum number of rows, 1 to 10,000. By default 500.
@@ -33,6 +38,20 @@ pub struct LocksRequest {
 impl Request for LocksRequest {
     const PATH: &str = "/clusters/{cluster}/locks";
     type Answer = Page<LockBody>;
+}
+
+/// The families of locks by pattern: ten or more siblings whose names differ only in a number or an id.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct FamiliesRequest {
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for FamiliesRequest {
+    const PATH: &str = "/clusters/{cluster}/locks/families";
+    type Answer = Vec<LockFamily>;
 }
 
 /// One lock with all its members.

@@ -2,23 +2,48 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ListQuery, SortedList};
+use super::ListQuery;
 use crate::fact::Statement;
 use crate::lock::LockSort;
 use crate::recipe::{DetectionReason, RecipeTrial};
 use crate::redact::{Reader, Redact, already_restricted};
 use crate::remedy::{HolderRemedies, Remedy};
-use crate::{Lock, Member, ZnodePath};
+use crate::{Lock, LockFamily, Member, ZnodePath};
 
 /// A page of locks. The text also matches the identities and sessions of their members.
 #[derive(Debug, Clone, Copy)]
 pub struct LocksQuery<'a> {
     pub list: ListQuery<'a, LockSort>,
     pub without_groups: bool,
+    pub scope: LockScope<'a>,
     /// For each lock.
     pub max_holders: usize,
     /// For each lock.
     pub max_waiters: usize,
+}
+
+/// Which members of families a list of locks contains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LockScope<'a> {
+    All,
+    /// Members of families only if they have a problem.
+    Folded,
+    /// Nothing but the members of the family with this pattern.
+    Family(&'a ZnodePath),
+}
+
+/// The families that lists show as one row, by pattern.
+#[derive(Debug, Clone, Copy)]
+pub struct FamiliesQuery;
+
+/// The first locks and families that contain a text, by section. Groups of members are left out.
+#[derive(Debug, Clone, Copy)]
+pub struct LockListQuery<'a> {
+    pub text: &'a str,
+    pub sort: LockSort,
+    /// The maximum number of locks, and of families.
+    pub limit: usize,
+    pub scope: LockScope<'a>,
 }
 
 /// One lock with its members and remedies.
@@ -40,11 +65,32 @@ pub struct MemberQuery<'a> {
     pub member: &'a ZnodePath,
 }
 
-/// The locks that match a query, each with at most 4 holders and 1 waiter.
-pub type LockList = SortedList<Lock, LockSort>;
+/// The locks and families that match a query.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct LockList {
+    pub sort: LockSort,
+    /// The number of all matching locks that have a row of their own, regardless of the limit.
+    pub total: u32,
+    /// The first of them by [`Lock::order_by_section`], each with at most 4 holders and 1 waiter.
+    pub rows: Vec<Lock>,
+    /// The first families by [`LockFamily::order`].
+    pub families: Vec<LockFamily>,
+    pub counts: SectionCounts,
+}
+
+/// The number of all matching rows in each part of a [`LockList`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct SectionCounts {
+    pub attention: u32,
+    pub families: u32,
+    pub other: u32,
+    pub elections: u32,
+    /// Those of `elections` that have no leader.
+    pub without_leader: u32,
+}
 
 /// One lock with its members.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct LockDetail {
     /// The lock with empty `holders` and `waiters`. `None` if the path is not a lock.
     pub lock: Option<Box<Lock>>,
@@ -74,6 +120,13 @@ impl Redact for Lock {
     fn redact(&mut self, reader: &dyn Reader) {
         self.protection.redact(reader);
         self.findings.redact(reader);
+    }
+}
+
+impl Redact for LockList {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.rows.redact(reader);
+        self.families.redact(reader);
     }
 }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Deadlock;
 use crate::finding::FindingCount;
 use crate::redact::{Reader, Redact};
-use crate::{ClusterInfo, Finding, Lock, Queue};
+use crate::{ClusterInfo, Finding, Lock, LockFamily, Queue};
 
 /// The state of the cluster's mirror.
 #[derive(Debug, Clone, Copy)]
@@ -18,14 +18,24 @@ pub struct OverviewQuery;
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct Overview {
-    /// Without groups of members.
+    /// Including elections and the members of families, without groups of members.
     pub locks: u32,
+    /// The number of known elections.
+    pub elections: u32,
+    /// The number of locks that are held, without elections.
+    pub held: u32,
+    /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` if the policy may hide locks from the reader.
+    pub rate: Option<f64>,
     /// Whether a lock, an election or a queue belongs to no application.
     pub has_own_locks: bool,
     /// The number of locks with waiting clients.
     pub contended: u32,
     /// The number of clients that wait, without the standbys of elections. One that waits for several locks counts once.
     pub waiter_count: u32,
+    /// The number of locks that have a problem and waiting clients.
+    pub blocking: u32,
+    /// The number of clients that wait for those.
+    pub blocked: u32,
     pub queues: u32,
     /// The number of items in all queues.
     pub items: u64,
@@ -34,8 +44,11 @@ pub struct Overview {
     pub findings: Vec<Finding>,
     /// The number of findings of each code, the worst code first.
     pub finding_counts: Vec<FindingCount>,
-    /// The locks that block the most, then others that are held, at most 10. Those with problems are first.
+    /// The locks that block the most, then others that are held, at most 10. Those with problems are first. Known elections and
+    /// members of families are included only with a problem.
     pub top_locks: Vec<Lock>,
+    /// The busiest families, at most 5, by pattern.
+    pub top_families: Vec<LockFamily>,
     /// The queues with the oldest items, at most 10. Those with problems are first.
     pub top_queues: Vec<Queue>,
 }
@@ -51,6 +64,7 @@ impl Redact for Overview {
         self.deadlocks.redact(reader);
         self.findings.redact(reader);
         self.top_locks.redact(reader);
+        self.top_families.redact(reader);
         self.top_queues.redact(reader);
     }
 }
