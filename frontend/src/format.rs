@@ -9,7 +9,7 @@ mod timestamps;
 
 use std::time::{Duration, UNIX_EPOCH};
 
-pub use zooscope_protocol::duration::format_duration;
+pub use zooscope_protocol::duration::{format_duration, format_duration_seconds, format_elapsed};
 pub use zooscope_protocol::escape::escape_invisible;
 pub use zooscope_protocol::size::format_size;
 
@@ -27,15 +27,6 @@ const LAST_MILLIS_OF_9999: i64 = 253_402_300_799_999;
 
 pub fn or_unknown(text: Option<String>) -> String {
     text.unwrap_or_else(|| UNKNOWN.to_owned())
-}
-
-/// Like [`format_duration`], without tenths of a second. For values that update once a second.
-pub fn format_duration_seconds(millis: u64) -> String {
-    if millis < 10_000 {
-        format!("{} s", millis / 1000)
-    } else {
-        format_duration(millis)
-    }
 }
 
 /// `31 ms`, or like [`format_duration`] from one second on.

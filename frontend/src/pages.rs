@@ -38,37 +38,28 @@ pub(crate) mod tree;
 pub(crate) mod waits;
 
 use leptos::prelude::*;
+use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::finding::Figure;
-use zooscope_protocol::{Lock, Member, Queue, Timestamp};
+use zooscope_protocol::{Lock, Queue};
 
 use crate::components::{
-    elapsed_with_level, figure_level, lock_level, lower_bound_sign, sparkline, text_of,
+    duration, elapsed_with_level, figure_level, lock_level, sparkline, text_of,
 };
 use crate::format::{Level, format_rate};
 use crate::pages::list::Row;
 
 fn time_held(lock: Row<Lock>) -> AnyView {
-    let since = |lock: &Lock| {
-        let is_known = lock.held_seen || lock.holders.iter().all(Member::has_stat);
-        if is_known { lock.held_since } else { None }
-    };
-    lock_duration(lock, since, Figure::TimeHeld)
+    lock_duration(lock, Lock::time_held, Figure::TimeHeld)
 }
 
 fn longest_wait(lock: Row<Lock>) -> AnyView {
-    let is_lower_bound = move || {
-        lock.read()
-            .as_ref()
-            .is_some_and(|lock| !lock.waiters.iter().all(Member::has_stat))
-    };
-    let duration = lock_duration(lock, |lock| lock.waiting_since, Figure::LongestWait);
-    view! { {lower_bound_sign(is_lower_bound)} {duration} }.into_any()
+    lock_duration(lock, Lock::longest_wait, Figure::LongestWait)
 }
 
 /// Has the colour of the lock's findings about this figure.
 fn lock_duration(
     lock: Row<Lock>,
-    since: fn(&Lock) -> Option<Timestamp>,
+    elapsed: fn(&Lock) -> Option<Elapsed>,
     figure: Figure,
 ) -> AnyView {
     let level = move || {
@@ -76,7 +67,7 @@ fn lock_duration(
             figure_level(&lock.findings, figure).min(lock_level(lock))
         })
     };
-    elapsed_with_level(move || lock.read().as_ref().and_then(since), level).into_any()
+    duration(move || lock.read().as_ref().and_then(elapsed), level)
 }
 
 fn oldest_item_age(queue: Row<Queue>) -> AnyView {

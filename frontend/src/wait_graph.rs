@@ -3,6 +3,7 @@
 //! Blockers are drawn to the left of their waiters. Sessions keep their row while they are in the graph. The layout
 //! depends only on the graph and the previous layout, not on the order of the edges.
 
+mod cycle;
 mod geometry;
 mod grouping;
 mod layout;
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitEdge, WaitGraph};
 
+pub use self::cycle::*;
 pub use self::geometry::*;
 pub use self::grouping::*;
 pub use self::layout::*;

@@ -340,6 +340,7 @@ mod tests {
         let fact = WaitingLong {
             waiter: Client::new(&lock.child("a").unwrap(), Some("<!channel>"), None),
             since: Timestamp(0),
+            is_private: false,
         };
         Finding::new(fact, severity, FindingScope::Lock(lock), Vec::new())
     }

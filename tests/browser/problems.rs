@@ -65,10 +65,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .click_selector(&format!("{deadlock} [data-testid=problem-link]"))
         .await;
     browser
-        .wait_for_texts(
-            ANSWER,
-            &["ann", "bob", "are waiting for each other's locks."],
-        )
+        .wait_for_texts(ANSWER, &["ann", "bob", "are deadlocked"])
         .await;
     browser.wait_for_texts(BLOCKER, &["ann", "bob"]).await;
     browser.wait_for_text(PAGE, "Symptoms").await;
@@ -133,7 +130,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser
         .click_selector(&format!("{deadlock} [data-testid=problem-link]"))
         .await;
-    browser.wait_for_text(ANSWER, "were deadlocked.").await;
+    browser.wait_for_text(ANSWER, "were deadlocked").await;
     browser.wait_for_text(STEPS, "Resolved").await;
     assert_eq!(browser.count(TO_DO).await, 0);
 
@@ -147,9 +144,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
 
     // The page of that moment does not know the end.
     browser.click("moment-problem").await;
-    browser
-        .wait_for_text(ANSWER, "are waiting for each other's locks.")
-        .await;
+    browser.wait_for_text(ANSWER, "are deadlocked").await;
     let steps = browser.wait_for_texts(STEPS, &["ann ", "bob "]).await;
     assert!(!steps.contains("Resolved"), "{steps}");
     browser.close().await;
@@ -221,7 +216,12 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .click_selector(&format!("{row} [data-testid=problem-link]"))
         .await;
-    browser.wait_for_texts(ANSWER, &blocker).await;
+    let answer = [
+        "my-identifier blocked 1 client",
+        "Held /mylockpath for ",
+        "The local user released it.",
+    ];
+    browser.wait_for_texts(ANSWER, &answer).await;
     browser
         .wait_for_texts(BLOCKER, &["my-identifier", "127.0.0.1"])
         .await;
@@ -264,7 +264,7 @@ async fn election_without_evidence_is_marked_from_the_banner() {
     let mark = format!("{BANNER} [data-testid=mark-election]");
     browser.wait_until_enabled(&mark, true).await;
     browser
-        .wait_for_texts(BANNER, &["ann has held /app/poller", "1 client is waiting"])
+        .wait_for_texts(BANNER, &["ann holds /app/poller", ", 1 waiting"])
         .await;
     check_appearance(&browser, "lock-or-election").await;
 

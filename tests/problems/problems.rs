@@ -15,6 +15,7 @@ use zooscope_protocol::ensemble::EnsembleHealth;
 use zooscope_protocol::problem::{
     ProblemDetail, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
+use zooscope_protocol::summary::Phrase;
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Action, Content, FindingCode, Lock, Timestamp, View};
 
@@ -128,7 +129,11 @@ async fn holder_without_a_name_is_called_by_its_address() {
         row.blocker.as_ref() == Some(&address)
     })
     .await;
-    assert!(row.summary.starts_with(&address), "{}", row.summary);
+    let blocker = Phrase::Blocker(address.clone());
+    assert!(
+        row.summary.phrases().any(|phrase| *phrase == blocker),
+        "{row:?}"
+    );
     assert_eq!(row.clients[0].label(), address);
 
     let (_, locks) = run_command(&["locks", "--url", &console.url("")]).await;
@@ -201,7 +206,10 @@ async fn fixed_problem_keeps_its_blocker() {
     );
     assert!(row.sentence.ends_with(&sentence), "{row:?}");
     assert_eq!(row.finding.members, [holder.path]);
-    assert_eq!(row.summary, sentence);
+    assert_eq!(
+        row.summary.text(blocker.until),
+        format!("payer blocked 3 clients. Held {LOCK} for {held}. ann released it.")
+    );
     assert_eq!(row.blocker.as_deref(), Some("payer"));
 
     let report = wait_for_report(&ann, KEY, &sentence).await;

@@ -105,7 +105,7 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
     ];
     let rows = wait_for_problems(console, &expected).await;
     assert!(
-        rows[0].sentence.contains(" (typically "),
+        rows[0].sentence.contains(" A hold typically takes "),
         "{}",
         rows[0].sentence
     );
@@ -136,7 +136,8 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
     let (code, output) = problems_without_console(&fixture).await;
     assert_eq!(code, Some(0), "{output}");
     for part in [
-        "api-1 has held /locks/deploy for up to 1m, and 1 client is waiting.",
+        "Held for ≤ ",
+        ", 1 waiting. api-1 holds /locks/deploy.",
         "If /locks/deploy elects a leader",
     ] {
         assert!(output.contains(part), "{output}");
@@ -200,8 +201,9 @@ async fn late_console_tells_a_stuck_lock_from_a_crash_loop() {
     assert_ne!(code, Some(0), "{output}");
     for part in [
         "ann is blocking 1 client",
-        "(typically under ",
-        "leader has held /locks/scheduler",
+        "(typically",
+        "estimated)",
+        "leader holds /locks/scheduler",
     ] {
         assert!(output.contains(part), "{output}");
     }

@@ -65,14 +65,14 @@ pub(crate) fn level_class(level: Level) -> &'static str {
     }
 }
 
-fn level_name(level: Level) -> &'static str {
+pub(crate) fn level_name(level: Level) -> &'static str {
     match level {
         Level::Warn => "warning",
         Level::Ok | Level::Info | Level::Critical => level_class(level),
     }
 }
 
-fn level_icon(level: Level) -> Option<Icon> {
+pub(crate) fn level_icon(level: Level) -> Option<Icon> {
     match level {
         Level::Ok => None,
         Level::Info => Some(Icon::INFO),

@@ -2,11 +2,12 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::duration::{Bound, Elapsed};
 
 use crate::components::{level_class, when, wrapping_path};
 use crate::format::{
-    Level, TextPart, format_countdown, format_duration_seconds, format_time, format_timestamp,
-    or_unknown, polyline_points, split_timestamps,
+    Level, TextPart, format_countdown, format_time, format_timestamp, or_unknown, polyline_points,
+    split_timestamps,
 };
 use crate::lists::Highlight;
 use crate::state::{Stream, browser_time_ms, utc_offset_minutes};
@@ -45,32 +46,35 @@ pub(crate) fn elapsed_with_level(
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
     level: impl Fn() -> Level + Send + Sync + 'static,
 ) -> impl IntoView {
-    live_time(
-        Memo::new(move |_| moment()),
-        Memo::new(move |_| level()),
-        format_elapsed,
+    duration(
+        move || Some(Elapsed::running(moment()?, Bound::Exact)),
+        level,
     )
 }
 
-fn format_elapsed(moment: Timestamp, now: Timestamp) -> String {
-    format_duration_seconds(moment.millis_until(now))
+/// Every duration that runs is shown by this function, so that one moment gives one text on the whole screen.
+pub(crate) fn duration(
+    elapsed: impl Fn() -> Option<Elapsed> + Send + Sync + 'static,
+    level: impl Fn() -> Level + Send + Sync + 'static,
+) -> AnyView {
+    live_time(
+        Memo::new(move |_| elapsed()),
+        Memo::new(move |_| level()),
+        Elapsed::text,
+    )
 }
 
-fn format_remaining(moment: Timestamp, now: Timestamp) -> String {
-    format_countdown(moment.0 - now.0)
-}
-
-/// `format` receives `moment` and the current time. The tooltip shows `moment` itself.
+/// The tooltip shows the start, and why the duration is only a bound.
 fn live_time(
-    moment: Memo<Option<Timestamp>>,
+    elapsed: Memo<Option<Elapsed>>,
     level: Memo<Level>,
-    format: fn(Timestamp, Timestamp) -> String,
+    format: fn(Elapsed, Timestamp) -> String,
 ) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let text = move || {
-        let text = moment
+        let text = elapsed
             .get()
-            .map(|moment| format(moment, Timestamp(clock.now())));
+            .map(|elapsed| format(elapsed, Timestamp(clock.now())));
         or_unknown(text)
     };
 
@@ -79,8 +83,28 @@ fn live_time(
         Level::Ok => "num".to_owned(),
         level => format!("num {}", level_class(level)),
     };
-    view! { <time class=class title=move || moment.get().map(local_and_utc)>{text}</time> }
-        .into_any()
+    view! { <time class=class title=move || elapsed.get().map(tooltip)>{text}</time> }.into_any()
+}
+
+fn tooltip(elapsed: Elapsed) -> String {
+    let reason = match elapsed.bound {
+        Bound::Exact => None,
+        Bound::AtMost => Some(
+            "At most: the console did not see the acquisition, so this counts from the request.",
+        ),
+        Bound::AtLeast => Some("At least: the console did not see the start or the end."),
+        Bound::About => Some("Roughly: the console saw neither the acquisition nor the end."),
+    };
+    let end = elapsed
+        .until
+        .map(|until| format!("to {}", local_and_utc(until)));
+
+    let lines = [
+        Some(local_and_utc(elapsed.since)),
+        end,
+        reason.map(str::to_owned),
+    ];
+    lines.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
 pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
@@ -94,7 +118,8 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
             Level::Ok
         }
     });
-    live_time(Memo::new(move |_| Some(moment)), level, format_remaining)
+    let end = Memo::new(move |_| Some(Elapsed::running(moment, Bound::Exact)));
+    live_time(end, level, |end, now| format_countdown(end.since.0 - now.0))
 }
 
 /// `2026-01-31 03:12:40.089`

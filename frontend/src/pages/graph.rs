@@ -424,6 +424,10 @@ fn is_root_blocker(node: &WaitNode) -> bool {
 /// `None` is a group.
 fn second_line(node: Option<&WaitNode>) -> String {
     match node {
+        Some(node) if node.deadlocked && node.blocked_total == 0 => {
+            let lock = node.holds.first().map_or("", |lock| lock.name());
+            format!("holds {}", truncate_middle(lock, MAX_LOCK_NAME_CHARS))
+        }
         Some(node) if node.deadlocked => {
             format!("deadlock · {}", text::blocked_count(node.blocked_total))
         }

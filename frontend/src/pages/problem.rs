@@ -1,6 +1,9 @@
 //! The page of one problem, which is also its post-mortem: the blocker, what is left to do, and what happened.
 
 mod banner;
+mod cycle;
+mod figures;
+mod headline;
 mod mute;
 pub(super) mod parts;
 pub(super) mod timeline;
@@ -15,20 +18,23 @@ use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, Timestamp, View};
 
 pub(super) use self::banner::problem_banner;
+use self::cycle::cycle_panel;
+use self::figures::{figures, time_between};
+use self::headline::{headline, headline_detail};
 use self::mute::mute_control;
 pub(crate) use self::parts::copy_report;
 pub(super) use self::parts::queue_fix;
 use self::parts::{
-    ProblemMemo, blocked_count, copy_text, fix, page_of, problem_age, problem_name, problem_part,
-    problem_subject, problem_summary, report_button, scope_link, scope_page, state_pill,
+    ProblemMemo, copy_text, fix, page_of, problem_blocker, problem_name, problem_part,
+    problem_subject, report_button, scope_link, scope_page, state_pill,
 };
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    CopyButton, Icon, dynamic, error_state, evidence_links, figure, finding_list, finding_note,
-    footnote, guarded_button, icon, level_class, local_and_utc, local_seconds, problem_level,
-    prose, short_time, skeleton, text_of, when,
+    CopyButton, Icon, dynamic, error_state, evidence_links, finding_list, finding_note, footnote,
+    guarded_button, icon, level_class, level_mark, local_and_utc, local_seconds, problem_level,
+    prose, short_time, skeleton, when,
 };
-use crate::format::{Level, format_duration, format_preview, or_unknown};
+use crate::format::{Level, format_preview};
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
 use crate::router::{MOMENT, Page, Router};
@@ -147,9 +153,10 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
     let detail = fetch_detail(problem);
 
     view! {
-        <p class="answer" data-testid="problem-answer">{problem_summary(problem)}</p>
+        <div class="problem-answer" data-testid="problem-answer">{headline(problem)} {headline_detail(problem)}</div>
         {next_step(problem, detail)}
         {released_holders(problem)}
+        {cycle_panel(problem)}
         {timeline::timeline(problem, detail)}
         {figures(problem, detail)}
         <div class="problem-columns">
@@ -176,7 +183,7 @@ fn to_do(level: Level, advice: AnyView, buttons: AnyView) -> AnyView {
 
     view! {
         <section class=format!("panel problem-to-do is-{class}") data-testid="problem-to-do">
-            <h2 class=class>"To do"</h2>
+            <h2 class=class>{level_mark(level)} "To do"</h2>
             <div class="problem-advice">{advice}</div>
             <div class="problem-tools">{buttons}</div>
         </section>
@@ -229,51 +236,14 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
         move |(page, level)| {
             let advice = view! {
                 <p>
-                    {problem_summary(follow_up)} " Stop its process. "
+                    <strong>{problem_blocker(follow_up)} " may still be running. Stop its process."</strong>
+                    " It may believe that it holds the lock. "
                     <a class="link" href=router.live_href(page)>"Show details"</a>
                 </p>
             };
             to_do(level, advice.into_any(), fix(follow_up))
         },
     )
-}
-
-fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
-    let detection = text_of(problem, |problem| {
-        time_between(problem.began, problem.since)
-    });
-    let count = text_of(problem, |problem| problem.count.to_string());
-
-    let reaction = move || {
-        let first_action = detail.last_value(|detail| {
-            let action = detail
-                .steps
-                .iter()
-                .find(|step| step.kind == StepKind::Action);
-            action.map(|action| action.at)
-        });
-        time_between(
-            problem.read().as_ref().and_then(|problem| problem.since),
-            first_action.flatten(),
-        )
-    };
-
-    view! {
-        <dl class="figures panel" data-testid="problem-figures">
-            {figure("Duration", None, problem_age(problem))}
-            {figure("Clients blocked", Some("Now, or at the peak if it has ended"), blocked_count(problem))}
-            {figure("Time to detect", Some("Time from the start of the problem to its detection"), detection)}
-            {figure("Time to act", Some("Time from detection to the first action in this console"), dynamic(reaction))}
-            {figure("Incidents", None, count)}
-        </dl>
-    }
-    .into_any()
-}
-
-/// Unknown unless `to` is later.
-fn time_between(from: Option<Timestamp>, to: Option<Timestamp>) -> String {
-    let times = from.zip(to).filter(|(from, to)| from < to);
-    or_unknown(times.map(|(from, to)| format_duration(from.millis_until(to))))
 }
 
 fn steps_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
@@ -323,7 +293,9 @@ fn step_line(step: &ProblemStep) -> AnyView {
     let (symbol, class) = match step.kind {
         StepKind::Began => (Icon::PLAY, "quiet"),
         StepKind::Detected => (Icon::WARN, "warn"),
-        StepKind::Action => (Icon::PERSON, "soft"),
+        StepKind::Action => (Icon::PERSON, "ok"),
+        StepKind::Attempt => (Icon::WARN, "warn"),
+        StepKind::Administration => (Icon::PERSON, "soft"),
         StepKind::HolderLeft => (Icon::LEAVE, "soft"),
         StepKind::HolderExpired => (Icon::LEAVE, "warn"),
         StepKind::Unwatched => (Icon::UNKNOWN, "quiet"),
@@ -461,9 +433,7 @@ struct Suspects {
 
 impl Suspects {
     fn of(problem: &ProblemRow) -> Self {
-        let ended = problem.blockers.iter().map(|blocker| &blocker.client);
-        let is_named = |client: &&ProblemClient| problem.blocker.as_ref() == Some(&client.label());
-        let named = ended.chain(&problem.clients).find(is_named);
+        let named = problem.blocking_client.as_ref();
 
         let clients = match named {
             Some(client) => vec![client.clone()],
@@ -572,14 +542,11 @@ fn waiters_panel(problem: ProblemMemo) -> AnyView {
 }
 
 fn explanation(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
-    let sentence = |problem: &ProblemRow| {
-        (problem.sentence != problem.summary).then(|| problem.sentence.clone())
-    };
-    let sentence = problem_part(problem, sentence, |sentence| {
-        sentence
-            .map(|sentence| view! { <p>{prose(&sentence)}</p> })
-            .into_any()
-    });
+    let sentence = problem_part(
+        problem,
+        |problem| problem.sentence.clone(),
+        |sentence| view! { <p>{prose(&sentence)}</p> }.into_any(),
+    );
 
     let meaning = move || detail.last_value(|detail| prose(&detail.explanation.meaning));
     let evidence = problem_part(

@@ -1,11 +1,11 @@
 //! The sentence at the top of a lock's page.
 
 use zooscope_protocol::address::host_of;
-use zooscope_protocol::duration::{format_upper_bound, format_usual_hold};
+use zooscope_protocol::duration::format_usual_hold;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Member, Timestamp};
 
-use crate::format::{format_duration_seconds, identity_name, member_name};
+use crate::format::{identity_name, member_name};
 use crate::text::{holders, many, waiters};
 
 /// Who holds the lock, where, for how long, and how many clients wait. `holder` is the first holder.
@@ -64,12 +64,7 @@ fn hold_duration(lock: &Lock, holder: &Member, now: Timestamp) -> Option<String>
         return None;
     }
 
-    // The finding on the same page has the same upper bound.
-    let millis = lock.held_since?.millis_until(now);
-    let duration = match lock.held_seen {
-        true => format_duration_seconds(millis),
-        false => format!("up to {}", format_upper_bound(millis)),
-    };
+    let duration = lock.time_held()?.text(now);
 
     Some(match usual_hold(lock) {
         Some(usual) => format!("{duration} (typically {usual})"),
@@ -157,7 +152,7 @@ mod tests {
         };
         assert_eq!(
             lock_headline(&shared, Some(&ann), NOW),
-            "ann on 10.2.0.7 has held this lock for up to 17m, with 2 other holders."
+            "ann on 10.2.0.7 has held this lock for ≤ 16m 43s, with 2 other holders."
         );
     }
 
@@ -171,7 +166,7 @@ mod tests {
         };
 
         let headline = lock_headline(&found, Some(&Member::default()), NOW);
-        assert!(headline.contains("up to 17m (typically under 0.5 s, estimated)"));
+        assert!(headline.contains("≤ 16m 43s (typically under 0.5 s, estimated)"));
     }
 
     #[test]

@@ -38,6 +38,9 @@ pub(super) struct Alert {
     /// It has ended only because the console can no longer see its fault.
     #[serde(default)]
     pub(super) is_unwatched: bool,
+    /// Its durations are those of this time, however late it is delivered.
+    #[serde(default = "clock::now")]
+    pub(super) raised_at: Timestamp,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -88,6 +91,7 @@ impl Alert {
             since: incident.since,
             until: incident.until,
             is_unwatched: incident.is_unwatched,
+            raised_at: clock::now(),
         }
     }
 
@@ -118,7 +122,7 @@ impl Alert {
                 "Zooscope can no longer watch this problem, so it may still exist.".to_owned()
             }
             Some(finding) if event == Event::Resolved => finding.past_sentence(),
-            Some(finding) => finding.statement.to_string(),
+            Some(finding) => finding.sentence_at(self.raised_at),
             None => "A rule now hides the details of this incident.".to_owned(),
         };
         let title = finding.map_or_else(|| format!("Incident {}", self.incident), Finding::title);

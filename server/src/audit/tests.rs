@@ -117,7 +117,7 @@ fn event_of_a_failed_action_gives_the_cause() {
 
     assert_eq!(
         sentence(AuditOutcome::Refused),
-        format!("Release by ann failed: {cause}")
+        format!("Release failed: {cause} (attempted by ann)")
     );
     assert!(sentence(AuditOutcome::Done).ends_with("=stuck"));
 }

@@ -1,8 +1,9 @@
 //! The output and the exit code of `problems`.
 
+use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::startup::StartCheck;
-use zooscope_protocol::{Severity, ZnodePath};
+use zooscope_protocol::{Severity, Timestamp, ZnodePath};
 
 use super::{Failure, left_out, one_line};
 
@@ -13,7 +14,12 @@ const MAX_NAMED_CLIENTS: usize = 5;
 const EXPLAIN_HINT: &str = "\nAdd --explain for the meaning and the fix of each problem.\n";
 
 /// The text that follows that of [`describe_start`].
-pub(super) fn describe(list: &ProblemList, start: &[StartCheck], explain: bool) -> String {
+pub(super) fn describe(
+    list: &ProblemList,
+    start: &[StartCheck],
+    explain: bool,
+    now: Timestamp,
+) -> String {
     if list.total == 0 && start.iter().any(StartCheck::is_problem) {
         return String::new();
     }
@@ -27,7 +33,7 @@ pub(super) fn describe(list: &ProblemList, start: &[StartCheck], explain: bool) 
         return format!("{text}\n");
     }
 
-    let describe = |problem| describe_problem(problem, explain);
+    let describe = |problem| describe_problem(problem, explain, now);
     let problems: Vec<String> = list.items.iter().map(describe).collect();
     let omitted = left_out(list.total.saturating_sub(list.items.len() as u32));
     let hint = if explain { "" } else { EXPLAIN_HINT };
@@ -71,7 +77,7 @@ fn severity(severity: Severity) -> &'static str {
     }
 }
 
-fn describe_problem(problem: &ProblemRow, explain: bool) -> String {
+fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> String {
     let label = match problem.state {
         ProblemState::Open => severity(problem.finding.severity),
         ProblemState::Unconfirmed => "unconfirmed",
@@ -83,11 +89,17 @@ fn describe_problem(problem: &ProblemRow, explain: bool) -> String {
         count => format!("{} ({count} times)", problem.title),
     };
 
+    // Only the summary has the length of a hold that still lasts.
+    let sentence = match (problem.state, problem.finding.profile().role) {
+        (ProblemState::Open, FindingRole::Hold) => problem.summary.text(now),
+        _ => problem.sentence.clone(),
+    };
+
     let note = problem.finding.note.as_ref();
     let explanation = explain.then(|| problem.finding.code().explanation());
     let paragraphs = [
         Some(title),
-        Some(problem.sentence.clone()),
+        Some(sentence),
         clients(problem, false),
         clients(problem, true),
         blocked(problem),

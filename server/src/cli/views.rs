@@ -133,7 +133,8 @@ pub(super) async fn render(
             format(list, as_json, |list| {
                 // A command that reads the files itself has printed them already.
                 let verdicts = if client.is_direct() { &[][..] } else { &start };
-                problems::describe_start(verdicts) + &problems::describe(&list, &start, *explain)
+                problems::describe_start(verdicts)
+                    + &problems::describe(&list, &start, *explain, client.now())
             })?
         }
         ViewCommand::History { lock, since } => {

@@ -1,15 +1,16 @@
 //! The top of the Overview: the worst problem with its fix, and links to the next ones.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::ProblemList;
+use zooscope_protocol::problem::{ProblemList, ProblemRow};
 
 use crate::components::{
-    dynamic, finding_note, keyed_rows, latest, level_class, level_mark, problem_level, when,
+    dynamic, finding_note, icon, keyed_rows, latest, level_class, level_icon, level_mark,
+    level_name, problem_level, when,
 };
 use crate::format::Level;
+use crate::pages::problem::headline::{headline, headline_detail, names_path};
 use crate::pages::problem::parts::{
     ProblemMemo, main_action, page_of, problem_name, problem_part, problem_subject,
-    problem_summary, state_pill,
 };
 use crate::pages::problem::timeline::problem_trend;
 use crate::router::{Page, Router};
@@ -28,25 +29,30 @@ pub(crate) fn problem_banner() -> AnyView {
         format!("panel problem-banner is-{}", level_class(level))
     };
     let href = move || Some(router.href(page_of(worst.read().as_ref()?)));
-    let lacks_path = move || {
-        worst.read().as_ref().is_some_and(|problem| {
-            let path = problem.finding.about.path();
-            path.is_none_or(|path| !problem.summary.contains(path.as_str()))
-        })
+    let is = move |test: fn(&ProblemRow) -> bool| worst.read().as_ref().is_some_and(test);
+
+    // Each fact is said once.
+    let kind = move || {
+        view! {
+            {problem_part(worst, problem_level, level_label)}
+            {when(move || is(|problem| !problem.summary.headline.is_empty()), move || view! { <span class="soft">{problem_name(worst)}</span> })}
+            {when(move || !is(names_path), move || problem_subject(worst))}
+        }
     };
 
     let banner = move || {
         view! {
             <section class=class aria-label="Worst problem" data-testid="problem-banner">
                 <div class="banner-text">
-                    <p class="banner-kind">{state_pill(worst)} <span class="soft">{problem_name(worst)}</span> {when(lacks_path, move || problem_subject(worst))}</p>
-                    <p class="banner-answer">{problem_summary(worst)}</p>
+                    <p class="banner-kind">{kind()}</p>
+                    {headline(worst)}
+                    {headline_detail(worst)}
                     {dynamic(move || finding_note(&worst.read().as_ref()?.finding))}
                 </div>
                 <div class="banner-trend">{problem_trend(worst)}</div>
                 <div class="problem-tools banner-tools">
-                    <a class="button small solid" href=href data-testid="problem-open">"Open"</a>
-                    {main_action(worst)}
+                    <a class="button small" href=href data-testid="problem-open">"Open"</a>
+                    <span class="banner-fix">{main_action(worst)}</span>
                 </div>
                 {next_problems(problems)}
             </section>
@@ -54,6 +60,11 @@ pub(crate) fn problem_banner() -> AnyView {
     };
 
     when(move || worst.read().is_some(), banner).into_any()
+}
+
+fn level_label(level: Level) -> AnyView {
+    let class = format!("banner-level {}", level_class(level));
+    view! { <span class=class>{level_icon(level).map(icon)} {level_name(level)}</span> }.into_any()
 }
 
 fn next_problems(problems: OpenProblems) -> AnyView {

@@ -7,10 +7,10 @@ use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
 use crate::components::{
-    Icon, age, dynamic, fix_button, guarded_button, icon, level_pill, local_and_utc, name_text,
-    path_text, problem_level, prose, text_of, write_clipboard,
+    Icon, duration, dynamic, fix_button, guarded_button, icon, level_pill, name_text, path_text,
+    problem_level, text_of, write_clipboard,
 };
-use crate::format::{Level, UNKNOWN, format_duration, identity_name};
+use crate::format::{Level, UNKNOWN, format_number, identity_name};
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::pages::selection::left_over_button;
 use crate::router::{Page, Router};
@@ -82,42 +82,17 @@ pub(crate) fn problem_blocker(problem: ProblemMemo) -> AnyView {
     })
 }
 
-/// The one sentence, with the blocker emphasised if it is the subject.
-pub(crate) fn problem_summary(problem: ProblemMemo) -> AnyView {
-    let texts = |problem: &ProblemRow| (problem.summary.clone(), problem.blocker.clone());
-
-    problem_part(problem, texts, |(summary, blocker)| {
-        let blocker = blocker.unwrap_or_default();
-        match summary.strip_prefix(&blocker) {
-            Some(rest) if !blocker.is_empty() => {
-                view! { <strong>{blocker}</strong> {prose(rest)} }.into_any()
-            }
-            _ => prose(&summary).into_any(),
-        }
-    })
-}
-
 /// The number of blocked clients. The console counts them only at locks.
 pub(crate) fn blocked_count(problem: ProblemMemo) -> Signal<String> {
     text_of(problem, |problem| match problem.harm.blocked {
         0 => UNKNOWN.to_owned(),
-        count => count.to_string(),
+        count => format_number(count.into()),
     })
 }
 
 /// The running age of an open problem, or the length of a resolved one.
 pub(crate) fn problem_age(problem: ProblemMemo) -> AnyView {
-    let times = |problem: &ProblemRow| (problem.state, problem.began, problem.until);
-
-    problem_part(problem, times, |times| match times {
-        (ProblemState::Open, Some(began), _) => age(began).into_any(),
-        (_, Some(began), Some(until)) => {
-            let ended = format!("Ended {}", local_and_utc(until));
-            view! { <span title=ended>{format_duration(began.millis_until(until))}</span> }
-                .into_any()
-        }
-        _ => UNKNOWN.into_any(),
-    })
+    duration(move || problem.read().as_ref()?.duration(), || Level::Ok)
 }
 
 /// The page that shows the subject of a problem, and the text of a link to it.

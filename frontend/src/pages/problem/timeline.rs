@@ -70,6 +70,12 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     // While the page shows the past, the time bar has this button.
     let can_reset = move || rewind.zoom.read().is_some() && clock.moment.get().is_none();
 
+    // A deadlock shows its cycle instead.
+    let subjects = |problem: &ProblemRow| match problem.cycle.is_empty() {
+        true => subjects(problem),
+        false => Vec::new(),
+    };
+
     problem_part(problem, subjects, move |subjects| {
         let has_several = subjects.len() > 1;
 
@@ -109,8 +115,9 @@ fn range_around(problem: Option<&ProblemRow>, now: Timestamp) -> TimeRange {
 /// The actions come first, because labels without room are left out.
 fn marks(steps: &[ProblemStep]) -> Vec<ChartMark> {
     let kinds = [
-        (StepKind::Action, ""),
+        (StepKind::Action, "ok"),
         (StepKind::Detected, "warn"),
+        (StepKind::Attempt, "warn"),
         (StepKind::Resolved, "ok"),
     ];
 

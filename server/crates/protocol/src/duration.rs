@@ -1,5 +1,62 @@
 //! Formats durations for the frontend and the command line.
 
+use serde::{Deserialize, Serialize};
+
+use crate::Timestamp;
+
+/// The duration of a hold, a wait or a problem. It has its start instead of its length, so it does not change every second.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Elapsed {
+    pub since: Timestamp,
+    /// `None` while it lasts.
+    pub until: Option<Timestamp>,
+    pub bound: Bound,
+}
+
+/// How the true duration relates to the measured one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Bound {
+    Exact,
+    AtMost,
+    AtLeast,
+    /// It may have begun later, and may have ended later.
+    About,
+}
+
+impl Elapsed {
+    pub fn running(since: Timestamp, bound: Bound) -> Self {
+        Self {
+            since,
+            until: None,
+            bound,
+        }
+    }
+
+    /// `1m 54s`, or `≤ 1m 54s` for an upper bound.
+    pub fn text(self, now: Timestamp) -> String {
+        let length = match self.until {
+            Some(until) => format_duration(self.since.millis_until(until)),
+            None => format_elapsed(self.since, now),
+        };
+        format!("{}{length}", self.bound.sign())
+    }
+}
+
+impl Bound {
+    /// Precedes a duration, and includes the space.
+    pub fn sign(self) -> &'static str {
+        match self {
+            Self::Exact => "",
+            Self::AtMost => "≤ ",
+            Self::AtLeast => "≥ ",
+            Self::About => "≈ ",
+        }
+    }
+}
+
 /// `0.4 s`, `42 s`, `2m 14s`, `3h 05m` or `4d 11h`.
 pub fn format_duration(millis: u64) -> String {
     let seconds = millis / 1000;
@@ -28,15 +85,44 @@ pub fn format_usual_hold(millis: u32, is_estimate: bool) -> String {
     }
 }
 
-/// An upper bound for a duration that still grows, so that it rarely changes: `10m`, `3h` or `4d`.
-pub fn format_upper_bound(millis: u64) -> String {
-    let minutes = millis / 60_000 + 1;
-    let hours = minutes.div_ceil(60);
-    if minutes < 120 {
-        format!("{minutes}m")
-    } else if hours < 48 {
-        format!("{hours}h")
+/// Like [`format_duration`], without tenths of a second. For values that update once a second.
+pub fn format_duration_seconds(millis: u64) -> String {
+    if millis < 10_000 {
+        format!("{} s", millis / 1000)
     } else {
-        format!("{}d", hours.div_ceil(24))
+        format_duration(millis)
+    }
+}
+
+/// A duration that still grows. It is the difference between the whole seconds of both times, so it is the same for a start that is known
+/// in milliseconds and for the timestamp in a sentence, which has only seconds.
+pub fn format_elapsed(since: Timestamp, now: Timestamp) -> String {
+    let whole = |time: Timestamp| Timestamp(time.0.saturating_sub(time.0.rem_euclid(1_000)));
+    format_duration_seconds(whole(since).millis_until(whole(now)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn start_in_seconds_gives_the_same_duration() {
+        for now in [114_000, 114_500, 114_999].map(Timestamp) {
+            assert_eq!(format_elapsed(Timestamp(900), now), "1m 54s");
+            assert_eq!(format_elapsed(Timestamp(0), now), "1m 54s");
+        }
+        assert_eq!(format_elapsed(Timestamp(5_000), Timestamp(0)), "0 s");
+    }
+
+    #[test]
+    fn ended_duration_ignores_the_clock() {
+        let running = Elapsed::running(Timestamp(0), Bound::AtMost);
+        let ended = Elapsed {
+            until: Some(Timestamp(2_500)),
+            ..running
+        };
+
+        assert_eq!(running.text(Timestamp(61_000)), "≤ 1m 01s");
+        assert_eq!(ended.text(Timestamp(61_000)), "≤ 2.5 s");
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fact::Statement;
 use crate::redact::{Reader, Redact, nothing_to_redact};
+use crate::summary::Summary;
 use crate::{SessionId, TeamNote, Timestamp, ZnodePath};
 
 pub mod application_members;
@@ -133,9 +134,17 @@ impl Finding {
     }
 
     /// The current facts in at most 25 words, without advice. Redact the finding first, as for all its texts.
-    pub fn summary(&self) -> String {
+    pub fn summary(&self) -> Summary {
         let summary = self.statement.fact().map(FindingFact::summary);
-        summary.unwrap_or_else(|| self.statement.to_string())
+        summary.unwrap_or_else(|| self.statement.to_string().into())
+    }
+
+    /// Its sentence for a text that is read without a running clock, such as an alert. A hold has its length instead of its start.
+    pub fn sentence_at(&self, now: Timestamp) -> String {
+        match self.profile().role {
+            FindingRole::Hold => self.summary().text(now),
+            _ => self.statement.to_string(),
+        }
     }
 
     /// What happened, in the past tense. Without a fact it has only the name of the problem.
@@ -144,7 +153,7 @@ impl Finding {
     }
 
     /// What happened, in at most 25 words.
-    pub fn past_summary(&self) -> String {
+    pub fn past_summary(&self) -> Summary {
         self.past().summary
     }
 

@@ -48,6 +48,7 @@ pub mod session;
 pub mod size;
 pub mod startup;
 pub mod stat;
+pub mod summary;
 pub mod team_note;
 pub mod view;
 mod wording;

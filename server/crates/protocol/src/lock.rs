@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
+use crate::duration::{Bound, Elapsed};
 use crate::fact::{Client, NameSources, Statement};
 use crate::finding::{Harm, HarmLevel};
 use crate::kind::{Confidence, LockKind, RecipeNames};
@@ -141,6 +142,39 @@ impl From<&Member> for Target {
             czxid: *czxid,
             version: *version,
             session: *session,
+        }
+    }
+}
+
+/// What the console knows about the start of a hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum HoldStart {
+    Acquired,
+    /// The holder queued. It may have acquired the lock later.
+    #[default]
+    Queued,
+    /// The console found its private znode. It may have acquired the lock earlier.
+    Found,
+}
+
+impl HoldStart {
+    /// `is_seen` tells whether the console saw the acquisition.
+    pub fn new(is_seen: bool, has_stat: bool) -> Self {
+        match (is_seen, has_stat) {
+            (true, _) => Self::Acquired,
+            (false, true) => Self::Queued,
+            (false, false) => Self::Found,
+        }
+    }
+
+    /// The duration of a hold that still lasts. `None` if the console only knows when it first saw the znode.
+    pub fn time_held(self, since: Timestamp) -> Option<Elapsed> {
+        match self {
+            Self::Acquired => Some(Elapsed::running(since, Bound::Exact)),
+            Self::Queued => Some(Elapsed::running(since, Bound::AtMost)),
+            Self::Found => None,
         }
     }
 }
@@ -295,6 +329,21 @@ impl Lock {
         self.holders.first()
     }
 
+    /// How long the first holder has held it. `None` if it is free, or if that is unknown.
+    pub fn time_held(&self) -> Option<Elapsed> {
+        let has_stats = self.holders.iter().all(Member::has_stat);
+        HoldStart::new(self.held_seen, has_stats).time_held(self.held_since?)
+    }
+
+    /// How long the first waiter has waited. It is a lower bound if ZooKeeper withholds the stat of a waiter.
+    pub fn longest_wait(&self) -> Option<Elapsed> {
+        let bound = match self.waiters.iter().all(Member::has_stat) {
+            true => Bound::Exact,
+            false => Bound::AtLeast,
+        };
+        Some(Elapsed::running(self.waiting_since?, bound))
+    }
+
     pub fn harm(&self) -> Harm {
         Harm {
             level: self.harm_level,
@@ -320,4 +369,4 @@ impl Lock {
     }
 }
 
-nothing_to_redact!(LockMode);
+nothing_to_redact!(HoldStart, LockMode);

@@ -5,11 +5,17 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::duration::{Bound, Elapsed};
 use crate::fact::NameSources;
+use crate::finding::deadlocks::DeadlockWait;
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
+use crate::lock::HoldStart;
 use crate::redact::{Reader, Redact};
-use crate::{Bytes, Finding, FindingScope, SessionId, Target, Timestamp, ZnodePath, Zxid};
+use crate::summary::{Phrase, Summary};
+use crate::{
+    Bytes, Finding, FindingFact, FindingScope, SessionId, Target, Timestamp, ZnodePath, Zxid,
+};
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -56,18 +62,6 @@ pub struct Blocker {
     pub end: Option<HoldEnd>,
     /// The highest number of clients that it blocked at once. 0 if that would count hidden ones.
     pub blocked: u32,
-}
-
-/// What the console knows about the start of a hold.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum HoldStart {
-    Acquired,
-    /// The holder queued. It may have acquired the lock later.
-    Queued,
-    /// The console found its private znode. It may have acquired the lock earlier.
-    Found,
 }
 
 /// How a hold ended.
@@ -118,6 +112,17 @@ pub struct ProblemClient {
     pub is_waiter: bool,
 }
 
+/// One session in the cycle of a deadlock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CycleWait {
+    pub session: SessionId,
+    /// The client's name, or else its address. `None` if both are unknown, or the name is masked.
+    pub name: Option<String>,
+    pub holds: ZnodePath,
+    pub waits_for: ZnodePath,
+}
+
 /// The action that ends a problem. It can be planned, but the caller may lack the permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -163,10 +168,14 @@ pub struct ProblemRow {
     pub title: String,
     /// For people: the current facts while it is open, otherwise the past tense.
     pub sentence: String,
-    /// For people: the same in at most 25 words, without advice.
-    pub summary: String,
+    /// For people: a headline and a short sentence.
+    pub summary: Summary,
     /// For people: the name of the client, item or server that causes it. `None` if the evidence names none.
     pub blocker: Option<String>,
+    /// The client that `blocker` names, if it is one holder or contender.
+    pub blocking_client: Option<ProblemClient>,
+    /// The first eight sessions of its deadlock, also after its end. Empty for other problems.
+    pub cycle: Vec<CycleWait>,
     /// The cause, with the severity of the whole problem. Unless the problem is open, its own sentence is outdated.
     pub finding: Finding,
     /// The findings that follow from the cause. Empty unless it is open.
@@ -236,7 +245,7 @@ pub struct ProblemStep {
     pub kind: StepKind,
     /// For people, such as `Force-released by ann`.
     pub label: String,
-    /// The user's reason for an action, or else its details.
+    /// The user's reason for an action, or else its details. For an attempt that failed, the cause.
     pub note: Option<String>,
 }
 
@@ -247,8 +256,12 @@ pub struct ProblemStep {
 pub enum StepKind {
     Began,
     Detected,
-    /// An entry of the audit log.
+    /// An action that has changed znodes.
     Action,
+    /// An action that failed, was denied, or whose outcome is not known.
+    Attempt,
+    /// An entry of the audit log that changes no znode, such as a mute.
+    Administration,
     /// A blocker's znode was deleted, but not with this console.
     HolderLeft,
     /// A blocker's session expired.
@@ -309,6 +322,23 @@ impl Finding {
         locks.sort_unstable();
         locks.dedup();
         locks
+    }
+
+    /// The sessions of a deadlock. Empty for other findings. Redact the finding first.
+    pub fn cycle(&self) -> Vec<CycleWait> {
+        let Some(FindingFact::Deadlock(deadlock)) = self.statement.fact() else {
+            return Vec::new();
+        };
+
+        let wait = |wait: &DeadlockWait| {
+            Some(CycleWait {
+                session: wait.client.session()?,
+                name: wait.client.visible_name_or_address().map(str::to_owned),
+                holds: wait.holds.path()?.clone(),
+                waits_for: wait.waits_for.path()?.clone(),
+            })
+        };
+        deadlock.cycle.iter().filter_map(wait).collect()
     }
 
     /// Whether it is about a lock whose holders are known.
@@ -372,6 +402,25 @@ impl ProblemRow {
         (rank(self), &self.key).cmp(&(rank(other), &other.key))
     }
 
+    /// Its age, or how long it lasted. If it began with a hold, it has the bound of that hold. `None` while its end is not confirmed.
+    pub fn duration(&self) -> Option<Elapsed> {
+        let since = self.began?;
+        let until = match self.state {
+            ProblemState::Open => None,
+            _ => Some(self.until?),
+        };
+
+        let hold_bound = self.summary.phrases().find_map(|phrase| match phrase {
+            Phrase::TimeHeld(held) if held.since == since => Some(held.bound),
+            _ => None,
+        });
+        Some(Elapsed {
+            since,
+            until,
+            bound: hold_bound.unwrap_or(Bound::Exact),
+        })
+    }
+
     /// Whether those of its clients that do not wait are the holders of its lock.
     pub fn has_holders(&self) -> bool {
         self.finding.has_holders()
@@ -415,6 +464,26 @@ impl ProblemClient {
 impl Blocker {
     pub fn held_ms(&self) -> u64 {
         self.since.millis_until(self.until)
+    }
+
+    /// It is a bound unless the console saw both the start and the end.
+    pub fn time_held(&self) -> Elapsed {
+        let is_end_seen = matches!(
+            self.end,
+            Some(HoldEnd::Left | HoldEnd::Expired | HoldEnd::Released { .. })
+        );
+        let bound = match self.start {
+            HoldStart::Acquired if is_end_seen => Bound::Exact,
+            HoldStart::Queued if is_end_seen => Bound::AtMost,
+            HoldStart::Queued => Bound::About,
+            HoldStart::Acquired | HoldStart::Found => Bound::AtLeast,
+        };
+
+        Elapsed {
+            since: self.since,
+            until: Some(self.until),
+            bound,
+        }
     }
 
     /// Whether both are the same hold.

@@ -246,6 +246,7 @@ mod tests {
         let fact = WaitingLong {
             waiter: Client::new(&lock, Some("<b>x</b>"), None),
             since: Timestamp(0),
+            is_private: false,
         };
         let finding = Finding::new(
             fact,

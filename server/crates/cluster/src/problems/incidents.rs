@@ -742,7 +742,8 @@ mod tests {
     use zooscope_protocol::fact::{Client, NameSources, Statement};
     use zooscope_protocol::finding::holds::ContendersGiveUp;
     use zooscope_protocol::finding::watches::Herd;
-    use zooscope_protocol::problem::{HoldStart, ProblemClient};
+    use zooscope_protocol::lock::HoldStart;
+    use zooscope_protocol::problem::ProblemClient;
     use zooscope_protocol::{FindingCode, SessionId};
 
     use super::*;
@@ -998,7 +999,7 @@ mod tests {
         run.second += 100;
         run.incidents.follow_holds(|_| false, run.now().time);
 
-        let sentence = "worker-1 on 10.0.0.7 held /l for at least 20 s and blocked 1 client.";
+        let sentence = "worker-1 on 10.0.0.7 held /l for ≥ 20 s and blocked 1 client.";
         assert_eq!(blocker_sentences(&run), [sentence]);
     }
 

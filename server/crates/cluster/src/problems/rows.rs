@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{
-    Blocker, Cause, HoldEnd, ProblemKey, ProblemList, ProblemRow, ProblemState,
+    Blocker, Cause, HoldEnd, ProblemClient, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
+use zooscope_protocol::summary::{Phrase, Summary};
 use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{Finding, Timestamp};
+use zooscope_protocol::{Finding, FindingCode, Timestamp};
 
 use super::incident_record::IncidentRecord;
 
@@ -250,8 +251,8 @@ fn row(
         .cloned()
         .collect();
     let sentence = sentence(&cause.finding, state, &blockers);
-    let summary = summary(&cause.finding, state, &blockers);
-    let blocker = blocker_name(&cause, state, &blockers);
+    let summary = summary(&cause, state, &blockers);
+    let (blocker, blocking_client) = blocker(&cause, state, &blockers);
 
     let since = current.map(|record| record.since);
     let first_hold = if cause.finding.has_holders() {
@@ -272,6 +273,8 @@ fn row(
         sentence,
         summary,
         blocker,
+        blocking_client,
+        cycle: cause.finding.cycle(),
         finding: cause.finding,
         symptoms: cause.symptoms,
         harm: cause.harm,
@@ -311,45 +314,75 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
 }
 
 /// The waits that go on after a hold are its aftermath, so they keep its blocker.
-fn summary(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> String {
+fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary {
+    let finding = &cause.finding;
     let role = finding.profile().role;
-    let blocker = main_blocker(role, blockers).map(Blocker::sentence);
 
-    match (state, role, blocker) {
-        (_, FindingRole::Wait, Some(blocker)) if is_aftermath(finding, state) => blocker,
-        (ProblemState::Open, ..) => finding.summary(),
-        (_, FindingRole::Hold, Some(blocker)) => blocker,
+    match (state, role, main_blocker(role, blockers)) {
+        (_, FindingRole::Wait, Some(blocker)) if is_aftermath(finding, state) => blocker.summary(),
+        (ProblemState::Open, ..) => with_indirect_waiters(finding.summary(), cause.harm.blocked),
+        (_, FindingRole::Hold, Some(blocker)) => blocker.summary(),
         (_, FindingRole::Deadlock, Some(blocker)) => {
-            format!("{} {blocker}", finding.past_summary())
+            let mut summary = finding.past_summary();
+            summary.add_sentence(blocker.detail());
+            summary
         }
         _ => finding.past_summary(),
     }
+}
+
+/// Explains why the problem has more blocked clients than its lock has waiters.
+fn with_indirect_waiters(mut summary: Summary, blocked: u32) -> Summary {
+    let has_more =
+        |phrase: &Phrase| matches!(phrase, Phrase::WaiterCount(count) if *count < blocked);
+
+    if summary.phrases().any(has_more) {
+        summary.add_sentence([
+            format!("Including other locks, {blocked} clients are waiting.").into(),
+        ]);
+    }
+    summary
 }
 
 fn is_aftermath(finding: &Finding, state: ProblemState) -> bool {
     state != ProblemState::Open || finding.blocker().is_none()
 }
 
-fn blocker_name(cause: &Cause, state: ProblemState, ended: &[Blocker]) -> Option<String> {
+/// The name of the blocker, and the client if it is one. Clients may share a name, so the client is found by its znode.
+fn blocker(
+    cause: &Cause,
+    state: ProblemState,
+    ended: &[Blocker],
+) -> (Option<String>, Option<ProblemClient>) {
     let finding = &cause.finding;
     let is_wait = matches!(
         finding.profile().role,
         FindingRole::Hold | FindingRole::Wait
     );
-    let name = |blocker: &Blocker| blocker.client.label();
+    let named = |blocker: &Blocker| (Some(blocker.client.label()), Some(blocker.client.clone()));
 
-    if !is_wait {
-        return finding.blocker();
-    }
-    if let Some(earlier) = ended.first()
+    if is_wait
         && is_aftermath(finding, state)
+        && let Some(blocker) = ended.first().or(cause.blockers.first())
     {
-        return Some(name(earlier));
+        return named(blocker);
     }
 
-    finding
-        .blocker()
-        .or_else(|| cause.blockers.first().map(name))
+    let name = finding.blocker();
+    let is_contender = finding.has_holders() || finding.code() == FindingCode::ReleasedHolderAlive;
+    let znode = finding
+        .members
+        .first()
+        .filter(|_| is_contender && name.is_some());
+
+    let holders = cause
+        .blockers
+        .iter()
+        .chain(ended)
+        .map(|blocker| &blocker.client);
+    let mut clients = holders.chain(&cause.clients);
+    let client = clients.find(|client| Some(&client.znode) == znode);
+    (name, client.cloned())
 }
 
 /// The released holder of a deadlock, or else the longest hold.
@@ -366,8 +399,8 @@ fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::fact::Client;
-    use zooscope_protocol::finding::holds::WaitingLong;
+    use zooscope_protocol::fact::{Client, NameSources};
+    use zooscope_protocol::finding::holds::{ContendersGiveUp, WaitingLong};
     use zooscope_protocol::{FindingScope, Severity, ZnodePath};
 
     use super::*;
@@ -382,6 +415,7 @@ mod tests {
         let fact = WaitingLong {
             waiter: Client::new(&lock, Some(waiter), None),
             since: Timestamp(0),
+            is_private: false,
         };
 
         let about = FindingScope::Lock(lock);
@@ -434,6 +468,31 @@ mod tests {
         assert_eq!(rows[1].began, Some(Timestamp(0)));
         assert_eq!(rows[1].blocker, None, "a waiter is no blocker");
         assert_eq!(rows[3].sentence, "old waited a long time for this lock.");
+    }
+
+    #[test]
+    fn blocker_is_told_from_its_namesake() {
+        let lock = ZnodePath::parse("/l").unwrap();
+        let client = |znode: &str| ProblemClient {
+            znode: lock.child(znode).unwrap(),
+            session: None,
+            name: Some("worker".to_owned()),
+            name_sources: NameSources::default(),
+            address: None,
+            is_waiter: false,
+        };
+        let holder = client("b");
+        let fact = ContendersGiveUp {
+            holder: Client::new(&holder.znode, Some("worker"), None),
+            since: Timestamp(0),
+        };
+
+        let about = FindingScope::Lock(lock.clone());
+        let members = vec![holder.znode.clone()];
+        let mut cause = Cause::alone(Finding::new(fact, Severity::Warn, about, members));
+        cause.clients = vec![client("a"), holder.clone()];
+
+        assert_eq!(rows(vec![cause], &[], NOW)[0].blocking_client, Some(holder));
     }
 
     #[test]

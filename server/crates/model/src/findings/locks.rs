@@ -6,6 +6,7 @@ use zooscope_protocol::finding::holds::{
     ContendersGiveUp, HeldLong, HeldLongOrElection, LongHold, WaitingLong,
 };
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
+use zooscope_protocol::lock::HoldStart;
 use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
 
 use super::Check;
@@ -85,18 +86,16 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             holder: state.client(&holder),
             other_holders: lock.counts.held_by.saturating_sub(1),
             since: tenure.since,
-            is_exact: tenure.seen,
-            held_s: round_down(held_s),
+            start: HoldStart::new(tenure.seen, holder.has_stat()),
             usual_ms: usual.map(|usual| usual.ms),
             is_usual_estimated: usual.is_some_and(|usual| usual.is_estimate),
             waiter_count: lock.counts.waiter_count,
         };
+
+        // A wait has lower thresholds, but the blocker must never look better than its victim.
+        let severity = severity.max(thresholds.waiting.severity(waited_s).unwrap_or(severity));
         let (fact, severity) = match state.may_be_election(path) {
             false => (FindingFact::from(HeldLong { hold }), severity),
-            true if has_blocked => (
-                FindingFact::from(HeldLongOrElection { hold }),
-                Severity::Warn,
-            ),
             true => (
                 FindingFact::from(HeldLongOrElection { hold }),
                 severity.min(Severity::Warn),
@@ -104,17 +103,6 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
         };
         found.push(lock_finding(path, fact, severity, vec![holder.path]));
     }
-}
-
-/// So that the fact rarely changes.
-fn round_down(seconds: u64) -> u64 {
-    let step = match seconds {
-        ..10 => 1,
-        10..60 => 10,
-        60..7_200 => 60,
-        _ => 3_600,
-    };
-    seconds - seconds % step
 }
 
 fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
@@ -137,6 +125,7 @@ fn waiting_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let fact = WaitingLong {
             waiter: state.client(&waiter),
             since,
+            is_private: !waiter.has_stat(),
         };
         let severity = match state.may_be_election(path) {
             true => severity.min(Severity::Warn),

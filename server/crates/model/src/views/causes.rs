@@ -2,8 +2,9 @@
 
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
 use zooscope_protocol::finding::{FindingRole, FixKind};
+use zooscope_protocol::lock::HoldStart;
 use zooscope_protocol::problem::{
-    Blocker, Cause, CausesQuery, Fix, HoldStart, ProblemClient, ProblemItem, ProblemKey,
+    Blocker, Cause, CausesQuery, Fix, ProblemClient, ProblemItem, ProblemKey,
 };
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{
@@ -147,13 +148,7 @@ fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
         } else {
             holder.created
         };
-        let start = if is_first && tenure.seen {
-            HoldStart::Acquired
-        } else if holder.has_stat() {
-            HoldStart::Queued
-        } else {
-            HoldStart::Found
-        };
+        let start = HoldStart::new(is_first && tenure.seen, holder.has_stat());
         let blocked = match holder.session {
             Some(session) if is_deadlock => revision.waits().blocked_by_session(session),
             _ => revision.waits().blocked_by_lock(path),

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use zooscope_model::{Revision, left_over_locks, plan, views};
 use zooscope_protocol::action::{EffectCode, WarningCode};
+use zooscope_protocol::duration::Bound;
+use zooscope_protocol::summary::Phrase;
 use zooscope_protocol::{
     Action, ClientInfo, FindingCode, FindingScope, Severity, Target, Timestamp,
 };
@@ -84,11 +86,10 @@ fn long_held_lock_is_reported_by_thresholds() {
     };
 
     assert_eq!(severity(25), None);
-    assert_eq!(severity(35), Some(Severity::Info));
-    assert_eq!(severity(305), Some(Severity::Warn));
-    assert_eq!(severity(605), Some(Severity::Critical));
+    assert_eq!(severity(35), Some(Severity::Warn), "like the wait");
+    assert_eq!(severity(65), Some(Severity::Critical), "like the wait");
 
-    let sentences = [100, 101].map(|seconds| {
+    let sentences = [100, 700].map(|seconds| {
         expect_finding(&tick_after(&now, seconds), FindingCode::HeldLong)
             .statement
             .to_string()
@@ -100,7 +101,16 @@ fn long_held_lock_is_reported_by_thresholds() {
     // The console did not see it acquire.
     assert_contains(
         &sentences[0],
-        "is blocking 1 client on /m. Held for up to 2m.",
+        "is blocking 1 client on /m. It requested the lock at ",
+    );
+
+    let later = tick_after(&now, 100);
+    let held = lock_at(&later, "/m").time_held().unwrap();
+    let summary = expect_finding(&later, FindingCode::HeldLong).summary();
+    assert_eq!(held.bound, Bound::AtMost);
+    assert!(
+        summary.detail.contains(&Phrase::TimeHeld(held)),
+        "{summary:?}"
     );
 }
 

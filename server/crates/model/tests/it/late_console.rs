@@ -209,10 +209,13 @@ fn lock_with_19_waiters_shows_its_hold_as_an_estimate() {
     lock.assert_stays(STUCK);
 
     let revision = lock.pass(12 * MINUTE).first_look(Library::Kazoo);
-    let sentence = views::causes(&revision)[0].finding.statement.to_string();
-    let end =
-        "19 clients on /app/locks/payroll. Held for up to 13m (typically under 0.5 s, estimated).";
-    assert!(sentence.ends_with(end), "{sentence}");
+    let sentence = views::causes(&revision)[0].finding.sentence_at(revision.at);
+    let hold = "19 clients. Held /app/locks/payroll for ≤ 12m ";
+    assert!(sentence.contains(hold), "{sentence}");
+    assert!(
+        sentence.ends_with(" (typically under 0.5 s, estimated)."),
+        "{sentence}"
+    );
 
     let shown = lock_at(&revision, PATH);
     assert_eq!(shown.kind_evidence, KindEvidence::Counters);

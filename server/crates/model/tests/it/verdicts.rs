@@ -115,7 +115,7 @@ impl Run {
     }
 
     fn sentence(&self) -> String {
-        self.causes()[0].finding.statement.to_string()
+        self.causes()[0].finding.sentence_at(self.now.at)
     }
 }
 
@@ -193,9 +193,10 @@ fn hold_without_evidence_has_facts_and_both_fixes() {
 
     run.wait(700);
     let cause = run.causes().remove(0);
-    assert_eq!(
-        run.sentence(),
-        "api-1 has held /locks/deploy for 12m, and 1 client is waiting."
+    assert_contains(&run.sentence(), "Held for 12m ");
+    assert_contains(
+        &run.sentence(),
+        ", 1 waiting. api-1 holds /locks/deploy. It may be stuck",
     );
     assert_eq!(cause.fix.map(|fix| fix.kind), Some(FixKind::Release));
     assert_eq!(cause.possible_elections, [at("/locks/deploy")]);
@@ -321,10 +322,11 @@ fn short_holds_of_removed_siblings_show_a_lock() {
     run.wait(730);
 
     assert_eq!(run.verdicts(), [STUCK, UNSURE]);
-    assert_eq!(
-        run.sentence(),
-        "api-1 is blocking 1 client on /locks/order-17. Held for 12m (typically 1.0 s)."
+    assert_contains(
+        &run.sentence(),
+        "api-1 is blocking 1 client. Held /locks/order-17 for 12m ",
     );
+    assert_contains(&run.sentence(), " (typically 1.0 s).");
     assert_eq!(run.causes()[0].possible_elections, []);
     assert_eq!(
         lock_at(&run.now, "/locks/order-17").usual_hold_ms,

@@ -62,6 +62,11 @@ impl FactPath {
         self.0.is_none()
     }
 
+    /// `None` if it is hidden.
+    pub(crate) fn path(&self) -> Option<&ZnodePath> {
+        self.0.as_ref()
+    }
+
     pub(crate) fn text(&self) -> &str {
         self.0.as_ref().map_or(HIDDEN, ZnodePath::as_str)
     }
@@ -197,6 +202,18 @@ impl Client {
         match (self.name_or_address(), self.session) {
             (None, Some(session)) => format!("session {session}"),
             _ => self.label_among(clients),
+        }
+    }
+
+    pub(crate) fn session(&self) -> Option<SessionId> {
+        self.session
+    }
+
+    /// `None` for a masked name.
+    pub(crate) fn visible_name_or_address(&self) -> Option<&str> {
+        match self.name {
+            Some(_) => self.visible_name(),
+            None => self.name_or_address(),
         }
     }
 

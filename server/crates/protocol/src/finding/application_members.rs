@@ -9,6 +9,7 @@ use super::examples::{
 use super::profile::{Evidence, FindingRole, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim, counted, fact};
+use crate::summary::Summary;
 
 fact!(
     /// Members of an application are alive, and none of them leads.
@@ -55,7 +56,7 @@ impl FindingType for NoLeader {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("{} has no {}.", self.application.text(), self.role.text())
     }
 
@@ -145,7 +146,7 @@ impl FindingType for PublishedLeaderDiffers {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is acting as the {} {} but is not the first candidate.",
             self.published.label(),
@@ -231,7 +232,7 @@ impl FindingType for SecondLeader {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} has a second {}.",
             self.application.text(),
@@ -316,7 +317,7 @@ impl FindingType for FailedTakeover {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("No candidate has taken over from {}.", self.leader())
     }
 
@@ -401,7 +402,7 @@ impl FindingType for PartWithoutLeader {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} has {} without a leader, including {}.",
             self.application.text(),
@@ -490,7 +491,7 @@ impl FindingType for InactiveMember {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is registered with {} but is not running.",
             self.member.name(),
@@ -569,7 +570,7 @@ impl FindingType for FailedMember {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "The {} member {} reports that it has failed.",
             self.application.text(),
@@ -649,7 +650,7 @@ impl FindingType for PersistentRegistration {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} has members that are registered with persistent znodes.",
             self.application.text()
@@ -731,7 +732,7 @@ impl FindingType for NoProvider {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("{} has consumers but no provider.", self.service.name())
     }
 

@@ -7,6 +7,7 @@ use super::examples::{ITEM, SINCE, client_name, kafka, path, restart};
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, counted, fact};
+use crate::summary::Summary;
 
 fact!(
     /// Work of an application waits, outside a queue of its own.
@@ -56,7 +57,7 @@ impl FindingType for Backlog {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} has a backlog of {}.",
             self.application.text(),
@@ -157,7 +158,7 @@ impl FindingType for BlockedQueue {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} has not finished {} and is blocking later items.",
             self.host.text(),
@@ -238,7 +239,7 @@ impl FindingType for DeadMemberHasWork {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is gone, but shard {} is still assigned to it.",
             self.member.text(),
@@ -317,7 +318,7 @@ impl FindingType for JobBlocked {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} has not finished shard {} and is blocking the whole job.",
             self.member.text(),

@@ -6,7 +6,8 @@ use super::examples::{
     HOLDER, OTHER_SESSION, SINCE, WAITER, client, path, session, unnamed_client,
 };
 use super::profile::{Evidence, FindingRole, FixKind, Profile};
-use crate::fact::{Client, FactPath, Wording, fact};
+use crate::fact::{Client, FactPath, Wording, counted, fact};
+use crate::summary::{Phrase, Summary};
 use crate::{SessionId, Timestamp};
 
 fact!(
@@ -61,8 +62,10 @@ impl FindingType for Deadlock {
         )
     }
 
-    fn summary(&self) -> String {
-        format!("{} are waiting for each other's locks.", self.clients())
+    fn summary(&self) -> impl Into<Summary> {
+        let mut summary = self.headline("are");
+        summary.add_sentence(self.lock_phrases("They are waiting for each other at "));
+        summary
     }
 
     fn past(&self) -> Past {
@@ -73,7 +76,7 @@ impl FindingType for Deadlock {
                 "{} sessions waited for each other: {waits}.",
                 self.session_count
             ),
-            summary: format!("{} were deadlocked.", self.clients()),
+            summary: self.headline("were"),
         }
     }
 
@@ -112,6 +115,33 @@ impl FindingType for Deadlock {
 }
 
 impl Deadlock {
+    fn headline(&self, verb: &str) -> Summary {
+        Summary {
+            headline: vec![format!("{} {verb} deadlocked", self.clients()).into()],
+            detail: Vec::new(),
+        }
+    }
+
+    /// A sentence that ends with the locks of the cycle.
+    fn lock_phrases(&self, start: &str) -> Vec<Phrase> {
+        let path = |wait: &DeadlockWait| Phrase::Path(wait.holds.text().to_owned());
+
+        match self.cycle.as_slice() {
+            [first, second] if self.session_count == 2 => vec![
+                start.into(),
+                path(first),
+                " and ".into(),
+                path(second),
+                ".".into(),
+            ],
+            [first, ..] => {
+                let others = counted(self.session_count.saturating_sub(1), "other lock");
+                vec![start.into(), path(first), format!(" and {others}.").into()]
+            }
+            [] => Vec::new(),
+        }
+    }
+
     /// Both clients, or the first one and the number of the others.
     fn clients(&self) -> String {
         let clients: Vec<&Client> = self.cycle.iter().map(|wait| &wait.client).collect();
@@ -250,7 +280,7 @@ impl FindingType for SelfWait {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let session = self.session;
         format!("Session {session} holds this lock and is also waiting for it.")
     }
@@ -343,7 +373,7 @@ impl FindingType for LeakedContender {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let session = self.session;
         format!("Session {session} has created two znodes for one lock object.")
     }

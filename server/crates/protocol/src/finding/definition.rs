@@ -2,6 +2,7 @@
 
 use super::profile::Profile;
 use crate::Timestamp;
+use crate::summary::Summary;
 
 /// Implemented by the struct with the evidence of a finding. It has no defaults, so a new finding must answer every question.
 ///
@@ -18,8 +19,8 @@ pub(super) trait FindingType: Sized {
     /// Who is doing what, the consequence, and what to do about it.
     fn sentence(&self) -> String;
 
-    /// The current facts in at most 25 words, without advice.
-    fn summary(&self) -> String;
+    /// The current facts in at most 25 words, without advice. One sentence as a `String` is enough.
+    fn summary(&self) -> impl Into<Summary>;
 
     /// What happened, once the problem has ended.
     fn past(&self) -> Past;
@@ -48,15 +49,14 @@ pub struct Names {
 /// The texts of a problem that has ended. They have no running clock and give no advice.
 pub(super) struct Past {
     pub(super) sentence: String,
-    /// At most 25 words.
-    pub(super) summary: String,
+    pub(super) summary: Summary,
 }
 
 impl Past {
     /// A sentence that is short enough to be its own summary.
     pub(super) fn brief(sentence: String) -> Self {
         Self {
-            summary: sentence.clone(),
+            summary: sentence.clone().into(),
             sentence,
         }
     }

@@ -8,6 +8,7 @@ use super::profile::{Evidence, FindingRole, Profile};
 use crate::Timestamp;
 use crate::fact::{FactPath, Verbatim, counted, fact};
 use crate::size::format_size;
+use crate::summary::Summary;
 
 fact!(
     /// A lock or queue has a child that its clients did not create.
@@ -97,7 +98,7 @@ impl FindingType for ForeignChild {
         format!("This directory has {children} that no {creator} created{example}. {consequence}")
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         "This directory has children that its clients did not create.".to_owned()
     }
 
@@ -220,7 +221,7 @@ impl FindingType for LeftOverDirectories {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let count = self.count;
         format!("Unused locks have left {count} empty directories here.")
     }
@@ -298,7 +299,7 @@ impl FindingType for ListSize {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let percent = self.percent;
         format!(
             "This directory's list of children has reached {percent} % of the Java client's size \
@@ -354,6 +355,14 @@ fact!(
 );
 
 impl DataSize {
+    fn size_sentence(&self) -> String {
+        let limit = self.limit_name();
+        match self.percent {
+            percent @ ..100 => format!("This znode's data has reached {percent} % of {limit}."),
+            _ => format!("This znode's data exceeds {limit}."),
+        }
+    }
+
     fn limit_name(&self) -> String {
         let default = || "ZooKeeper's default limit of 1 MB".to_owned();
         self.limit.map_or_else(default, configured_limit)
@@ -401,15 +410,11 @@ impl FindingType for DataSize {
             }
         };
 
-        format!("{} {effect}", self.summary())
+        format!("{} {effect}", self.size_sentence())
     }
 
-    fn summary(&self) -> String {
-        let limit = self.limit_name();
-        match self.percent {
-            percent @ ..100 => format!("This znode's data has reached {percent} % of {limit}."),
-            _ => format!("This znode's data exceeds {limit}."),
-        }
+    fn summary(&self) -> impl Into<Summary> {
+        self.size_sentence()
     }
 
     fn past(&self) -> Past {
@@ -504,7 +509,7 @@ impl FindingType for SequenceEnd {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let Self { next, last, .. } = *self;
         format!("This directory's sequence numbers have reached {next} of {last}.")
     }
@@ -591,7 +596,7 @@ impl FindingType for QuotaNearlyFull {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let percent = self.percent;
         format!("{} is using {percent} % of its quota.", self.znode.text())
     }

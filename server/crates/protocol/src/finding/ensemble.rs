@@ -5,6 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{SINCE, path, server, servers, session};
 use super::profile::{CheckTopic, Evidence, FindingRole, Profile};
 use crate::fact::{FactPath, Verbatim, counted, fact};
+use crate::summary::Summary;
 use crate::{SessionId, Timestamp, Zxid};
 
 fact!(
@@ -53,7 +54,7 @@ impl FindingType for EnsembleDown {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         match self.answering {
             0 => "Cannot reach any ZooKeeper server.".to_owned(),
             _ => "ZooKeeper has no leader.".to_owned(),
@@ -122,7 +123,7 @@ impl FindingType for QuorumAtRisk {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let Self { available, voters } = *self;
         format!("Only {available} of {voters} voting servers are available.")
     }
@@ -198,7 +199,7 @@ impl FindingType for ServerUnavailable {
         }
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let server = self.server.text();
         if self.is_running {
             format!("{server} is outside the quorum.")
@@ -272,7 +273,7 @@ impl FindingType for FollowerLags {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("{} is lagging behind the leader.", self.server.text())
     }
 
@@ -328,7 +329,7 @@ impl FindingType for MixedVersions {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         "The servers are running different versions.".to_owned()
     }
 
@@ -399,7 +400,7 @@ impl FindingType for SeparateServers {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         "The servers do not form a single ensemble, so a lock can have several holders.".to_owned()
     }
 
@@ -486,13 +487,14 @@ impl FindingType for ZxidWentBack {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let Self { from, to, .. } = *self;
         format!("ZooKeeper rolled back from zxid {from} to {to}.")
     }
 
     fn past(&self) -> Past {
-        Past::brief(self.summary())
+        let Self { from, to, .. } = *self;
+        Past::brief(format!("ZooKeeper rolled back from zxid {from} to {to}."))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -553,7 +555,7 @@ impl FindingType for UnlistedZnode {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} exists, but its directory does not list it.",
             self.znode.name()

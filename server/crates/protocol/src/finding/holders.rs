@@ -5,6 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{HOLDER, SINCE, client, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
 use crate::fact::{Client, FactPath, fact};
+use crate::summary::Summary;
 use crate::{LockKind, SessionId, Timestamp};
 
 fact!(
@@ -48,7 +49,7 @@ impl FindingType for HolderDisconnected {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} holds this lock but is disconnected.",
             self.holder.label()
@@ -120,7 +121,7 @@ impl FindingType for HolderWithoutSession {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let session = self.session;
         format!("{} has outlived its session {session}.", self.znode.name())
     }
@@ -185,7 +186,7 @@ impl FindingType for PersistentContender {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is persistent, so it will stay even if its client dies.",
             self.znode.name()
@@ -265,7 +266,7 @@ impl FindingType for ReleasedHolderAlive {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} was force-released but may still be acting as the holder.",
             self.holder.label()
@@ -344,7 +345,7 @@ impl FindingType for LeaderFlapping {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let min_terms = self.min_terms;
         format!(
             "The leader has changed at least {min_terms} times in a row, each time within a \
@@ -433,7 +434,7 @@ impl FindingType for TwoHolders {
         }
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         match self.overlap {
             Overlap::PossibleDowngrade => format!("{} may both hold this lock.", self.clients()),
             _ => format!("{} both hold this lock.", self.clients()),
@@ -551,7 +552,7 @@ impl FindingType for TwoLibraries {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} are using this lock through different libraries.",
             self.clients()

@@ -5,8 +5,10 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{SINCE, client, path};
 use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
 use crate::Timestamp;
-use crate::duration::{format_upper_bound, format_usual_hold};
+use crate::duration::{Bound, Elapsed, format_usual_hold};
 use crate::fact::{Client, FactPath, counted, fact};
+use crate::lock::HoldStart;
+use crate::summary::{Phrase, Summary};
 
 fact!(
     /// A lock with waiters has had one holder for longer than the threshold.
@@ -31,7 +33,8 @@ impl FindingType for HeldLong {
         One client is holding a lock while others wait. It has held the lock for at least 1 \
         minute or blocked another client for at least 30 seconds (by default). If the lock has a \
         typical hold time, this hold is at least twice as long. The holder is hung or slow, or \
-        has forgotten to release the lock. To change the limits, set `thresholds.held_s` and \
+        has forgotten to release the lock. The hold is at least as severe as the longest wait \
+        behind it. To change the limits, set `thresholds.held_s` and \
         `thresholds.waiting_s`.";
     const FIX: &str = "\
         Check the holder's process, and let it finish if it is still making progress. Otherwise, \
@@ -41,16 +44,51 @@ impl FindingType for HeldLong {
     fn sentence(&self) -> String {
         let hold = &self.hold;
         format!(
-            "{} on {}. Held for {}.",
-            hold.blocking_clause(),
+            "{} {} blocking {} on {}. {}",
+            hold.holders(),
+            hold.verb(),
+            hold.waiters(),
             hold.lock.text(),
-            hold.duration()
+            hold.start_sentences()
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let hold = &self.hold;
-        format!("{}. Held for {}.", hold.blocking_clause(), hold.duration())
+        let others = match hold.other_holders {
+            0 => String::new(),
+            count => format!(" and {}", counted(count, "other")),
+        };
+        let clients = if hold.waiter_count == 1 {
+            " client"
+        } else {
+            " clients"
+        };
+
+        let headline = vec![
+            Phrase::Blocker(hold.holder.label()),
+            format!("{others} {} blocking ", hold.verb()).into(),
+            Phrase::WaiterCount(hold.waiter_count),
+            clients.into(),
+        ];
+        let path = Phrase::Path(hold.lock.text().to_owned());
+        let detail = match hold.start.time_held(hold.since) {
+            Some(held) => vec![
+                "Held ".into(),
+                path,
+                " for ".into(),
+                Phrase::TimeHeld(held),
+                hold.usual_remark().into(),
+            ],
+            None => vec![
+                "Held ".into(),
+                path,
+                " for an unknown time".into(),
+                hold.usual_remark().into(),
+            ],
+        };
+
+        Summary { headline, detail }
     }
 
     fn past(&self) -> Past {
@@ -72,17 +110,16 @@ impl FindingType for HeldLong {
     #[cfg(test)]
     fn examples() -> Vec<Self> {
         let holds = [
-            LongHold::example(true, 720, Some(400), 19),
-            LongHold::example(true, 30, None, 1),
-            LongHold::example(false, 10_800, None, 2),
-            LongHold::example(false, 259_200, None, 2),
+            LongHold::example(HoldStart::Acquired, Some(400), 19),
+            LongHold::example(HoldStart::Acquired, None, 1),
+            LongHold::example(HoldStart::Found, None, 2),
             LongHold {
                 is_usual_estimated: true,
-                ..LongHold::example(false, 720, Some(500), 19)
+                ..LongHold::example(HoldStart::Queued, Some(500), 19)
             },
             LongHold {
                 other_holders: 2,
-                ..LongHold::example(true, 720, None, 19)
+                ..LongHold::example(HoldStart::Acquired, None, 19)
             },
         ];
 
@@ -123,16 +160,29 @@ impl FindingType for HeldLongOrElection {
         let verb = if hold.waiter_count == 1 { "is" } else { "are" };
 
         format!(
-            "{} has held {} for {}, and {} {verb} waiting.",
+            "{} holds {}, and {} {verb} waiting. {}",
             hold.holder.label(),
             hold.lock.text(),
-            hold.duration(),
-            hold.waiters()
+            hold.waiters(),
+            hold.start_sentences()
         )
     }
 
-    fn summary(&self) -> String {
-        self.sentence()
+    fn summary(&self) -> impl Into<Summary> {
+        let hold = &self.hold;
+        let mut headline = match hold.start.time_held(hold.since) {
+            Some(held) => vec!["Held for ".into(), Phrase::TimeHeld(held), ", ".into()],
+            None => vec!["Held, with ".into()],
+        };
+        headline.extend([Phrase::WaiterCount(hold.waiter_count), " waiting".into()]);
+
+        let detail = vec![
+            Phrase::Blocker(hold.holder.label()),
+            " holds ".into(),
+            Phrase::Path(hold.lock.text().to_owned()),
+            ". It may be stuck, or it may be the elected leader.".into(),
+        ];
+        Summary { headline, detail }
     }
 
     fn past(&self) -> Past {
@@ -154,7 +204,7 @@ impl FindingType for HeldLongOrElection {
     #[cfg(test)]
     fn examples() -> Vec<Self> {
         vec![Self {
-            hold: LongHold::example(true, 720, None, 1),
+            hold: LongHold::example(HoldStart::Acquired, None, 1),
         }]
     }
 }
@@ -167,12 +217,10 @@ fact!(
         /// How many clients hold the lock besides `holder`, such as other readers.
         #[serde(default)]
         pub other_holders: u32,
-        /// When the holder acquired the lock, or when it queued.
         pub since: Timestamp,
-        /// Whether the console saw the acquisition. Otherwise `since` is when the holder queued, which is all that ZooKeeper stores.
-        pub is_exact: bool,
-        /// The time since then, rounded down to ten seconds, above a minute to minutes, and above two hours to hours.
-        pub held_s: u64,
+        /// The event at `since`.
+        #[serde(default)]
+        pub start: HoldStart,
         /// The median of the lock's last holds. `null` if too few were recorded and there is no estimate.
         pub usual_ms: Option<u32>,
         /// Whether `usual_ms` is instead an upper bound for the mean hold, from the age and the counters of the directory.
@@ -183,29 +231,35 @@ fact!(
 );
 
 impl LongHold {
-    /// Such as `12m (typically 0.4 s)`.
-    fn duration(&self) -> String {
-        let duration = match self.held_s {
-            seconds if !self.is_exact => format!("up to {}", format_upper_bound(seconds * 1_000)),
-            seconds @ ..60 => format!("{seconds} s"),
-            seconds @ ..7_200 => format!("{}m", seconds / 60),
-            seconds @ ..172_800 => format!("{}h", seconds / 3_600),
-            seconds => format!("{}d", seconds / 86_400),
+    /// The start of the hold and its usual length.
+    fn start_sentences(&self) -> String {
+        let since = self.since;
+        let start = match self.start {
+            HoldStart::Acquired => format!("It acquired the lock at {since:#}."),
+            HoldStart::Queued => format!("It requested the lock at {since:#}."),
+            HoldStart::Found => format!("The console first saw it at {since:#}."),
         };
 
-        match self.usual_ms {
-            Some(usual_ms) => format!(
-                "{duration} (typically {})",
-                format_usual_hold(usual_ms, self.is_usual_estimated)
-            ),
-            None => duration,
+        match self.usual() {
+            Some(usual) => format!("{start} A hold typically takes {usual}."),
+            None => start,
         }
     }
 
-    /// Such as `api-1 and 2 other holders are blocking 19 clients`.
-    fn blocking_clause(&self) -> String {
-        let verb = if self.other_holders == 0 { "is" } else { "are" };
-        format!("{} {verb} blocking {}", self.holders(), self.waiters())
+    /// The end of a sentence, such as ` (typically 0.4 s).`
+    fn usual_remark(&self) -> String {
+        match self.usual() {
+            Some(usual) => format!(" (typically {usual})."),
+            None => ".".to_owned(),
+        }
+    }
+
+    fn usual(&self) -> Option<String> {
+        Some(format_usual_hold(self.usual_ms?, self.is_usual_estimated))
+    }
+
+    fn verb(&self) -> &'static str {
+        if self.other_holders == 0 { "is" } else { "are" }
     }
 
     fn holders(&self) -> String {
@@ -221,14 +275,13 @@ impl LongHold {
     }
 
     #[cfg(test)]
-    fn example(is_exact: bool, held_s: u64, usual_ms: Option<u32>, waiter_count: u32) -> Self {
+    fn example(start: HoldStart, usual_ms: Option<u32>, waiter_count: u32) -> Self {
         Self {
             lock: path("locks/pay"),
             holder: client(),
             other_holders: 0,
             since: SINCE,
-            is_exact,
-            held_s,
+            start,
             usual_ms,
             is_usual_estimated: false,
             waiter_count,
@@ -241,6 +294,9 @@ fact!(
     pub struct WaitingLong {
         pub waiter: Client,
         pub since: Timestamp,
+        /// Whether ZooKeeper withholds the stat of its znode. `since` is then when the console first saw it.
+        #[serde(default)]
+        pub is_private: bool,
     }
 );
 
@@ -273,8 +329,21 @@ impl FindingType for WaitingLong {
         )
     }
 
-    fn summary(&self) -> String {
-        self.sentence()
+    fn summary(&self) -> impl Into<Summary> {
+        let bound = if self.is_private {
+            Bound::AtLeast
+        } else {
+            Bound::Exact
+        };
+        let wait = Elapsed::running(self.since, bound);
+
+        Summary {
+            headline: vec![
+                format!("{} has waited ", self.waiter.label()).into(),
+                Phrase::LongestWait(wait),
+            ],
+            detail: Vec::new(),
+        }
     }
 
     fn past(&self) -> Past {
@@ -297,6 +366,7 @@ impl FindingType for WaitingLong {
         vec![Self {
             waiter: client(),
             since: SINCE,
+            is_private: false,
         }]
     }
 }
@@ -343,7 +413,7 @@ impl FindingType for ContendersGiveUp {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is holding this lock. Other clients keep trying to acquire it and giving up.",
             self.holder.label()

@@ -5,6 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{ITEM, SINCE, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
 use crate::fact::{FactPath, Verbatim, fact};
+use crate::summary::Summary;
 use crate::{SessionId, Timestamp};
 
 fact!(
@@ -38,7 +39,7 @@ impl FindingType for TakenLong {
         self.claim.sentence("is stuck")
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "A consumer took {} at {:#} and still has it.",
             self.claim.item.name(),
@@ -107,7 +108,7 @@ impl FindingType for ConsumerDisconnected {
         self.claim.sentence("is unfinished")
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "The consumer that took {} is disconnected.",
             self.claim.item.name()
@@ -260,7 +261,7 @@ impl FindingType for OrphanedClaim {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is marked as taken but no longer exists.",
             self.example.name()
@@ -355,7 +356,7 @@ impl FindingType for PoisonLoop {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let min_retries = self.min_retries;
         match self.evidence {
             RetryEvidence::Claims | RetryEvidence::ClaimsBesideItem => format!(
@@ -375,7 +376,8 @@ impl FindingType for PoisonLoop {
                 "{} was retried at least {} times.",
                 self.item.name(),
                 self.min_retries
-            ),
+            )
+            .into(),
         }
     }
 
@@ -453,7 +455,7 @@ impl FindingType for GrowingName {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "The name of {} has several sequence numbers.",
             self.item.name()

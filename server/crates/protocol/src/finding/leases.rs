@@ -6,6 +6,7 @@ use super::examples::{SINCE, WAITER, client, client_name, lease_end, path};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{Client, Excerpt, FactPath, fact};
+use crate::summary::Summary;
 
 fact!(
     /// The first waiter of a semaphore does not take its turn, and blocks all others.
@@ -48,7 +49,7 @@ impl FindingType for BlockedSemaphore {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is blocking this semaphore by not taking its turn.",
             self.waiter.label()
@@ -121,7 +122,7 @@ impl FindingType for WedgedSemaphore {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "This semaphore is not granting leases while {} is pending.",
             self.lease.name()
@@ -192,7 +193,7 @@ impl FindingType for PossiblyAbandoned {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "The persistent lease {} may be abandoned.",
             self.lease.name()
@@ -260,7 +261,7 @@ impl FindingType for LeaseEnded {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("The lease was valid until {}.", self.end.text())
     }
 
@@ -317,7 +318,7 @@ impl FindingType for LeaseValid {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("The lease is valid until {}.", self.end.text())
     }
 

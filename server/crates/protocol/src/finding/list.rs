@@ -8,6 +8,7 @@ use super::profile::Profile;
 use crate::Timestamp;
 use crate::fact::{Fact, Wording};
 use crate::redact::{Reader, Redact};
+use crate::summary::Summary;
 
 /// Declares the enums of facts and of codes, with one variant for each struct, and forwards their methods to it.
 macro_rules! findings {
@@ -53,8 +54,8 @@ macro_rules! findings {
         }
 
         impl FindingFact {
-            pub(super) fn summary(&self) -> String {
-                match self { $(Self::$name(evidence) => evidence.summary()),* }
+            pub(super) fn summary(&self) -> Summary {
+                match self { $(Self::$name(evidence) => evidence.summary().into()),* }
             }
 
             pub(super) fn past(&self) -> Past {

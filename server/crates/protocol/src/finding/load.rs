@@ -7,6 +7,7 @@ use super::period::{Period, time_to_limit};
 use super::profile::{CheckTopic, Evidence, FindingRole, Profile};
 use crate::Timestamp;
 use crate::fact::{Verbatim, fact};
+use crate::summary::Summary;
 
 fact!(
     /// A server refuses new connections, usually those of one host.
@@ -70,7 +71,7 @@ impl FindingType for ConnectionLimit {
         }
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is refusing {}.",
             self.server.text(),
@@ -190,7 +191,7 @@ impl FindingType for FilesRunOut {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let limit = self.limit;
         format!(
             "{} is using nearly all of its {limit} file descriptors.",
@@ -263,7 +264,7 @@ impl FindingType for NeverPurged {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let size_gb = self.size_gb;
         format!(
             "{} has {size_gb} GB of snapshots and logs and is not purging them.",
@@ -338,7 +339,7 @@ impl FindingType for RequestsPileUp {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let min_outstanding = self.min_outstanding;
         format!(
             "{} has at least {min_outstanding} outstanding requests.",
@@ -409,7 +410,7 @@ impl FindingType for RequestsThrottled {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is overloaded and is rejecting requests.",
             self.server.text()
@@ -491,7 +492,7 @@ impl FindingType for SlowWrites {
         }
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("Writes are slow on {}.", Verbatim::join(&self.servers))
     }
 
@@ -560,7 +561,7 @@ impl FindingType for SessionsLost {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let count = self.count;
         format!("{count} sessions have expired at once.")
     }
@@ -626,7 +627,7 @@ impl FindingType for ZxidRunsOut {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let percent = self.percent;
         format!("The leader has used {percent} % of its zxids.")
     }

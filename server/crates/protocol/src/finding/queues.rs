@@ -7,6 +7,7 @@ use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{FactPath, Wording, counted, fact};
 use crate::protection::Protection;
+use crate::summary::Summary;
 
 fact!(
     /// No item has left a queue for longer than the threshold.
@@ -51,7 +52,7 @@ impl FindingType for NoConsumer {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let since = self.since;
         format!("No item has left this queue since {since:#}.")
     }
@@ -131,7 +132,7 @@ impl FindingType for QueueGrows {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!("This queue is growing by {}.", self.rate())
     }
 
@@ -229,7 +230,7 @@ impl FindingType for StuckHead {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is stuck at the head of this queue while later items leave.",
             self.item.name()

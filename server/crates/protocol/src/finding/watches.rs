@@ -5,6 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{HOLDER, WAITER, client, path, session, unnamed_client};
 use super::profile::{Evidence, FindingRole, Profile};
 use crate::fact::{Client, FactPath, fact};
+use crate::summary::Summary;
 use crate::{SessionId, Timestamp};
 
 fact!(
@@ -42,7 +43,7 @@ impl FindingType for NeverWakes {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is waiting without watching its predecessor.",
             self.waiter.label()
@@ -109,7 +110,7 @@ impl FindingType for PredecessorGone {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is watching {}, which no longer exists.",
             self.waiter.label(),
@@ -189,7 +190,7 @@ impl FindingType for WatchesSuccessor {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} is watching {}, which is behind it in line.",
             self.waiter.label(),
@@ -262,7 +263,7 @@ impl FindingType for HolderWaits {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         format!(
             "{} looks like the holder but is waiting for another client.",
             self.holder.label()
@@ -328,7 +329,7 @@ impl FindingType for PhantomWaiter {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let session = self.session;
         format!(
             "Session {session} is watching {} but has no znode in this lock.",
@@ -398,7 +399,7 @@ impl FindingType for Herd {
         )
     }
 
-    fn summary(&self) -> String {
+    fn summary(&self) -> impl Into<Summary> {
         let session_count = self.session_count;
         format!(
             "{session_count} sessions are watching {}.",

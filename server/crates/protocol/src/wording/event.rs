@@ -29,7 +29,9 @@ impl Wording for EventNote {
                 let user = user.as_ref().map_or("local user", Verbatim::text);
                 let reason = reason.as_ref().map(|reason| reason.text().to_owned());
                 let detail = detail.as_ref().map(Statement::<AuditDetail>::to_string);
-                with_cause(&action(*kind, user, *outcome), reason.or(detail).as_deref())
+
+                let (label, note) = action(*kind, user, *outcome, reason.or(detail));
+                with_cause(&label, note.as_deref())
             }
             Self::Lock { client, kind, step } => {
                 format!("{} {}", client.subject(), contender_step(*kind, *step))
@@ -120,22 +122,35 @@ fn status_name(status: ClusterStatus) -> &'static str {
     }
 }
 
-pub(super) fn action(kind: AuditKind, user: &str, outcome: Option<AuditOutcome>) -> String {
-    let Some((done, noun)) = action_names(kind) else {
-        return match outcome {
-            Some(AuditOutcome::Done) => format!("By {user}"),
-            Some(outcome) => format!("By {user} ({outcome})"),
-            None => format!("By {user} (running)"),
-        };
+/// The label of an action, and the text after its colon. `note` is the user's reason, or the cause of a failure.
+pub(super) fn action(
+    kind: AuditKind,
+    user: &str,
+    outcome: Option<AuditOutcome>,
+    note: Option<String>,
+) -> (String, Option<String>) {
+    let label = match (action_names(kind), outcome) {
+        (Some((_, noun)), Some(AuditOutcome::Refused)) if note.is_some() => {
+            let cause = note.map(|cause| format!("{cause} (attempted by {user})"));
+            return (format!("{noun} failed"), cause);
+        }
+        (Some((_, noun)), Some(AuditOutcome::Refused)) => format!("{noun} by {user} failed"),
+        (Some((done, _)), Some(AuditOutcome::Done)) => format!("{done} by {user}"),
+        (Some((_, noun)), Some(AuditOutcome::Denied)) => format!("{noun} by {user} was denied"),
+        (Some((_, noun)), Some(AuditOutcome::Unknown)) => {
+            format!("{noun} by {user} has an unknown outcome")
+        }
+        (Some((_, noun)), None) => format!("{noun} by {user} is running"),
+        (None, Some(AuditOutcome::Done)) => format!("By {user}"),
+        (None, Some(outcome)) => format!("By {user} ({outcome})"),
+        (None, None) => format!("By {user} (running)"),
     };
 
-    match outcome {
-        Some(AuditOutcome::Done) => format!("{done} by {user}"),
-        Some(AuditOutcome::Refused) => format!("{noun} by {user} failed"),
-        Some(AuditOutcome::Denied) => format!("{noun} by {user} was denied"),
-        Some(AuditOutcome::Unknown) => format!("{noun} by {user} has an unknown outcome"),
-        None => format!("{noun} by {user} is running"),
-    }
+    (label, note)
+}
+
+pub(super) fn changes_znodes(kind: AuditKind) -> bool {
+    action_names(kind).is_some()
 }
 
 /// The participle and the noun. `None` for kinds that change no znode: their detail says what happened.

@@ -2,8 +2,8 @@
 
 use super::counted;
 use crate::address::host_of;
-use crate::duration::format_duration;
-use crate::problem::{Blocker, HoldEnd, HoldStart, ProblemClient};
+use crate::problem::{Blocker, HoldEnd, ProblemClient};
+use crate::summary::{Phrase, Summary};
 use crate::{Finding, FindingScope, ZnodePath};
 
 impl Finding {
@@ -34,16 +34,6 @@ impl Blocker {
     /// Who held the lock, where, for how long, how many clients it blocked, and who released it or that its session expired.
     /// Redact the blocker first.
     pub fn sentence(&self) -> String {
-        let has_ended = matches!(
-            self.end,
-            Some(HoldEnd::Left | HoldEnd::Expired | HoldEnd::Released { .. })
-        );
-        let bound = match self.start {
-            HoldStart::Acquired if has_ended => "",
-            HoldStart::Queued if has_ended => "up to ",
-            HoldStart::Queued => "about ",
-            HoldStart::Acquired | HoldStart::Found => "at least ",
-        };
         let verb = if self.end.is_some() {
             "held"
         } else {
@@ -53,25 +43,62 @@ impl Blocker {
             0 => String::new(),
             count => format!(" and blocked {}", counted(count, "client")),
         };
-        let end = match &self.end {
-            Some(HoldEnd::Released { user }) => {
-                format!(
-                    " {} released it.",
-                    user.as_deref().unwrap_or("The local user")
-                )
-            }
-            Some(HoldEnd::Expired) => {
-                " Its session expired, but it may still be working.".to_owned()
-            }
-            _ => String::new(),
-        };
+        let end = self.end_phrase();
+        let end = end.map(|end| format!(" {}", Phrase::join(&[end], self.until)));
 
         format!(
-            "{} {verb} {} for {bound}{}{blocked}.{end}",
+            "{} {verb} {} for {}{blocked}.{}",
             client_and_host(&self.client),
             self.lock,
-            format_duration(self.held_ms())
+            self.time_held().text(self.until),
+            end.unwrap_or_default()
         )
+    }
+
+    /// The same with a headline, for a hold that has ended.
+    pub fn summary(&self) -> Summary {
+        let harm = match self.blocked {
+            0 => " blocked this lock".to_owned(),
+            count => format!(" blocked {}", counted(count, "client")),
+        };
+
+        Summary {
+            headline: vec![Phrase::Blocker(self.client.label()), harm.into()],
+            detail: self.hold_phrases("Held "),
+        }
+    }
+
+    /// The sentences about a hold that has ended, to follow the headline of a deadlock.
+    pub fn detail(&self) -> Vec<Phrase> {
+        let mut phrases = vec![Phrase::Blocker(self.client.label())];
+        phrases.extend(self.hold_phrases(" held "));
+        phrases
+    }
+
+    fn hold_phrases(&self, verb: &str) -> Vec<Phrase> {
+        let mut phrases = vec![
+            verb.into(),
+            Phrase::Path(self.lock.to_string()),
+            " for ".into(),
+            Phrase::TimeHeld(self.time_held()),
+            ".".into(),
+        ];
+
+        if let Some(end) = self.end_phrase() {
+            phrases.extend([" ".into(), end]);
+        }
+        phrases
+    }
+
+    fn end_phrase(&self) -> Option<Phrase> {
+        match self.end.as_ref()? {
+            HoldEnd::Released { user } => {
+                let user = user.as_deref().unwrap_or("The local user");
+                Some(Phrase::Fix(format!("{user} released it.")))
+            }
+            HoldEnd::Expired => Some("Its session expired, but it may still be working.".into()),
+            HoldEnd::NotSeen | HoldEnd::Left => None,
+        }
     }
 }
 

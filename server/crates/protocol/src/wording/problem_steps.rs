@@ -1,11 +1,11 @@
 //! The steps in the course of a problem. Redact blockers and actions first.
 
-use super::event::action;
+use super::event::{action, changes_znodes};
+use crate::audit::AuditOutcome;
 use crate::event::EventNote;
 use crate::fact::Verbatim;
-use crate::problem::{
-    Blocker, HoldEnd, HoldStart, ProblemRow, ProblemState, ProblemStep, StepKind,
-};
+use crate::lock::HoldStart;
+use crate::problem::{Blocker, HoldEnd, ProblemRow, ProblemState, ProblemStep, StepKind};
 use crate::{Event, Timestamp};
 
 impl ProblemRow {
@@ -90,9 +90,17 @@ fn action_step(event: &Event) -> Option<ProblemStep> {
 
     let user = user.as_ref().map_or("local user", Verbatim::text);
     let reason = reason.as_ref().map(|reason| reason.text().to_owned());
+    let note = reason.or_else(|| detail.as_ref().map(ToString::to_string));
+
+    let step_kind = match outcome {
+        _ if !changes_znodes(*kind) => StepKind::Administration,
+        Some(AuditOutcome::Done) => StepKind::Action,
+        _ => StepKind::Attempt,
+    };
+    let (label, note) = action(*kind, user, *outcome, note);
 
     Some(ProblemStep {
-        note: reason.or_else(|| detail.as_ref().map(ToString::to_string)),
-        ..step(event.at, StepKind::Action, action(*kind, user, *outcome))
+        note,
+        ..step(event.at, step_kind, label)
     })
 }

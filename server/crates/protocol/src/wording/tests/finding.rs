@@ -3,10 +3,13 @@ use strum::IntoEnumIterator as _;
 use super::{CLIENT_NAME, assert_numbers_apart, assert_sentences, client, path, znode};
 use crate::fact::{Client, Fact as _, Guidance, RecipeText, Verbatim};
 use crate::finding::deadlocks::DeadlockAdvice;
-use crate::finding::examples::{OTHER_SESSION, WAITER, unnamed_client};
+use crate::finding::examples::{OTHER_SESSION, SINCE, WAITER, unnamed_client};
 use crate::finding::{Explanation, Names};
 use crate::recipe::DetectionReason;
+use crate::summary::{Phrase, Summary};
 use crate::{Finding, FindingCode, FindingFact, FindingScope, Severity};
+
+const NOW: crate::Timestamp = crate::Timestamp(SINCE.0 + 723_000);
 
 fn finding(fact: FindingFact) -> Finding {
     let about = FindingScope::Lock(znode("locks/pay"));
@@ -30,7 +33,11 @@ fn findings_have_sentences() {
 fn findings_have_titles_summaries_and_past_sentences() {
     let line = |fact| {
         let finding = finding(fact);
-        let texts = [finding.title(), finding.summary(), finding.past_sentence()];
+        let texts = [
+            finding.title(),
+            finding.summary().text(NOW),
+            finding.past_sentence(),
+        ];
         texts.join(" | ") + "\n"
     };
     let mut lines: Vec<String> = FindingFact::examples().into_iter().map(line).collect();
@@ -42,12 +49,20 @@ fn findings_have_titles_summaries_and_past_sentences() {
 }
 
 #[test]
-fn summaries_have_at_most_25_words() {
+fn summaries_and_headlines_are_short() {
     for fact in FindingFact::examples() {
         let finding = finding(fact);
 
         for summary in [finding.summary(), finding.past_summary()] {
-            assert!(summary.split(' ').count() <= 25, "{summary}");
+            let text = summary.text(NOW);
+            assert!(text.split(' ').count() <= 25, "{text}");
+
+            // A client without a name is called by two words.
+            let headline = Phrase::join(&summary.headline, NOW).replace("ession 0x", "");
+            assert!(
+                headline.split(' ').count() <= Summary::MAX_HEADLINE_WORDS,
+                "{headline}"
+            );
         }
     }
 }
@@ -57,9 +72,9 @@ fn texts_of_findings_keep_their_numbers_apart() {
     for finding in FindingFact::examples().into_iter().map(finding) {
         let Explanation { meaning, fix } = finding.code().explanation();
         let texts = [
-            finding.summary(),
+            finding.summary().text(NOW),
             finding.past_sentence(),
-            finding.past_summary(),
+            finding.past_summary().text(NOW),
             meaning,
             fix,
         ];
@@ -73,7 +88,7 @@ fn sentences_of_findings_have_no_backticks() {
     for finding in FindingFact::examples().into_iter().map(finding) {
         let texts = [
             finding.statement.to_string(),
-            finding.summary(),
+            finding.summary().text(NOW),
             finding.past_sentence(),
         ];
         assert!(!texts.concat().contains('`'), "{texts:?}");

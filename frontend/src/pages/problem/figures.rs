@@ -1,0 +1,90 @@
+//! The figures of a problem. Those of a lock that is still stuck come from the lock, as on its own page.
+
+use leptos::prelude::*;
+use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemState, StepKind};
+use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::{Lock, Timestamp, View, ZnodePath};
+
+use crate::components::{dynamic, figure, text_of};
+use crate::format::{format_duration, format_number, or_unknown};
+use crate::pages::problem::parts::{ProblemMemo, blocked_count, problem_age, problem_part};
+use crate::pages::{longest_wait, time_held};
+use crate::state::{Fetch, use_view};
+
+pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+    let harm = problem_part(problem, open_lock, move |lock| match lock {
+        Some(path) => lock_figures(path),
+        None => problem_figures(problem),
+    });
+    let detection = text_of(problem, |problem| {
+        time_between(problem.began, problem.since)
+    });
+    let count = text_of(problem, |problem| problem.count.to_string());
+
+    let reaction = move || {
+        let first_action = detail.last_value(|detail| {
+            let mut steps = detail.steps.iter();
+            Some(steps.find(|step| step.kind == StepKind::Action)?.at)
+        });
+        time_between(
+            problem.read().as_ref().and_then(|problem| problem.since),
+            first_action.flatten(),
+        )
+    };
+
+    view! {
+        <dl class="figures panel" data-testid="problem-figures">
+            {harm}
+            {figure("Time to detect", Some("Time from the start of the problem to its detection"), detection)}
+            {figure("Time to act", Some("Time from detection to the first action in this console that took effect"), dynamic(reaction))}
+            {figure("Incidents", None, count)}
+        </dl>
+    }
+    .into_any()
+}
+
+fn open_lock(problem: &ProblemRow) -> Option<ZnodePath> {
+    let path = problem.finding.about.path()?;
+    (problem.state == ProblemState::Open && problem.has_holders()).then(|| path.clone())
+}
+
+fn lock_figures(path: ZnodePath) -> AnyView {
+    let view = use_view(move || View::Lock {
+        path: path.clone(),
+    });
+    let lock = view.select(|detail: &LockDetail| {
+        let lock = detail.lock.as_deref()?.clone();
+
+        // Their stats decide whether a duration is a bound.
+        Some(Lock {
+            holders: detail.holders.clone(),
+            waiters: detail.waiters.clone(),
+            ..lock
+        })
+    });
+    let waiter_count = move || {
+        let count = lock.read().as_ref().map(|lock| lock.waiter_count);
+        or_unknown(count.map(|count| format_number(count.into())))
+    };
+
+    view! {
+        {figure("Held for", None, view! { <span data-testid="held-for">{time_held(lock)}</span> })}
+        {figure("Waiting", None, view! { <span data-testid="waiter-count">{dynamic(waiter_count)}</span> })}
+        {figure("Longest wait", None, view! { <span data-testid="longest-wait">{longest_wait(lock)}</span> })}
+    }
+    .into_any()
+}
+
+fn problem_figures(problem: ProblemMemo) -> AnyView {
+    view! {
+        {figure("Duration", None, problem_age(problem))}
+        {figure("Clients blocked", Some("Now, or at the peak if it has ended"), blocked_count(problem))}
+    }
+    .into_any()
+}
+
+/// Unknown unless `to` is later.
+pub(super) fn time_between(from: Option<Timestamp>, to: Option<Timestamp>) -> String {
+    let times = from.zip(to).filter(|(from, to)| from < to);
+    or_unknown(times.map(|(from, to)| format_duration(from.millis_until(to))))
+}

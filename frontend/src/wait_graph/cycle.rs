@@ -1,0 +1,68 @@
+//! The wait graph of one deadlock.
+
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::finding::HarmLevel;
+use zooscope_protocol::problem::CycleWait;
+use zooscope_protocol::view::{WaitEdge, WaitGraph, WaitNode};
+
+/// The cycle does not tell how many clients each session blocks, so `blocked_total` is 0.
+pub fn cycle_graph(cycle: &[CycleWait], since: Timestamp) -> WaitGraph {
+    let node = |wait: &CycleWait| WaitNode {
+        session: wait.session,
+        identity: wait.name.clone(),
+        client: None,
+        holds: vec![wait.holds.clone()],
+        waits: vec![wait.waits_for.clone()],
+        blocked_total: 0,
+        root: false,
+        deadlocked: true,
+        harm_level: HarmLevel::Deadlock,
+    };
+
+    // A long cycle is cut, so its last session may wait for one that is missing.
+    let edge = |wait: &CycleWait| {
+        let holder = cycle.iter().find(|other| other.holds == wait.waits_for)?;
+
+        Some(WaitEdge {
+            waiter: wait.session,
+            blocker: holder.session,
+            lock: wait.waits_for.clone(),
+            since,
+            held: true,
+            any: false,
+        })
+    };
+
+    WaitGraph {
+        sessions: cycle.iter().map(node).collect(),
+        edges: cycle.iter().filter_map(edge).collect(),
+        ..WaitGraph::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::{SessionId, ZnodePath};
+
+    use super::*;
+
+    fn edges(cycle: &[(i64, &str, &str)]) -> Vec<(i64, i64)> {
+        let wait = |(session, holds, waits_for): &(i64, &str, &str)| CycleWait {
+            session: SessionId(*session),
+            name: None,
+            holds: ZnodePath::parse(holds).unwrap(),
+            waits_for: ZnodePath::parse(waits_for).unwrap(),
+        };
+
+        let cycle: Vec<CycleWait> = cycle.iter().map(wait).collect();
+        let edges = cycle_graph(&cycle, Timestamp(0)).edges.into_iter();
+        edges.map(|edge| (edge.waiter.0, edge.blocker.0)).collect()
+    }
+
+    #[test]
+    fn each_session_waits_for_the_holder_of_its_lock() {
+        let cycle = [(1, "/a", "/b"), (2, "/b", "/c"), (3, "/c", "/a")];
+        assert_eq!(edges(&cycle), [(1, 2), (2, 3), (3, 1)]);
+        assert_eq!(edges(&cycle[..2]), [(1, 2)], "a cut cycle stays open");
+    }
+}
