@@ -5,6 +5,7 @@ fault stays away. The deadlocks begin with the first line of its standard input,
 object per event to the standard output.
 """
 
+import contextlib
 import itertools
 import json
 import logging
@@ -15,7 +16,7 @@ import threading
 import time
 
 from kazoo.client import KazooClient
-from kazoo.exceptions import KazooException, LockTimeout
+from kazoo.exceptions import KazooException, LockTimeout, NoNodeError
 from kazoo.recipe.election import Election
 from kazoo.recipe.lock import Lock, ReadLock, Semaphore, WriteLock
 from kazoo.recipe.queue import LockingQueue, Queue
@@ -182,8 +183,10 @@ def stuck_consumer(path):
         if queue.get(timeout=5) is None:
             return
         client.report("took", queue=path)
-        while queue.holds_lock():
-            time.sleep(5)
+        # kazoo raises an error unless another consumer has taken the item meanwhile.
+        with contextlib.suppress(NoNodeError):
+            while queue.holds_lock():
+                time.sleep(2)
         client.report("lost", queue=path)
         time.sleep(FIX_DURATION)
 
