@@ -103,9 +103,22 @@ async fn hints_commands_and_completion_guide_the_user() {
     browser.open(&console.url("/c/demo/overview")).await;
     wait_until_live(&browser).await;
 
+    browser.find(HINTS).await;
+    for width in [390, 1440] {
+        browser.set_width(width).await;
+        let script = format!(
+            "const hints = document.querySelector({HINTS:?});
+            return hints.offsetHeight <= 40 && hints.scrollWidth <= hints.clientWidth"
+        );
+        browser.wait_for_script(&script, true.into()).await;
+    }
+    browser.click_selector(&format!("{HINTS} a")).await;
     browser
-        .click_selector(&format!("{HINTS} a[href*=compare]"))
+        .wait_for_text("[data-testid=lock-page]", "billing-worker-")
         .await;
+
+    let comparison = "/c/demo/compare?source=/app/config/staging&target=/app/config/production";
+    browser.open(&console.url(comparison)).await;
     browser
         .wait_for_texts("main", &["rate-limit", "one-click"])
         .await;

@@ -1,4 +1,4 @@
-//! What to try first in `zooscope demo`. The paths are those of its workload.
+//! One line that leads a new user of `zooscope demo` to the lock that gets stuck.
 
 use leptos::prelude::*;
 
@@ -8,6 +8,7 @@ use crate::router::{Page, Route, Router};
 use crate::state::Stream;
 
 const STORAGE_KEY: &str = "zooscope.demo-hints";
+const BILLING_LOCK: &str = "/app/locks/billing";
 
 pub(super) fn demo_hints() -> AnyView {
     let router = expect_context::<Router>();
@@ -23,40 +24,26 @@ pub(super) fn demo_hints() -> AnyView {
 
     let dismiss = move || {
         if let Some(storage) = storage() {
-            // Without storage the hints return with the next visit.
+            // Without storage the hint returns with the next visit.
             let _ = storage.set_item(STORAGE_KEY, "dismissed");
         }
         is_dismissed.set(true);
         set_focus(find_element("#main"));
     };
 
-    let panel = move || {
-        let route = |page| Route::new(&router.cluster(), page);
-        let comparison = route(Page::Compare)
-            .with("source", "/app/config/staging")
-            .with("target", "/app/config/production");
-        let hints = [
-            (
-                "Release a stuck lock",
-                route(Page::Lock("/app/locks/billing".to_owned())),
-            ),
-            (
-                "Find a poison item",
-                route(Page::Queue("/jobs/webhooks".to_owned())),
-            ),
-            ("Open the wait graph", route(Page::Waits)),
-            ("Compare staging with production", comparison),
-        ];
-        let links =
-            hints.map(|(label, route)| view! { <a class="link" href=route.href()>{label}</a> });
+    // The sentence must be true before, during and after the hang.
+    let line = move || {
+        let lock = Route::new(&router.cluster(), Page::Lock(BILLING_LOCK.to_owned()));
 
         view! {
-            <section class="demo-hints" aria-label="Things to try" data-testid="demo-hints">
-                <p><span class="strong">"Try the demo"</span> {links}</p>
+            <section class="demo-hints" aria-label="Demo" data-testid="demo-hints">
+                <span class="strong">"Demo"</span>
+                <span class="demo-story">"Eight workers share a lock. Now and then, one of them hangs."</span>
+                <a class="link" href=lock.href()>"Watch the billing lock"</a>
                 {icon_button("Dismiss", Icon::CLOSE, Some("dismiss-hints"), dismiss)}
             </section>
         }
     };
 
-    when(is_shown, panel).into_any()
+    when(is_shown, line).into_any()
 }
