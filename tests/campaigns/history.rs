@@ -109,7 +109,9 @@ pub(crate) async fn compare_with_log(
             let mut locks = page.items.iter().map(|body| &body.lock);
             let shown = locks.find(|lock| lock.path.as_str() == *path);
             assert_matches_log(shown.unwrap_or(&Lock::default()), events, at, margin_ms);
-            compared += 1;
+
+            // The lock of an order is free nearly all the time, which proves little.
+            compared += usize::from(!path.starts_with("/locks/order-"));
         }
     }
     compared

@@ -13,6 +13,7 @@ pub mod browser;
 pub mod console;
 pub mod data_directory;
 pub mod data_folder;
+pub mod demo;
 pub mod ensemble;
 pub mod exact_tree;
 pub mod fixture;

@@ -1,12 +1,24 @@
 //! The demo.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use harness::{Console, eventually, zookeeper};
-use zooscope_demo::{ClientEvent, Pace};
-use zooscope_protocol::ClusterStatus;
+use harness::console::CLUSTER;
+use harness::demo::{
+    BILLING, DEADLOCK, DEMO, POISON_ITEM, STORY_TIMEOUT, STUCK_ITEM, STUCK_LOCK, open_problems,
+    wait_for_problem,
+};
+use harness::peers::workload_options;
+use harness::zookeeper::options;
+use harness::{Console, Fixture, TIMEOUT, eventually};
+use serde_json::json;
+use zooscope_demo::workload::Workload;
+use zooscope_demo::{ClientEvent, ClientLog, Pace};
 use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
+use zooscope_protocol::finding::HarmLevel;
+use zooscope_protocol::problem::{Fix, ProblemRow};
+use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::{Action, ClusterStatus, FindingCode};
 
 /// See the demo's workload.
 const LOCKS: [&str; 13] = [
@@ -74,9 +86,56 @@ async fn shown_holders(console: &Console) -> Holders {
         .collect()
 }
 
+/// The only test that runs the demo at its real pace. `make bench` measures the times.
 #[tokio::test]
-async fn demo_locks_match_client_log() {
-    let console = Console::start_demo(Pace::FastForward).await;
+async fn demo_blames_the_hanging_worker_first() {
+    let console = Console::start_demo(Pace::Story).await;
+    let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
+    let connect = &clusters[0].info.connect;
+    assert_eq!(connect.split(',').count(), 3, "{connect}");
+
+    tokio::join!(follow_story(&console), compare_locks_with_log(&console));
+}
+
+async fn follow_story(console: &Console) {
+    let is_stuck_lock = |problem: &ProblemRow| {
+        let mut findings = problem.symptoms.iter().chain([&problem.finding]);
+        let is_unsure = findings.any(|finding| finding.code() == FindingCode::HeldLongOrElection);
+        assert!(
+            !is_unsure && problem.possible_elections.is_empty(),
+            "{problem:?}"
+        );
+
+        problem.finding.code() == FindingCode::HeldLong
+    };
+
+    let warning = wait_for_problem(console, DEMO, STUCK_LOCK, is_stuck_lock).await;
+    let mut events = logged_events(console).into_iter();
+    let last_hold =
+        events.rfind(|event| event.lock.as_deref() == Some(BILLING) && event.event == "acquired");
+    assert_eq!(warning.harm.level, HarmLevel::Warn);
+    assert_eq!(warning.blocker, Some(last_hold.unwrap().client));
+
+    let is_critical =
+        |problem: &ProblemRow| is_stuck_lock(problem) && problem.harm.level == HarmLevel::Critical;
+    let critical = wait_for_problem(console, DEMO, STUCK_LOCK, is_critical).await;
+    assert_eq!(critical.blocker, warning.blocker);
+    assert_eq!(critical.harm.blocked, 7);
+
+    for problem in open_problems(console, DEMO).await {
+        let is_later = [POISON_ITEM, DEADLOCK].contains(&problem.key.as_str());
+        assert!(!is_later, "{problem:?}");
+    }
+
+    wait_for_problem(console, DEMO, STUCK_LOCK, |problem| {
+        let clients = problem.clients.iter();
+        let hosts = clients.filter_map(|client| Some(client.address.as_ref()?.split_once(':')?.0));
+        hosts.collect::<BTreeSet<_>>().len() > 3
+    })
+    .await;
+}
+
+async fn compare_locks_with_log(console: &Console) {
     eventually(
         "the demo is live with all its locks and queues",
         Duration::from_secs(60),
@@ -89,10 +148,12 @@ async fn demo_locks_match_client_log() {
                 .map(|body| body.queue.path.to_string())
                 .collect();
 
-            let locks: Vec<String> = shown_holders(&console).await.into_keys().collect();
-            let complete = LOCKS
-                .iter()
-                .all(|lock| locks.iter().any(|known| known == lock))
+            let locks: Vec<String> = shown_holders(console).await.into_keys().collect();
+            let has_family = locks.iter().any(|lock| lock.starts_with("/locks/order-"));
+            let complete = has_family
+                && LOCKS
+                    .iter()
+                    .all(|lock| locks.iter().any(|known| known == lock))
                 && QUEUES
                     .iter()
                     .all(|queue| queues.iter().any(|known| known == queue));
@@ -112,9 +173,9 @@ async fn demo_locks_match_client_log() {
         "each lock matches the client log",
         Duration::from_secs(60),
         async || {
-            let before = logged_holders(&console);
-            let shown = shown_holders(&console).await;
-            let after = logged_holders(&console);
+            let before = logged_holders(console);
+            let shown = shown_holders(console).await;
+            let after = logged_holders(console);
             let none = BTreeSet::new();
             for lock in LOCKS {
                 let sessions = |holders: &Holders| holders.get(lock).unwrap_or(&none).clone();
@@ -142,66 +203,122 @@ async fn demo_locks_match_client_log() {
     .await;
 }
 
-#[tokio::test]
-async fn released_billing_lock_stays_healthy() {
-    const BILLING: &str = "/app/locks/billing";
-    let console = Console::start_demo(Pace::FastForward).await;
-    let url = format!("/clusters/demo/locks/at?path={BILLING}");
-    let billing = async || {
-        console
-            .get(&url)
-            .await
-            .result::<LockBody>()
-            .map(|body| body.lock)
-    };
+#[tokio::test(flavor = "multi_thread")]
+async fn every_fix_of_the_demo_works() {
+    let thresholds = "[thresholds]\nwaiting_s = [10, 12, 60]\ntaken_s = 12\nreturns = 3\n";
+    let Fixture { console, zookeeper } = Fixture::start_with(options(), thresholds).await;
+    let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
+    let workload = Workload::start(workload_options(&zookeeper.connect(), log)).await;
+    assert_eq!(workload.missing_kazoo(), None);
 
-    // The first holders of the demo are healthy.
-    let hang_begins = Instant::now() + Duration::from_secs(7);
-    let holder = eventually(
-        "19 clients wait",
-        Duration::from_secs(60),
-        async || match billing().await {
-            Ok(lock) if lock.waiter_count == 19 && Instant::now() > hang_begins => {
-                Ok(lock.holders[0].path.clone())
-            }
-            other => Err(other),
-        },
-    )
-    .await;
+    tokio::join!(
+        fix_stuck_lock(&console),
+        fix_deadlock(&console),
+        fix_poison_item(&console),
+        fix_stuck_item(&console),
+    );
+    workload.stop().await;
+}
 
-    let clusters: Vec<ClusterBody> = console.get_json("/clusters").await;
-    let connect = &clusters[0].info.connect;
-    assert_eq!(connect.split(',').count(), 3, "{connect}");
-    let client = zookeeper::client(connect).await;
-    let earlier_events = logged_events(&console).len();
-    client.delete(holder.as_str(), None).await.unwrap();
+async fn fix_stuck_lock(console: &Console) {
+    let fix = wait_for_fix(console, STUCK_LOCK).await;
 
+    // The worker does not listen to requests to release.
     eventually(
-        "all 20 clients, the former holder too, finish a turn",
-        Duration::from_secs(90),
+        "only these remedies are offered",
+        STORY_TIMEOUT,
         async || {
-            let finished: BTreeSet<String> = logged_events(&console)
-                .into_iter()
-                .skip(earlier_events)
-                .filter(|event| event.lock.as_deref() == Some(BILLING) && event.event == "released")
-                .map(|event| event.client)
-                .collect();
-            if finished.len() == 20 {
-                Ok(())
-            } else {
-                Err(finished)
-            }
+            let holders = console.lock(BILLING).await.unwrap().remedies.unwrap();
+            let offered = holders[0].remedies.iter().filter(|remedy| remedy.offered);
+            let offered: Vec<RemedyKind> = offered.map(|remedy| remedy.kind).collect();
+            (offered == [RemedyKind::Stop, RemedyKind::Release])
+                .then_some(())
+                .ok_or(offered)
         },
     )
     .await;
 
-    eventually(
-        "the queue has drained",
-        Duration::from_secs(60),
-        async || match billing().await {
-            Ok(lock) if lock.waiter_count < 3 => Ok(()),
-            other => Err(other),
-        },
-    )
+    let earlier_events = logged_events(console).len();
+    take_fix(console, fix).await;
+    eventually("all eight workers finish a hold", TIMEOUT, async || {
+        let finished: BTreeSet<String> = logged_events(console)
+            .into_iter()
+            .skip(earlier_events)
+            .filter(|event| event.lock.as_deref() == Some(BILLING) && event.event == "released")
+            .map(|event| event.client)
+            .collect();
+        (finished.len() == 8).then_some(()).ok_or(finished)
+    })
+    .await;
+    wait_until_gone(console, STUCK_LOCK).await;
+
+    let note = format!("{}:{BILLING}", FindingCode::ReleasedHolderAlive);
+    take_fix(console, wait_for_fix(console, &note).await).await;
+    wait_until_gone(console, &note).await;
+}
+
+async fn fix_deadlock(console: &Console) {
+    let fix = wait_for_fix(console, DEADLOCK).await;
+    let lock = fix.path.to_string();
+
+    take_fix(console, fix).await;
+    wait_until_gone(console, DEADLOCK).await;
+    wait_for_loss(console, &lock).await;
+}
+
+async fn fix_poison_item(console: &Console) {
+    const DEAD_LETTERS: &str = "/jobs/webhooks-dead-letter";
+
+    take_fix(console, wait_for_fix(console, POISON_ITEM).await).await;
+    wait_until_gone(console, POISON_ITEM).await;
+
+    let letter = console.wait_for_items(DEAD_LETTERS, 1).await.remove(0);
+    assert!(String::from_utf8_lossy(&letter.preview.0).contains("poison"));
+
+    let target = console.wait_for_target(letter.path.as_str()).await;
+    let (_, replayed) = console.execute_action(&Action::Replay(target)).await;
+    assert!(replayed.created.is_some());
+}
+
+async fn fix_stuck_item(console: &Console) {
+    take_fix(console, wait_for_fix(console, STUCK_ITEM).await).await;
+    wait_for_loss(console, "/jobs/thumbs").await;
+    wait_until_gone(console, STUCK_ITEM).await;
+}
+
+async fn wait_for_fix(console: &Console, key: &str) -> Fix {
+    let problem = wait_for_problem(console, CLUSTER, key, |problem| problem.fix.is_some()).await;
+    problem.fix.unwrap()
+}
+
+async fn take_fix(console: &Console, fix: Fix) {
+    if let Some(action) = fix.action() {
+        console.execute_action(&action).await;
+        return;
+    }
+
+    let url = format!("/clusters/{CLUSTER}/problems/dismiss");
+    let reply = console.post(&url, &json!({"path": fix.path})).await;
+    assert_eq!(reply.status, 204, "{}", reply.text);
+}
+
+async fn wait_until_gone(console: &Console, key: &str) {
+    eventually(&format!("{key} is gone"), STORY_TIMEOUT, async || {
+        let problems = open_problems(console, CLUSTER).await;
+        let problem = problems.iter().find(|problem| problem.key.as_str() == key);
+        problem.map_or(Ok(()), |problem| Err(problem.sentence.clone()))
+    })
+    .await;
+}
+
+/// Waits until a client has noticed that its lock or item was taken away.
+async fn wait_for_loss(console: &Console, path: &str) {
+    eventually(&format!("a client has lost {path}"), TIMEOUT, async || {
+        let mut events = logged_events(console).into_iter();
+        let is_loss = |event: ClientEvent| {
+            event.event == "lost" && event.lock.or(event.queue).as_deref() == Some(path)
+        };
+        events.any(is_loss).then_some(()).ok_or(())
+    })
     .await;
 }

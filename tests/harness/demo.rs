@@ -1,0 +1,44 @@
+//! The problems of the demo.
+
+use std::time::Duration;
+
+use zooscope_protocol::problem::{ProblemList, ProblemRow, ProblemState};
+
+use crate::{ApiClient, eventually};
+
+/// The cluster of `zooscope demo`.
+pub const DEMO: &str = "demo";
+pub const BILLING: &str = "/app/locks/billing";
+
+// The keys of problems.
+pub const STUCK_LOCK: &str = "lock:/app/locks/billing";
+pub const POISON_ITEM: &str = "queue:/jobs/webhooks";
+pub const STUCK_ITEM: &str = "queue:/jobs/thumbs";
+pub const DEADLOCK: &str = "deadlock:/app/locks/account-a,/app/locks/account-b";
+
+/// Longer than the time from one fault of the demo to the next, also on a slow machine.
+pub const STORY_TIMEOUT: Duration = Duration::from_secs(180);
+
+pub async fn open_problems(console: &ApiClient, cluster: &str) -> Vec<ProblemRow> {
+    let url = format!("/clusters/{cluster}/problems");
+    let mut problems = console.get_json::<ProblemList>(&url).await.items;
+    problems.retain(|problem| problem.state == ProblemState::Open);
+    problems
+}
+
+/// Waits until the problem with this key is open and passes a check.
+pub async fn wait_for_problem(
+    console: &ApiClient,
+    cluster: &str,
+    key: &str,
+    check: impl Fn(&ProblemRow) -> bool,
+) -> ProblemRow {
+    eventually(key, STORY_TIMEOUT, async || {
+        let mut problems = open_problems(console, cluster).await.into_iter();
+        match problems.find(|problem| problem.key.as_str() == key) {
+            Some(problem) if check(&problem) => Ok(problem),
+            other => Err(other.map(|problem| problem.sentence)),
+        }
+    })
+    .await
+}
