@@ -2,6 +2,7 @@
 
 mod busy_pages;
 mod change;
+mod demo;
 mod files;
 mod large_files;
 mod screens;
@@ -17,10 +18,12 @@ use harness::wait;
 use crate::table::Row;
 
 /// In the order in which they are measured.
-pub(crate) const ROWS: [&str; 20] = [
+pub(crate) const ROWS: [&str; 22] = [
+    "demo",
     "first-screen",
     "screens",
     "busy",
+    "busy-lock",
     "caches",
     "directory",
     "command",
@@ -53,6 +56,10 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
         rows.extend(new_rows);
     };
 
+    if is_selected("demo") {
+        add(demo::rows().await);
+    }
+
     if is_selected("first-screen") {
         add(screens::first_screen().await?);
     }
@@ -61,6 +68,9 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
     }
     if is_selected("busy") {
         add(busy_pages::rows().await?);
+    }
+    if is_selected("busy-lock") {
+        add(busy_pages::busy_lock().await?);
     }
     if is_selected("caches") {
         add(tree::library_caches().await?);

@@ -53,7 +53,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(vec![
         share_row("list of locks", |pages| pages.list),
         share_row("Overview", |pages| pages.overview),
-        share_row("a lock's page beside the list", |pages| pages.lock_page),
+        share_row("the page of one of them", |pages| pages.lock_page),
         detail_row(
             "frames of the list over 50 ms",
             format_frames,
@@ -81,6 +81,26 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             "It follows the speed of the machine. The same frontend took 0.5 to 1.3 s from run to run.",
         ),
     ])
+}
+
+pub(super) async fn busy_lock() -> Result<Vec<Row>, Box<dyn Error>> {
+    const MIN_HANDOVERS_PER_SECOND: f64 = 90.0;
+
+    let zookeeper = PrivateZooKeeper::start(seeded_zookeeper::server_options(1_024)).await?;
+    let connect = zookeeper.connect();
+    let console = Console::start_live(&connect).await;
+    let page = busy_pages::measure_lock(&connect, &console, measurement_time() / 2).await;
+
+    Ok(vec![Row::new(
+        "one lock, 100 handovers a second: main thread, its page",
+        format!(
+            "{:.1} % at {:.0} handovers a second",
+            page.share * 100.0,
+            page.handovers_per_second
+        ),
+        "under 15 %",
+        page.handovers_per_second >= MIN_HANDOVERS_PER_SECOND && page.share < MAX_MAIN_THREAD_SHARE,
+    )])
 }
 
 async fn measure(binary: &Path) -> Result<BusyPages, Box<dyn Error>> {

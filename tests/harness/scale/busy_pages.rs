@@ -1,5 +1,5 @@
-//! Measures pages of the frontend while 200 locks change hands, with 1,000 changes a second. It uses only the browser, so
-//! that other versions of the console can be measured, too.
+//! Measures pages of the frontend while 200 locks change hands, with 1,000 changes a second, or one lock 100 times a second. It uses only
+//! the browser, so that other versions of the console can be measured, too.
 
 use std::time::{Duration, Instant};
 
@@ -41,6 +41,42 @@ pub struct BusyPages {
     pub heap: (u64, u64),
     /// The longest time for which the list showed a former holder, with a processor that is six times slower.
     pub throttled_lag: Duration,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct BusyLockPage {
+    pub handovers_per_second: f64,
+    /// Of the main thread, from 0 to 1.
+    pub share: f64,
+}
+
+/// The lock is busy for `span` before its page opens, so that the lanes are full. The page is then measured for as long.
+pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> BusyLockPage {
+    const CHANGES_PER_SECOND: usize = 200;
+
+    let mut lock = ContendedLocks::create_named(connect, 1).await;
+    let committed = CommitTimes::default();
+    let browser = Browser::start().await;
+
+    let start = Instant::now();
+    let visit = async {
+        tokio::time::sleep(span).await;
+        open_screen(&browser, console, &format!("lock?path={}", lock_path(0))).await;
+        browser.find_id("timeline").await;
+        tokio::time::sleep(WARM_UP).await;
+        browser.main_thread_share(span).await
+    };
+    let share = tokio::select! {
+        _ = lock.hand_over_locks(CHANGES_PER_SECOND, Duration::MAX, &committed) => unreachable!("the load has no end"),
+        share = visit => share,
+    };
+
+    let handovers_per_second = committed.lock().len() as f64 / start.elapsed().as_secs_f64();
+    browser.close().await;
+    BusyLockPage {
+        handovers_per_second,
+        share,
+    }
 }
 
 /// Frames and memory are measured for `span`, all else for a quarter of it.
