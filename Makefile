@@ -7,7 +7,7 @@ export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: demo check check-dependencies check-advisories check-workflow frontend dist soak bench sbom
+.PHONY: demo check check-dependencies check-advisories check-workflow frontend dist soak bench pictures sbom
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .NOTPARALLEL:
 
@@ -127,6 +127,13 @@ bench:
 	cargo bundle --release
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo bench --locked --bench scale -- $(BENCH)
+
+# Makes the pictures of README.md again, from the demo.
+pictures:
+	.ci/install browser
+	cargo bundle
+	cargo build --locked --bin zooscope
+	cargo test --locked --workspace --test pictures
 
 # Software bills of materials (CycloneDX 1.5): target/sbom/server.json and frontend.json.
 SBOM := $(CARGO_TARGET_DIR)/tools/bin/cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --override-filename part.sbom

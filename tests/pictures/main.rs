@@ -1,0 +1,71 @@
+//! `make pictures`: runs the demo for three minutes, and replaces the pictures of the README in `assets`.
+
+use harness::browser::Browser;
+use harness::demo::{BILLING, DEADLOCK, DEMO, POISON_ITEM, STUCK_LOCK, wait_for_problem};
+use harness::requirements::package_file;
+use harness::{Console, print_line};
+use zooscope_demo::Pace;
+use zooscope_protocol::finding::HarmLevel;
+use zooscope_protocol::problem::ProblemRow;
+
+#[tokio::main]
+async fn main() {
+    let console = Console::start_demo(Pace::Story).await;
+    let browser = Browser::start().await;
+    browser.set_width(1440).await;
+    browser.set_color_scheme("dark").await;
+    browser.open(&console.url("/c/demo/overview")).await;
+    browser.click("dismiss-hints").await;
+
+    let take = async |name: &str, screen: &str, content: &str| {
+        open_screen(&console, &browser, screen, content).await;
+        save_picture(&browser, name).await;
+    };
+    let is_critical = |problem: &ProblemRow| problem.harm.level == HarmLevel::Critical;
+    let has_incident = |problem: &ProblemRow| problem.incident.is_some();
+
+    // The console asks for the addresses of the clients while this page is open.
+    let lock = format!("lock?path={BILLING}");
+    wait_for_problem(&console, DEMO, STUCK_LOCK, has_incident).await;
+    open_screen(&console, &browser, &lock, "[data-testid=timeline]").await;
+
+    wait_for_problem(&console, DEMO, STUCK_LOCK, is_critical).await;
+    take("lock", &lock, "[data-testid=timeline] svg").await;
+    take("locks", "locks", "[data-testid=lock-row] svg").await;
+
+    wait_for_problem(&console, DEMO, POISON_ITEM, has_incident).await;
+    take("overview", "overview", "[data-testid=contention-row] svg").await;
+    take("queue", "queue?path=/jobs/webhooks", "main .figures").await;
+
+    wait_for_problem(&console, DEMO, DEADLOCK, has_incident).await;
+    let deadlock = format!("problem?key={DEADLOCK}");
+    take("deadlock", &deadlock, "[data-testid=problem-page] h2").await;
+
+    browser.close().await;
+}
+
+/// Waits until nothing is loading any more.
+async fn open_screen(console: &Console, browser: &Browser, screen: &str, content: &str) {
+    browser
+        .open(&console.url(&format!("/c/{DEMO}/{screen}")))
+        .await;
+    browser
+        .wait_for_attribute("[data-testid=connection-state]", "data-state", "live")
+        .await;
+
+    browser.find(content).await;
+    browser.wait_until_gone("main .bone").await;
+    browser
+        .wait_for_script("return document.fonts.status", "loaded".into())
+        .await;
+}
+
+async fn save_picture(browser: &Browser, name: &str) {
+    browser.script("document.activeElement?.blur()").await;
+    browser.finish_animations().await;
+
+    let png = browser.client().screenshot().await.expect("a screenshot");
+    let path = package_file(&format!("../assets/{name}.png"));
+    std::fs::write(path, png).expect("the picture is saved");
+    print_line(&format!("saved assets/{name}.png"));
+}
