@@ -1,12 +1,10 @@
 //! Buttons that open the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{
-    DeadLetter, ExpectedZnode, GiveBack, ReturnPosition, SessionTarget,
-};
+use zooscope_protocol::action::{ExpectedZnode, SessionTarget};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::problem::{Fix, ProblemRow};
 use zooscope_protocol::protection::Protection;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::request::NodeRequest;
@@ -102,6 +100,10 @@ const GIVE_BACK: ActionButton = ActionButton {
     testid: "give-back-button",
     permission: Permission::GiveBack,
     shortcut: None,
+};
+const GIVE_BACK_BY_FORCE: ActionButton = ActionButton {
+    label: "Return by force…",
+    ..GIVE_BACK
 };
 const EVICT: ActionButton = ActionButton {
     label: "Release all locks…",
@@ -376,31 +378,22 @@ pub(crate) fn remedy_button(
 }
 
 /// Reviews the fix that the problem has when the button is pressed. `None` if the fix is not an action.
-pub(crate) fn fix_button(
-    kind: FixKind,
-    scope: ZnodePath,
-    problem: Memo<Option<ProblemRow>>,
-) -> Option<AnyView> {
+pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option<AnyView> {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
+    let scope = fix.path.clone();
 
-    let (button, action): (ActionButton, fn(Target) -> Action) = match kind {
-        FixKind::Release => (FIX_BY_RELEASE, Action::Release),
-        FixKind::Fix => (FIX, Action::Fix),
-        FixKind::DeadLetter => (DEAD_LETTER, |target| {
-            Action::DeadLetter(DeadLetter { target, to: None })
-        }),
-        FixKind::GiveBack => (GIVE_BACK, |target| {
-            Action::GiveBack(GiveBack {
-                target,
-                to: ReturnPosition::Same,
-                force: false,
-            })
-        }),
+    let button = match fix.kind {
+        FixKind::Release => FIX_BY_RELEASE,
+        FixKind::Fix => FIX,
+        FixKind::DeadLetter => DEAD_LETTER,
+        FixKind::GiveBack if fix.force => GIVE_BACK_BY_FORCE,
+        FixKind::GiveBack => GIVE_BACK,
         FixKind::Dismiss => return None,
     };
 
-    let target = move || problem.read().as_ref()?.fix.as_ref()?.target.clone();
+    let action = move || problem.read().as_ref()?.fix.as_ref()?.action();
+    let target = move || action()?.target().cloned();
     let owner_name = move |target: &Target| {
         let problem = problem.read_untracked();
         let mut clients = problem.as_ref()?.clients.iter();
@@ -411,14 +404,14 @@ pub(crate) fn fix_button(
 
     let path = scope.clone();
     let review = move |reviews: Reviews| {
-        let Some(target) = untrack(target) else {
+        let Some((action, target)) = untrack(|| action().zip(target())) else {
             return;
         };
 
         // An item may have a new znode by now. The plan follows it.
         let scope = scope.clone();
-        if matches!(kind, FixKind::DeadLetter | FixKind::GiveBack) {
-            return reviews.start(scope, action(target), None);
+        if matches!(action, Action::DeadLetter(_) | Action::GiveBack(_)) {
+            return reviews.start(scope, action, None);
         }
 
         let cluster = untrack(|| router.cluster());
@@ -429,7 +422,7 @@ pub(crate) fn fix_button(
             let seen = seen.map(|seen| ExpectedZnode { identity, ..seen });
 
             if untrack(|| router.cluster()) == cluster {
-                reviews.start(scope, action(target), seen);
+                reviews.start(scope, action, seen);
             }
             Ok(())
         });

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::{FixKind, HarmLevel};
-use zooscope_protocol::problem::{ProblemRow, ProblemState};
+use zooscope_protocol::problem::{Fix, ProblemRow, ProblemState};
 use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
@@ -184,12 +184,18 @@ fn left_over_action(problem: ProblemMemo) -> AnyView {
 
 fn fix_action(problem: ProblemMemo) -> AnyView {
     // The target is left out: a poison item has a new znode after each retry, and the button must keep its focus.
-    let fix = |problem: &ProblemRow| problem.fix.as_ref().map(|fix| (fix.kind, fix.path.clone()));
+    let fix = |problem: &ProblemRow| {
+        let fix = problem.fix.clone()?;
+        Some(Fix {
+            target: None,
+            ..fix
+        })
+    };
 
     problem_part(problem, fix, move |fix| {
-        let button = fix.and_then(|(kind, path)| match kind {
-            FixKind::Dismiss => Some(dismiss_button(path)),
-            _ => fix_button(kind, path, problem),
+        let button = fix.and_then(|fix| match fix.kind {
+            FixKind::Dismiss => Some(dismiss_button(fix.path)),
+            _ => fix_button(&fix, problem),
         });
         button.into_any()
     })

@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::action::{Action, DeadLetter, GiveBack, ReturnPosition};
 use crate::duration::{Bound, Elapsed};
 use crate::fact::NameSources;
 use crate::finding::deadlocks::DeadlockWait;
@@ -132,6 +133,28 @@ pub struct Fix {
     pub path: ZnodePath,
     /// The holder, the blocking znode or the item. `None` for `dismiss`.
     pub target: Option<Target>,
+    /// Whether `give_back` needs `force`, because the consumer may still be working.
+    #[serde(default)]
+    pub force: bool,
+}
+
+impl Fix {
+    /// The action that the console has checked. `None` for `dismiss`, which changes nothing in ZooKeeper.
+    pub fn action(&self) -> Option<Action> {
+        let target = self.target.clone()?;
+
+        Some(match self.kind {
+            FixKind::Release => Action::Release(target),
+            FixKind::Fix => Action::Fix(target),
+            FixKind::DeadLetter => Action::DeadLetter(DeadLetter { target, to: None }),
+            FixKind::GiveBack => Action::GiveBack(GiveBack {
+                target,
+                to: ReturnPosition::Same,
+                force: self.force,
+            }),
+            FixKind::Dismiss => return None,
+        })
+    }
 }
 
 /// Body of `POST /clusters/C/problems/dismiss`. It ends the finding `released_holder_alive` for all released holders of a lock.

@@ -1,6 +1,5 @@
 //! The causes of a revision with their clients and their fixes.
 
-use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
 use zooscope_protocol::finding::{FindingRole, FixKind};
 use zooscope_protocol::lock::HoldStart;
 use zooscope_protocol::problem::{
@@ -308,21 +307,24 @@ fn queue_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option
     }
 
     let kind = finding.profile().fix?;
-    let action = match kind {
-        FixKind::DeadLetter => Action::DeadLetter(DeadLetter {
-            target: returning_target(state, path, item)?,
-            to: None,
-        }),
-        FixKind::GiveBack => Action::GiveBack(GiveBack {
-            target: target(item.clone(), state.tree.get(item)?),
-            to: ReturnPosition::Same,
-            force: true,
-        }),
+    let target = match kind {
+        FixKind::DeadLetter => returning_target(state, path, item)?,
+        FixKind::GiveBack => target(item.clone(), state.tree.get(item)?),
         FixKind::Release | FixKind::Fix | FixKind::Dismiss => return None,
     };
 
-    let is_possible = is_item_away(state, &action) || plan_following(state, "", &action).is_ok();
-    is_possible.then(|| new_fix(kind, path, action.target().cloned()))
+    let is_possible = |fix: &Fix| {
+        fix.action().is_some_and(|action| {
+            is_item_away(state, &action) || plan_following(state, "", &action).is_ok()
+        })
+    };
+
+    let plain = new_fix(kind, path, Some(target));
+    let forced = (kind == FixKind::GiveBack).then(|| Fix {
+        force: true,
+        ..plain.clone()
+    });
+    std::iter::once(plain).chain(forced).find(is_possible)
 }
 
 /// While a returning item has no znode, an action finds it by its last one.
@@ -348,5 +350,6 @@ fn new_fix(kind: FixKind, path: &ZnodePath, target: Option<Target>) -> Fix {
         kind,
         path: path.clone(),
         target,
+        force: false,
     }
 }

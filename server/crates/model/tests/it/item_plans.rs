@@ -1,10 +1,13 @@
 //! Plans for items of recorded queues: their steps and refusals.
 
+use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, Tree, views};
 use zooscope_protocol::action::ReturnPosition::{Same, Tail};
 use zooscope_protocol::action::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, ReturnPosition,
 };
+use zooscope_protocol::problem::CausesQuery;
+use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{
     Action, Bytes, ClientInfo, Item, Plan, RefusalCode, SessionId, Step, Target, Timestamp,
     ZnodePath, Zxid,
@@ -345,6 +348,30 @@ const TAKEN_ITEMS: [(&str, &str, &str, i64); 2] = [
         0x0100_0009_7ebb_00e4,
     ),
 ];
+
+#[test]
+fn offered_return_is_forced_only_if_it_must_be() {
+    for ((file, queue, _, session), connected) in TAKEN_ITEMS.into_iter().zip([true, false]) {
+        let recorded = fixture(file);
+        let later = Timestamp(recorded.at.0 + 3_600_000);
+        let client = ClientInfo {
+            connected: Some(connected),
+            ..ClientInfo::default()
+        };
+        let revision =
+            recorded.with_session_report(client_report(later, session, client).into(), later);
+
+        let causes = CausesQuery.answer(&revision, &Unrestricted);
+        let mut fixes = causes.into_iter().filter_map(|cause| cause.fix);
+        let fix = fixes.find(|fix| fix.path.as_str() == queue).expect(file);
+
+        assert_eq!(fix.force, connected, "{file}");
+        assert!(
+            try_plan(&revision, &fix.action().unwrap()).is_ok(),
+            "{file}"
+        );
+    }
+}
 
 #[test]
 fn taken_item_is_returned_if_owner_is_gone_or_forced() {
