@@ -332,20 +332,6 @@ pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
     (lead.matches('`').count() % 2 == 0).then(|| (&sentences[..=lead.len()], rest))
 }
 
-pub fn holds_now(names: &[String]) -> String {
-    match names {
-        [] => "The lock is free.".to_owned(),
-        [one] => format!("{one} now holds the lock."),
-        [one, two] => format!("{one} and {two} now hold the lock."),
-        [one, two, rest @ ..] => {
-            format!(
-                "{one}, {two} and {} now hold the lock.",
-                many(rest.len() as u64, "other", "others")
-            )
-        }
-    }
-}
-
 pub fn plan_size(steps: usize, checks: usize) -> String {
     let steps = many(steps as u64, "step", "steps");
     format!(
@@ -520,21 +506,6 @@ mod tests {
         );
         assert_eq!(split_first_sentence("This cannot be undone."), None);
         assert_eq!(split_first_sentence("`a. b` is there. More"), None);
-    }
-
-    #[test]
-    fn released_lock_names_its_holders() {
-        let names = |count: usize| {
-            ["ann", "bob", "cid", "dan"][..count]
-                .iter()
-                .map(|n| (*n).to_owned())
-        };
-
-        let text = |count| holds_now(&names(count).collect::<Vec<_>>());
-        assert_eq!(text(0), "The lock is free.");
-        assert_eq!(text(1), "ann now holds the lock.");
-        assert_eq!(text(2), "ann and bob now hold the lock.");
-        assert_eq!(text(4), "ann, bob and 2 others now hold the lock.");
     }
 
     #[test]

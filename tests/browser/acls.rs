@@ -6,7 +6,9 @@ use harness::zookeeper;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
-use crate::helpers::{confirm_plan, open_screen, tab_to, wait_for_focus};
+use crate::helpers::{
+    confirm_plan, open_screen, tab_to, undo_job, wait_for_focus, wait_until_job_done,
+};
 
 const EDIT: &str = "[data-testid=acl-edit]";
 const NEW_ENTRY: &str = ".acl-entry:nth-child(2)";
@@ -64,16 +66,11 @@ async fn acl_is_set_for_a_subtree() {
         .await;
     browser.fill("plan-reason", "ana reads everything").await;
     browser.click("plan-execute").await;
-    browser
-        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
-        .await;
+    wait_until_job_done(&browser).await;
     for path in ["/access-tree", "/access-tree/a", "/access-tree/b"] {
         assert_eq!(client.get_acl(path).await.unwrap().0.len(), 2, "{path}");
     }
 
-    browser.click("plan-undo").await;
-    browser
-        .wait_for_texts("dialog", &["Restore znodes in", "Results"])
-        .await;
+    undo_job(&browser).await;
     browser.close().await;
 }

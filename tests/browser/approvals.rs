@@ -8,8 +8,8 @@ use zooscope_protocol::Action;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, open_as, start_with_users,
-    wait_until_live,
+    CHANGED, EXECUTE, PLAN_DIALOG, RELEASE_BUTTON, open_as, start_with_users, wait_until_done,
+    wait_until_job_done, wait_until_live,
 };
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
@@ -96,8 +96,7 @@ async fn approved_release_is_executed_by_requester() {
     ann.wait_for_texts(REQUEST, &["eve", "seen by me"]).await;
     ann.wait_until_enabled(EXECUTE, true).await;
     ann.click("plan-execute").await;
-    ann.wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
+    wait_until_done(&ann).await;
     assert_eq!(
         kazoo
             .wait_for_state("two", ObjectState::Holding)
@@ -164,8 +163,7 @@ async fn rejection_shows_person_and_reason() {
         .await;
     ann.fill("plan-confirm", "lock").await;
     ann.click("plan-execute").await;
-    ann.wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
+    wait_until_done(&ann).await;
     ann.close().await;
     bob.close().await;
 }
@@ -317,7 +315,7 @@ async fn job_delete_is_requested_approved_stopped_and_undone() {
 
     bob.wait_until_enabled(EXECUTE, true).await;
     bob.click("plan-execute").await;
-    bob.wait_for_attribute(PROGRESS, "data-state", "done").await;
+    wait_until_job_done(&bob).await;
     assert_eq!(count_items(&observer, &["/two/queue"]).await, before);
 
     eve.wait_for_text("main", "No pending approvals").await;
@@ -365,7 +363,7 @@ async fn job_that_starts_without_the_stream_is_followed() {
 
     bob.script("Object.defineProperty(MessageEvent.prototype, 'data', window.realData);")
         .await;
-    bob.click("toast-lead").await;
+    bob.click("toast-details").await;
     bob.wait_for_attribute(PROGRESS, "data-state", "done").await;
 
     // The browser may log the closed connections.

@@ -14,7 +14,9 @@ const FORCE: &str = "[data-testid=plan-option-force]";
 pub(crate) const EXECUTE: &str = "[data-testid=plan-execute]";
 /// Shown if the plan has changed since the dialog was opened.
 pub(crate) const CHANGED: &str = "[data-testid=plan-changed]";
+/// The result of an action that has failed or is incomplete. A success is a toast.
 pub(crate) const OUTCOME: &str = "[data-testid=plan-outcome]";
+pub(crate) const NEWEST_TOAST: &str = "[data-testid=toast]:last-child";
 pub(crate) const PLAN_DIALOG: &str = "[data-testid=plan-dialog]";
 
 pub(crate) async fn open_screen(browser: &Browser, console: &Console, screen: &str) {
@@ -67,6 +69,11 @@ pub(crate) async fn plan_text(browser: &Browser) -> String {
 
 /// Fills in the plan dialog, executes the plan, and returns the audit id.
 pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: &str) -> String {
+    submit_plan(browser, reason, confirmation).await;
+    wait_until_done(browser).await
+}
+
+pub(crate) async fn submit_plan(browser: &Browser, reason: &str, confirmation: &str) {
     browser.fill("plan-reason", reason).await;
     if browser.count(FORCE).await > 0 {
         browser.click_selector(FORCE).await;
@@ -76,33 +83,26 @@ pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: 
     }
 
     browser.click("plan-execute").await;
-    wait_until_done(browser).await
 }
 
 async fn needs_confirmation(browser: &Browser) -> bool {
     browser.count("[data-testid=plan-confirm]").await > 0
 }
 
-/// Returns the audit id from the result, which is in the dialog or in the newest toast.
-async fn wait_until_done(browser: &Browser) -> String {
-    browser.wait_until_gone(EXECUTE).await;
+/// Waits until the dialog has given way to the toast of a success, and returns its audit id.
+pub(crate) async fn wait_until_done(browser: &Browser) -> String {
+    browser.wait_until_gone(PLAN_DIALOG).await;
 
-    let result = match browser.count(PLAN_DIALOG).await {
-        0 => "[data-testid=toast]:last-child",
-        _ => "[data-testid=plan-outcome][data-outcome=done]",
-    };
-    let link = format!("{result} [data-testid=audit-id]");
+    let link = format!("{NEWEST_TOAST}[data-outcome=done] [data-testid=audit-id]");
     browser.find(&link).await;
     browser.attribute(&link, "data-id").await.unwrap()
 }
 
 /// Presses Undo in the newest toast, and returns the audit id of the undo.
 pub(crate) async fn undo_from_toast(browser: &Browser) -> String {
-    const NEWEST: &str = "[data-testid=toast]:last-child";
-
-    tab_to(browser, &format!("{NEWEST} [data-testid=toast-lead]")).await;
+    tab_to(browser, &format!("{NEWEST_TOAST} [data-testid=toast-lead]")).await;
     browser.press_key(Key::Enter).await;
-    browser.wait_for_text(NEWEST, "Restored").await;
+    browser.wait_for_text(NEWEST_TOAST, "Restored").await;
     wait_until_done(browser).await
 }
 
@@ -119,9 +119,21 @@ pub(crate) async fn confirm_job(browser: &Browser) {
 /// Confirms the job in the plan dialog, and waits until it is done.
 pub(crate) async fn run_job(browser: &Browser) {
     confirm_job(browser).await;
+    wait_until_job_done(browser).await;
+}
+
+/// Waits until the dialog has given way to the toast of a job that has succeeded.
+pub(crate) async fn wait_until_job_done(browser: &Browser) {
+    browser.wait_until_gone(PLAN_DIALOG).await;
     browser
-        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
+        .find(&format!("{NEWEST_TOAST} [data-testid=toast-details]"))
         .await;
+}
+
+/// Presses Undo in the toast of a job, and waits until the znodes are restored.
+pub(crate) async fn undo_job(browser: &Browser) {
+    browser.click("toast-lead").await;
+    browser.wait_for_text(NEWEST_TOAST, "Restored").await;
 }
 
 /// The confirmation text for `evict`.
@@ -209,11 +221,8 @@ pub(crate) async fn close_plan(browser: &Browser) {
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 
-/// Does nothing if the result was a toast.
 pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
-    if browser.count(PLAN_DIALOG).await > 0 {
-        browser.press_key(Key::Escape).await;
-    }
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 

@@ -7,8 +7,8 @@ use serde_json::json;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CHANGED, EXECUTE, click_in_row, close_plan, confirm_plan, open_screen, plan_text, row_paths,
-    row_selector, session_suffix, wait_for_focus, wait_for_rows,
+    CHANGED, EXECUTE, NEWEST_TOAST, click_in_row, close_plan, confirm_plan, open_screen, plan_text,
+    row_paths, row_selector, session_suffix, wait_for_focus, wait_for_rows,
 };
 
 const QUEUE: &str = "/items/mail";
@@ -44,7 +44,6 @@ async fn item_is_added_moved_deleted_and_restored() {
     wait_for_focus(&browser, "[data-testid=plan-reason]").await;
     check_appearance(&browser, "put-review").await;
     confirm_plan(&browser, "test the workers", "mail").await;
-    browser.click("plan-close").await;
 
     let names = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
     wait_for_rows(&browser, "item", &names).await;
@@ -56,7 +55,6 @@ async fn item_is_added_moved_deleted_and_restored() {
     check_appearance(&browser, "item-menu").await;
     browser.click("item-head").await;
     confirm_plan(&browser, "urgent", "").await;
-    browser.click("plan-close").await;
 
     let head = browser
         .wait_for("the moved item is first", async || {
@@ -150,9 +148,14 @@ async fn item_is_requeued_unless_taken() {
     );
 
     confirm_plan(&browser, "its worker was broken", "").await;
-    let created = browser
-        .text("[data-testid=plan-outcome] a:not([data-testid=audit-id])")
-        .await;
+    let link = format!("{NEWEST_TOAST} [data-testid=toast-open]");
+    let href = browser.attribute(&link, "href").await.unwrap();
+    let tail = zookeeper::wait_for_children(&observer, ENTRIES, 4)
+        .await
+        .remove(3);
+    assert!(href.ends_with(&tail), "{href} leads to the new item");
+
+    let created = format!("{ENTRIES}/{tail}");
     assert_eq!(
         observer.get_data(&created).await.unwrap().0,
         b"one",
@@ -166,9 +169,7 @@ async fn item_is_requeued_unless_taken() {
             .is_none()
     );
 
-    browser.click("plan-close").await;
-    let tail = created.rsplit('/').next().unwrap();
-    let expected = [items[1].as_str(), &items[2], &items[3], tail];
+    let expected = [items[1].as_str(), &items[2], &items[3], &tail];
     wait_for_rows(&browser, "item", &expected).await;
 
     assert_taken_item_stays(&browser, &kazoo, &consumer, &expected).await;

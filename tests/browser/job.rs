@@ -8,7 +8,8 @@ use zookeeper_client::Client;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    PLAN_DIALOG, click_in_row, open_screen, row_paths, row_selector, wait_for_focus, wait_for_rows,
+    NEWEST_TOAST, PLAN_DIALOG, click_in_row, open_screen, row_paths, row_selector, wait_for_focus,
+    wait_for_rows, wait_until_job_done,
 };
 
 const QUEUE: &str = "/job/mail";
@@ -64,6 +65,10 @@ async fn marked_items_are_dead_lettered_and_replayed() {
     browser.fill("plan-reason", "they break the worker").await;
 
     browser.click("plan-execute").await;
+    wait_until_job_done(&browser).await;
+    browser.wait_for_text(NEWEST_TOAST, "Moved 3 items").await;
+
+    browser.click("toast-details").await;
     browser
         .wait_for_attribute(PROGRESS, "data-state", "done")
         .await;
@@ -118,11 +123,9 @@ async fn replay_all_letters(browser: &Browser) {
     // Consumers process the items again, which cannot be undone.
     browser.fill("plan-confirm", "3").await;
     browser.click("plan-execute").await;
+    wait_until_job_done(browser).await;
     browser
-        .wait_for_attribute(PROGRESS, "data-state", "done")
-        .await;
-    browser
-        .wait_for_exact_text("[data-testid=job-done]", "3")
+        .wait_for_text(NEWEST_TOAST, "Put back 3 items")
         .await;
 }
 

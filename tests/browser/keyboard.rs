@@ -8,8 +8,8 @@ use zookeeper_client::Client;
 use crate::FIXTURE;
 use crate::editor::{DIFF, EDITOR, REVIEW, TEXT, wait_for_data};
 use crate::helpers::{
-    OUTCOME, close_plan_by_keyboard, execute_by_keyboard, open_finder, open_screen, plan_text,
-    press, row_selector, short_pause, tab_to, type_into, wait_for_focus,
+    close_plan_by_keyboard, execute_by_keyboard, open_finder, open_screen, plan_text, press,
+    row_selector, short_pause, tab_to, type_into, wait_for_focus, wait_until_done,
 };
 
 const LOCK: &str = "/keyboard/lock";
@@ -56,19 +56,16 @@ async fn lock_is_released_by_keyboard() {
     // Keyboard shortcuts are disabled behind a dialog.
     tab_to(&browser, "[data-testid=plan-reason]").await;
     browser.type_keys("gq by keyboard?").await;
-    tab_to(&browser, "[data-testid=plan-option-force]").await;
-    browser.type_keys(" ").await;
+    tab_to(&browser, "[data-testid=plan-option-stop]").await;
+    browser.press_key(Key::Down).await;
     tab_to(&browser, "[data-testid=plan-confirm]").await;
     browser.type_keys("lock").await;
     tab_to(&browser, "[data-testid=plan-execute]").await;
     browser.press_key(Key::Enter).await;
-    browser
-        .wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
+    wait_until_done(&browser).await;
     kazoo.wait_for_state("bob", ObjectState::Holding).await;
     assert_eq!(browser.count(HELP).await, 0);
 
-    close_plan_by_keyboard(&browser).await;
     wait_for_focus(&browser, &row_selector("lock", LOCK)).await;
 
     browser.press_key(Key::Enter).await;
@@ -224,7 +221,6 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         type_into(&browser, "create-name", "child").await;
         press(&browser, "create-review").await;
         execute_by_keyboard(&browser, "").await;
-        close_plan_by_keyboard(&browser).await;
         press(&browser, "znode-menu-button").await;
         press(&browser, "znode-delete-tree").await;
         execute_by_keyboard(&browser, &name).await;
@@ -233,7 +229,6 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         crate::helpers::undo_from_toast(&browser).await;
         wait_for_data(&client, &path, b"host=b\r\nport=10").await;
         wait_for_data(&client, &format!("{path}/child"), b"").await;
-        close_plan_by_keyboard(&browser).await;
     }
 
     browser.close().await;
@@ -262,8 +257,6 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     execute_by_keyboard(browser, "").await;
     wait_for_data(client, path, b"host=b\r\nport=10").await;
     browser.wait_until_gone(EDITOR).await;
-
-    close_plan_by_keyboard(browser).await;
 }
 
 #[tokio::test]

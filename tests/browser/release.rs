@@ -1,6 +1,5 @@
 //! Releasing a lock.
 
-use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{ObjectState, Peer, zookeeper};
 use serde_json::json;
@@ -8,8 +7,8 @@ use zookeeper_client::{Acls, LockOptions, LockPrefix};
 
 use crate::FIXTURE;
 use crate::helpers::{
-    CHANGED, EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, confirm_plan, open_screen,
-    plan_text, row_selector, wait_for_focus,
+    CHANGED, EXECUTE, NEWEST_TOAST, PLAN_DIALOG, RELEASE_BUTTON, close_plan, confirm_plan,
+    open_screen, plan_text, row_selector, wait_for_focus,
 };
 
 const LOCK: &str = "/release/lock";
@@ -44,7 +43,7 @@ async fn released_lock_passes_to_next_waiter() {
         plan.contains(&holder) && plan.contains(&sessions[0]),
         "the deleted znode: {plan}"
     );
-    assert!(plan.contains("Next in linebob"), "the next holder: {plan}");
+    assert!(plan.contains("Nextbob"), "the next holder: {plan}");
     assert!(
         !browser.is_enabled(EXECUTE).await,
         "reason and confirmation are missing"
@@ -58,11 +57,21 @@ async fn released_lock_passes_to_next_waiter() {
         .wait_for_exact_text("[data-testid=plan-cluster]", harness::console::CLUSTER)
         .await;
     browser
-        .wait_for_text("[data-testid=plan-options]", "Stop its process")
+        .wait_for_text("[data-testid=plan-options]", "Stop the client")
         .await;
     let dialog = browser.text(PLAN_DIALOG).await;
-    let (summary, _) = dialog.split_once("Technical details").unwrap();
+    let (summary, _) = dialog.split_once("Details").unwrap();
     assert!(summary.split_whitespace().count() <= 60, "{summary}");
+    assert_eq!(browser.count("[data-testid=plan-ticket]").await, 0);
+
+    // kazoo cannot be asked, so two options are left.
+    let choices = browser
+        .attributes("dialog input[type=radio]", "data-testid")
+        .await;
+    assert_eq!(choices, ["plan-option-stop", "plan-option-force"]);
+    browser.click("plan-option-stop").await;
+    browser.find_id("plan-continue").await;
+    assert_eq!(browser.count(EXECUTE).await, 0);
 
     browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
@@ -105,11 +114,15 @@ async fn released_lock_passes_to_next_waiter() {
     assert_eq!(marker, b"committed");
 
     browser
-        .wait_for_text(OUTCOME, "bob now holds the lock.")
+        .wait_for_text(
+            NEWEST_TOAST,
+            "The previous holder, ann, may still be running.",
+        )
         .await;
-    wait_for_focus(&browser, "[data-testid=plan-close]").await;
-    browser.press_key(Key::Enter).await;
-    browser.wait_until_gone(PLAN_DIALOG).await;
+    let link = browser
+        .attribute("[data-testid=toast-session]", "href")
+        .await;
+    assert!(link.unwrap().contains(&sessions[0]));
     browser.wait_for_text(HOLDER, "bob").await;
     assert_eq!(browser.count(WAITER).await, 1);
 
@@ -118,7 +131,7 @@ async fn released_lock_passes_to_next_waiter() {
     browser.close().await;
 }
 
-/// The dialog fits on a screen of 1440×900, and the focus is in the reason.
+/// The dialog fits on a screen of 1440×900, and the focus is on the safest option.
 async fn assert_dialog_fits_screen(browser: &Browser) {
     browser.set_width(1440).await;
     for part in [
@@ -147,7 +160,8 @@ async fn assert_dialog_fits_screen(browser: &Browser) {
         json!(0),
         "the dialog needs no scrolling"
     );
-    wait_for_focus(browser, "[data-testid=plan-option-force]:not(:checked)").await;
+    wait_for_focus(browser, "[data-testid=plan-option-stop]").await;
+    assert_eq!(browser.count("dialog input:checked").await, 0);
 }
 
 /// The holder releases the lock while the operator reads the plan.
@@ -210,5 +224,4 @@ async fn release_from_list(browser: &Browser, connect: &str) {
 
     let acquired = waiting.await.unwrap().unwrap();
     assert_ne!(acquired, holder.lock_path());
-    browser.click("plan-close").await;
 }

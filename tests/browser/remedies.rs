@@ -9,13 +9,13 @@ use tokio::sync::OnceCell;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    CHANGED, EXECUTE, PLAN_DIALOG, confirm_plan, open_screen, plan_text, session_suffix, tab_to,
+    CHANGED, EXECUTE, NEWEST_TOAST, OUTCOME, PLAN_DIALOG, close_plan, confirm_plan, open_screen,
+    plan_text, session_suffix, submit_plan, tab_to,
 };
 
 const REVOKE: &str = "[data-testid=remedy][data-kind=revoke]";
 const STOP: &str = "[data-testid=remedy][data-kind=stop]";
 const RELEASE: &str = "[data-testid=remedy][data-kind=release]";
-const GONE: &str = "[data-testid=plan-gone]";
 
 /// A server with an AdminServer, which reports watches.
 async fn fixture() -> &'static Fixture {
@@ -85,10 +85,11 @@ async fn revocable_holder_releases_on_request() {
 
     check_appearance(&browser, "sheet-ask").await;
     confirm_plan(&browser, "the nightly job must run", "listens").await;
-    browser.wait_for_attribute(GONE, "data-gone", "true").await;
+    browser
+        .wait_for_text(NEWEST_TOAST, "The holder released")
+        .await;
+    assert_eq!(browser.count("[data-testid=toast-caution]").await, 0);
     curator.wait_for_state("plain", ObjectState::Holding).await;
-    browser.click("plan-close").await;
-    browser.wait_until_gone(PLAN_DIALOG).await;
 
     // The next holder does not support revocation.
     browser
@@ -98,7 +99,7 @@ async fn revocable_holder_releases_on_request() {
     let reason = browser
         .wait_for_text(REVOKE, "does not support release requests")
         .await;
-    assert!(!browser.is_enabled(&revoke_button).await, "{reason}");
+    assert_eq!(browser.count(&revoke_button).await, 0, "{reason}");
     let release_text = browser.text(RELEASE).await;
     check_appearance(&browser, "remedies").await;
     browser
@@ -108,14 +109,15 @@ async fn revocable_holder_releases_on_request() {
     let plan = plan_text(&browser).await;
     for text in [&release_text, &plan] {
         assert!(
-            text.contains("The old holder is not notified"),
+            text.contains("Two clients may work at the same time"),
             "effects on the old holder: {text}"
         );
     }
 
     confirm_plan(&browser, "nobody answers", "listens").await;
-    assert_eq!(browser.count(GONE).await, 0, "no revocation was requested");
-    browser.click("plan-close").await;
+    browser
+        .wait_for_text(NEWEST_TOAST, "plain, may still be running")
+        .await;
     browser.wait_until_gone("[data-testid=remedies]").await;
     zookeeper::wait_for_children(&observer, lock, 0).await;
     browser.close().await;
@@ -123,7 +125,13 @@ async fn revocable_holder_releases_on_request() {
 
 async fn assert_stop_names_client(browser: &Browser, session: &str) {
     let stop = browser.wait_for_text(STOP, "127.0.0.1:").await;
-    assert!(stop.contains(session), "the client's session: {stop}");
+    let link = browser
+        .attribute("[data-testid=remedy-client]", "href")
+        .await;
+    assert!(
+        link.unwrap().contains(session),
+        "the client's session: {stop}"
+    );
     assert_eq!(
         browser
             .count(&format!("{STOP} [aria-label='Copy address']"))
@@ -132,7 +140,7 @@ async fn assert_stop_names_client(browser: &Browser, session: &str) {
         "{stop}"
     );
     assert_eq!(
-        browser.count(&format!("{STOP} .button")).await,
+        browser.count(&format!("{STOP} .action")).await,
         0,
         "the console cannot stop clients"
     );
@@ -213,13 +221,18 @@ async fn evict_releases_all_but_excluded_locks() {
         .await;
     browser.click("plan-look-again").await;
     browser.wait_until_gone(CHANGED).await;
-    confirm_plan(&browser, "its host hangs", session_suffix(&session)).await;
+    submit_plan(&browser, "its host hangs", session_suffix(&session)).await;
+
+    // An incomplete result stays in the dialog.
+    browser.wait_for_text(OUTCOME, "1 znode was left out").await;
+    browser.find_id("plan-caution").await;
+    close_plan(&browser).await;
+
     curator.wait_for_state("waiter", ObjectState::Holding).await;
     for (path, left) in [(paths[1], 0), ("/remedies/late", 0), (paths[2], 2)] {
         zookeeper::wait_for_children(&observer, path, left).await;
     }
 
-    browser.click("plan-close").await;
     browser
         .wait_for_attributes("[data-testid=session-holds]", "data-path", &[paths[2]])
         .await;
@@ -280,7 +293,6 @@ async fn stuck_lock_is_fixed_from_its_finding() {
 
     let event = tokio::time::timeout(TIMEOUT, watcher.changed()).await;
     assert!(event.is_ok(), "the reader is notified");
-    browser.click("plan-close").await;
     browser.wait_until_gone("[data-testid=fix]").await;
     browser.close().await;
 }

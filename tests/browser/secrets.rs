@@ -9,7 +9,7 @@ use harness::{Console, zookeeper};
 use serde_json::Value;
 
 use crate::helpers::{
-    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, sign_in, start_with_users, wait_until_live,
+    RELEASE_BUTTON, SIGN_IN_FORM, sign_in, start_with_users, wait_until_done, wait_until_live,
 };
 
 /// Name and value.
@@ -146,14 +146,10 @@ async fn browser_keeps_no_secrets() {
     browser.click("plan-execute").await;
     browser.fill("prove-password", PASSWORD).await;
     browser.click("prove-execute").await;
-    browser
-        .wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
+    wait_until_done(&browser).await;
     secrets.push(session_id(&browser).await);
     assert_ne!(secrets[2], secrets[3], "the session id has changed");
 
-    browser.click("plan-close").await;
-    browser.wait_until_gone(PLAN_DIALOG).await;
     browser.click("person").await;
     browser.click("sign-ins-button").await;
     browser.find("[data-testid=sign-in-row]").await;

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
-use crate::helpers::{open_screen, row_selector, run_job};
+use crate::helpers::{open_screen, row_selector, run_job, undo_job};
 
 const COUNT: &str = "[data-testid=selection-count]";
 
@@ -90,13 +90,7 @@ async fn selection_is_exported_deleted_and_restored() {
     assert_eq!(client.list_children("/chosen").await.unwrap(), ["d"]);
     browser.wait_until_gone(COUNT).await;
 
-    browser.click("plan-undo").await;
-    browser
-        .wait_for_texts("dialog", &["Restore znodes in", "Results"])
-        .await;
-    browser
-        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
-        .await;
+    undo_job(&browser).await;
     assert_eq!(read_tree(&client, "/chosen").await, before);
     browser.close().await;
 }

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, has_focus, open_as, open_screen,
-    row_selector, sign_in, start_with_users, wait_until_live,
+    PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, has_focus, open_as, open_screen, row_selector,
+    sign_in, start_with_users, wait_until_done, wait_until_live,
 };
 
 const ERROR: &str = "[data-testid=sign-in-said]";
@@ -268,9 +268,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
     browser.fill("prove-password", PASSWORD).await;
     browser.click("prove-execute").await;
-    browser
-        .wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
+    wait_until_done(&browser).await;
     browser.clear_console_errors().await;
     open_screen(&browser, &fixture.console, "locks").await;
 

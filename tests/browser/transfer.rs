@@ -99,7 +99,6 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
         contents(&client, "/compare/staging").await
     );
 
-    browser.click("plan-close").await;
     browser.wait_for_text("main", "No differences").await;
     browser.close().await;
 }
@@ -146,7 +145,8 @@ async fn export_is_imported_and_the_import_undone() {
     );
 
     // The audit log offers the undo too, although the import has saved no znode.
-    browser.find_id("plan-undo").await;
+    browser.find_id("toast-lead").await;
+    browser.click("toast-details").await;
     browser.click_selector("[data-testid=job-result] a").await;
     browser.reload().await;
     wait_until_live(&browser).await;
@@ -234,6 +234,7 @@ async fn subtree_moves_to_another_cluster() {
         .wait_for_texts(PLAN_DIALOG, &["prod-us", "/moving/app in test"])
         .await;
     run_job(&browser).await;
+    browser.find_id("job-open").await;
     check_appearance(&browser, "move-done").await;
 
     assert_eq!(contents(&target_client, "/moved/renamed").await, before);

@@ -9,7 +9,7 @@ use zooscope_protocol::ZnodePath;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
-use crate::helpers::{confirm_plan, open_screen, row_selector, run_job};
+use crate::helpers::{confirm_plan, open_screen, row_selector, run_job, undo_job};
 use crate::znodes::MENU_BUTTON;
 
 #[tokio::test]
@@ -33,13 +33,7 @@ async fn large_subtree_is_deleted_and_restored_as_a_job() {
     run_job(&browser).await;
     assert!(client.check_stat("/undo/large").await.unwrap().is_none());
 
-    browser.click("plan-undo").await;
-    browser
-        .wait_for_texts("dialog", &["Restore znodes in", "Results"])
-        .await;
-    browser
-        .wait_for_attribute("[data-testid=job-progress]", "data-state", "done")
-        .await;
+    undo_job(&browser).await;
     assert!(read_tree(&client, "/undo/large").await == before);
     browser.close().await;
 }
@@ -73,7 +67,7 @@ async fn deletion_without_an_undo_says_so_first() {
     check_appearance(&browser, "review-no-undo").await;
 
     let audit_id = confirm_plan(&browser, "a test", "child").await;
-    assert_eq!(browser.count("[data-testid=plan-undo]").await, 0);
+    assert_eq!(browser.count("[data-testid=toast-lead]").await, 0);
 
     open_screen(&browser, &fixture.console, &format!("audit?id={audit_id}")).await;
     let link = browser.find_id("saved-by-audit_id").await;

@@ -12,8 +12,8 @@ use zooscope_protocol::ZnodePath;
 
 use crate::FIXTURE;
 use crate::helpers::{
-    EXECUTE, OUTCOME, PLAN_DIALOG, RELEASE_BUTTON, close_plan, open_as, open_screen, plan_text,
-    row_selector, start_with_users,
+    EXECUTE, PLAN_DIALOG, RELEASE_BUTTON, close_plan, open_as, open_screen, plan_text,
+    row_selector, start_with_users, wait_until_done,
 };
 
 /// Returns scripts that ran, elements that were injected, and invisible characters.
@@ -497,8 +497,6 @@ async fn lookalike_name_does_not_confirm_plan() {
     browser.fill("plan-confirm", name).await;
     browser.wait_until_enabled(EXECUTE, true).await;
     browser.click_selector(EXECUTE).await;
-    browser
-        .wait_for_attribute(OUTCOME, "data-outcome", "done")
-        .await;
+    wait_until_done(&browser).await;
     browser.close().await;
 }

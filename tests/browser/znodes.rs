@@ -8,8 +8,8 @@ use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    OUTCOME, close_plan_by_keyboard, confirm_plan, execute_by_keyboard, open_screen, press,
-    row_selector, short_pause, type_into, wait_for_focus,
+    OUTCOME, confirm_plan, execute_by_keyboard, open_screen, press, row_selector, short_pause,
+    type_into, wait_for_focus,
 };
 
 /// In the panel of the selected znode.
@@ -31,7 +31,6 @@ async fn znode_is_created_deleted_and_restored_by_keyboard() {
     type_into(&browser, "create-data", "by keyboard").await;
     press(&browser, "create-review").await;
     execute_by_keyboard(&browser, "").await;
-    close_plan_by_keyboard(&browser).await;
 
     let path = "/znodes/existing/b/c";
     assert_eq!(client.get_data(path).await.unwrap().0, b"by keyboard");
@@ -91,7 +90,6 @@ async fn znode_is_created_in_each_width() {
         browser.fill("create-name", &width.to_string()).await;
         browser.click("create-review").await;
         confirm_plan(&browser, "a test", "").await;
-        browser.click("plan-close").await;
         browser
             .find(&row_selector("child", &format!("/widths/{width}")))
             .await;

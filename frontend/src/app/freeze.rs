@@ -5,10 +5,10 @@ use zooscope_protocol::Permission;
 use zooscope_protocol::api::FreezeBody;
 
 use crate::components::{
-    DialogKind, Icon, Submission, dialog_head, dynamic, guarded_button, icon, is_reason_missing,
-    modal, prose,
+    Icon, Submission, cancel_button, card_dialog, dynamic, form_footer, guarded_button, icon,
+    is_reason_missing, prose,
 };
-use crate::state::{CurrentUser, Permissions};
+use crate::state::{CurrentUser, Permissions, Toasts};
 use crate::{api, text};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -75,6 +75,7 @@ pub(crate) fn freeze_dialog(
     freeze_dialog_state: FreezeDialogState,
 ) -> AnyView {
     let user = expect_context::<CurrentUser>();
+    let toasts = expect_context::<Toasts>();
     let is_stop = change == FreezeChange::Stop;
     let (title, body) = match change {
         FreezeChange::Stop => ("Stop all actions", text::FREEZE_BODY),
@@ -99,14 +100,30 @@ pub(crate) fn freeze_dialog(
 
         submission.send(async move {
             user.set_session(api::freeze(&body).await?);
+            toasts.show_success(if is_stop {
+                "Stopped all actions"
+            } else {
+                "Resumed actions"
+            });
             close();
             Ok(())
         });
     };
 
+    let main = view! {
+        <button
+            type="submit"
+            class=if is_stop { "button danger" } else { "button solid" }
+            data-testid="freeze-execute"
+            prop:disabled=move || missing() || submission.is_running.get()
+        >
+            {title}
+        </button>
+    };
+    let note = dynamic(move || missing().then_some("Enter a reason of at least 3 characters."));
+
     let content = view! {
-        <form class="card sheet-form plain" on:submit=submit>
-            {dialog_head(view! { <h2>{title}</h2> }, close)}
+        <form class="sheet-form" on:submit=submit>
             <p class="soft">{body}</p>
             <label>
                 <span>"Reason, for the audit log"</span>
@@ -121,25 +138,8 @@ pub(crate) fn freeze_dialog(
                 ></textarea>
             </label>
             <div role="alert">{submission.error_view()}</div>
-            <div class="sheet-actions">
-                <button
-                    type="submit"
-                    class="button"
-                    class:danger=is_stop
-                    data-testid="freeze-execute"
-                    prop:disabled=move || missing() || submission.is_running.get()
-                >
-                    {title}
-                </button>
-                <span class="soft" aria-live="polite">{dynamic(move || missing().then_some("Enter a reason of at least 3 characters."))}</span>
-            </div>
+            {form_footer(note, cancel_button(close), main)}
         </form>
     };
-
-    let kind = DialogKind {
-        class: "ask",
-        label: title,
-        testid: "freeze-dialog",
-    };
-    modal(kind, close, content)
+    card_dialog(title, "freeze-dialog", close, content)
 }

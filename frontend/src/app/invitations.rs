@@ -6,8 +6,8 @@ use zooscope_protocol::request::InvitationsRequest;
 
 use crate::api;
 use crate::components::{
-    CopyButton, Submission, button, card_dialog, dynamic, error_message, segmented_control,
-    skeleton,
+    CopyButton, Submission, button, card_dialog, dynamic, error_message, form_footer,
+    segmented_control, skeleton,
 };
 use crate::format::format_duration;
 use crate::state::{Fetch, Load, Stream, use_fetch};
@@ -78,9 +78,21 @@ pub(crate) fn invitations_dialog(open: RwSignal<bool>) -> AnyView {
         })
     };
 
+    let close = button("invite-close", "Close", move || open.set(false));
+    let main = view! {
+        <button
+            type="submit"
+            class="button solid"
+            data-testid="invite-create"
+            aria-disabled=move || invitations.submission.is_running.get().to_string()
+        >
+            "Create link"
+        </button>
+    };
+
     let content = view! {
-        <p class="soft">"The link signs in one viewer, who sees all clusters and can change nothing."</p>
-        <form class="sheet-form plain" on:submit=submit>
+        <form class="sheet-form" on:submit=submit>
+            <p class="soft">"The link signs in one viewer, who sees all clusters and can change nothing."</p>
             <label>
                 <span>"Name of the guest"</span>
                 <input
@@ -92,24 +104,17 @@ pub(crate) fn invitations_dialog(open: RwSignal<bool>) -> AnyView {
                     on:input=move |event| guest.set(event_target_value(&event))
                 />
             </label>
-            <div class="sheet-actions">
-                "Expires in"
+            <div class="form-choice">
+                <span>"Expires in"</span>
                 {segmented_control("Expires in", LIFETIMES.to_vec(), move || minutes.get(), move |chosen| minutes.set(chosen))}
-                <button
-                    type="submit"
-                    class="button solid"
-                    data-testid="invite-create"
-                    aria-disabled=move || invitations.submission.is_running.get().to_string()
-                >
-                    "Create link"
-                </button>
             </div>
+            <div role="status">
+                {invitations.submission.error_view()}
+                {dynamic(move || invitations.newest.get().map(|newest| link_view(newest.link)))}
+            </div>
+            {dynamic(list)}
+            {form_footer((), close, main)}
         </form>
-        <div role="status">
-            {invitations.submission.error_view()}
-            {dynamic(move || invitations.newest.get().map(|newest| link_view(newest.link)))}
-        </div>
-        {dynamic(list)}
     };
     card_dialog(
         "Invite a viewer",

@@ -6,7 +6,7 @@ use web_sys::Element;
 use zooscope_protocol::history::Direction;
 
 use crate::browser::{find_element, has_modifier, open_dialog};
-use crate::components::{DialogKind, dialog_head, focus_next_row, focused_row, modal};
+use crate::components::{card_dialog, focus_next_row, focused_row};
 use crate::router::{PAGES, Router};
 use crate::state::{Rewind, Theme};
 
@@ -152,17 +152,6 @@ pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
         view! { <dt>{keys.collect_view()}</dt><dd>{action}</dd> }
     };
 
-    let content = view! {
-        <div class="card">
-            {dialog_head(view! { <h2>"Keyboard shortcuts"</h2> }, close)}
-            <dl class="keys">{pages.chain(others).map(row).collect_view()}</dl>
-        </div>
-    };
-
-    let kind = DialogKind {
-        class: "help",
-        label: "Keyboard shortcuts",
-        testid: "keys-sheet",
-    };
-    modal(kind, close, content)
+    let content = view! { <dl class="keys">{pages.chain(others).map(row).collect_view()}</dl> };
+    card_dialog("Keyboard shortcuts", "keys-sheet", close, content)
 }

@@ -9,7 +9,7 @@ use crate::app::freeze::{FreezeChange, FreezeDialogState, freeze_disabled_reason
 use crate::app::invitations::invitations_dialog;
 use crate::browser::{is_inside, set_focus};
 use crate::components::{
-    Icon, card_dialog, dynamic, error_message, icon, skeleton, step_up_form, when,
+    Icon, card_dialog, dynamic, error_message, form_footer, icon, skeleton, step_up_form, when,
 };
 use crate::format::{browser_name, format_duration};
 use crate::router::{Page, Router, sign_in_url};
@@ -280,8 +280,7 @@ fn sessions_dialog(open: RwSignal<bool>) -> AnyView {
         let has_others = user_sessions
             .sessions
             .value(|all| all.iter().any(|session| !session.current))?;
-        has_others
-            .then(|| view! { <div class="sheet-actions">{end_button(None, user_sessions)}</div> })
+        has_others.then(|| form_footer((), (), end_button(None, user_sessions)))
     };
 
     let content = view! {

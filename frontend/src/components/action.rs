@@ -14,7 +14,7 @@ use zooscope_protocol::{
     ZnodePath,
 };
 
-use crate::components::dynamic;
+use crate::components::{CopyButton, dynamic, when};
 use crate::router::{Router, declaration_route};
 use crate::state::{
     ClusterState, Reviews, Toasts, expected_item, expected_member, expected_node, use_view,
@@ -343,9 +343,7 @@ pub(crate) fn remedy_button(
 
     let disabled_reason = move || match remedy.read().as_ref() {
         None => Some(text::NOT_HOLDING.to_owned()),
-        Some(remedy) => {
-            (!remedy.offered).then(|| text::plain(&text::as_sentence(&remedy.why.to_string())))
-        }
+        Some(remedy) => (!remedy.offered).then(|| text::remedy_advice(remedy)),
     };
 
     let target = move || remedy.read().as_ref()?.target.clone();
@@ -375,6 +373,18 @@ pub(crate) fn remedy_button(
         disabled_reason,
         review,
     ))
+}
+
+/// Empty unless the remedy is to stop a client whose address is known.
+pub(crate) fn copy_address_button(remedy: Memo<Option<Remedy>>) -> AnyView {
+    let address = Memo::new(move |_| remedy.read().as_ref()?.client.clone());
+    let value = Signal::derive(move || address.get().unwrap_or_default());
+
+    when(
+        move || address.with(Option::is_some),
+        move || view! { <CopyButton value what="address" class="button small" has_label=true/> },
+    )
+    .into_any()
 }
 
 /// Reviews the fix that the problem has when the button is pressed. `None` if the fix is not an action.

@@ -8,7 +8,7 @@ use zooscope_protocol::api::StepUpRequest;
 
 use crate::api::ApiError;
 use crate::browser::set_focus;
-use crate::components::{button, dynamic, error_message};
+use crate::components::{button, dynamic, error_message, form_footer};
 use crate::router::console_url;
 use crate::state::CurrentUser;
 use crate::{api, text};
@@ -100,6 +100,12 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
         });
     };
 
+    let main = view! {
+        <button type="submit" class="button solid" data-testid="prove-execute" prop:disabled=move || submission.is_running.get()>
+            "Confirm"
+        </button>
+    };
+
     Effect::new(move || set_focus(field.get()));
     view! {
         <form class="step-up" on:submit=submit data-testid="prove">
@@ -117,9 +123,7 @@ fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
                 />
             </label>
             <div role="alert">{submission.error_view()}</div>
-            <button type="submit" class="button solid" data-testid="prove-execute" prop:disabled=move || submission.is_running.get()>
-                "Confirm"
-            </button>
+            {form_footer((), (), main)}
         </form>
     }
     .into_any()
@@ -129,15 +133,14 @@ const PROVIDER_URL: &str = "/oidc/start?again=true";
 
 /// The provider opens in a new tab, so that the dialog stays open.
 fn provider_form(done: impl Fn() + Copy + 'static) -> AnyView {
+    let provider = view! {
+        <a class="button solid" href=console_url(PROVIDER_URL) target="_blank" rel="noopener">"Open identity provider"</a>
+    };
+
     view! {
         <div class="step-up" data-testid="prove">
             <p class="soft">{text::STEP_UP_PROVIDER_BODY}</p>
-            <div class="sheet-actions">
-                <a class="button solid" href=console_url(PROVIDER_URL) target="_blank" rel="noopener">
-                    "Open identity provider"
-                </a>
-                {button("prove-execute", "Continue", done)}
-            </div>
+            {form_footer((), button("prove-execute", "Continue", done), provider)}
         </div>
     }
     .into_any()

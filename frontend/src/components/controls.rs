@@ -281,6 +281,9 @@ pub(crate) fn CopyButton(
     what: &'static str,
     #[prop(default = "copy")] class: &'static str,
     #[prop(default = Icon::COPY)] symbol: Icon,
+    /// Whether the label is shown beside the icon.
+    #[prop(optional)]
+    has_label: bool,
 ) -> impl IntoView {
     let copied = RwSignal::new(false);
     let press = move |event: web_sys::MouseEvent| {
@@ -302,6 +305,7 @@ pub(crate) fn CopyButton(
     view! {
         <button type="button" class=class title=format!("Copy {what}") aria-label=format!("Copy {what}") on:click=press>
             {dynamic(move || if copied.get() { icon(Icon::CHECK) } else { icon(symbol) })}
+            {has_label.then(|| format!("Copy {what}"))}
             <span class="hidden-label" role="status">
                 {dynamic(move || copied.get().then_some("Copied"))}
             </span>

@@ -1,4 +1,4 @@
-//! Modal dialogs and toasts.
+//! Modal dialogs and menus, and the row of buttons that ends every dialog and form.
 
 use leptos::html::{Dialog as DialogElement, Input};
 use leptos::prelude::*;
@@ -6,12 +6,8 @@ use leptos::prelude::*;
 use crate::browser::{
     find_element, focus_without_scrolling, is_touch_screen, open_dialog, set_focus,
 };
-use crate::components::{
-    EnvironmentLabel, Icon, dynamic, icon, icon_button, keyed_rows, level_class, level_mark,
-    path_text, prose,
-};
-use crate::router::{Page, Router};
-use crate::state::{ToastAction, Toasts};
+use crate::components::{EnvironmentLabel, Icon, button, dynamic, icon_button, path_text};
+use crate::router::Router;
 
 /// The attributes of a `dialog` element.
 #[derive(Clone, Copy)]
@@ -174,24 +170,55 @@ fn is_on_backdrop(dialog: &web_sys::Element, click: &web_sys::MouseEvent) -> boo
     !inside && click.detail() > 0 && click.target() == click.current_target()
 }
 
-/// A small dialog with a title.
+/// A small dialog with a title. If it has buttons, `content` ends with a [`form_footer`].
 pub(crate) fn card_dialog(
     title: &'static str,
     testid: &'static str,
     close: impl Fn() + Copy + 'static,
     content: impl IntoView + 'static,
 ) -> AnyView {
-    let head = dialog_head(view! { <h2>{title}</h2> }, close);
+    path_dialog(title, None, testid, close, content)
+}
+
+/// Like [`card_dialog`], with the path of a znode after the title.
+pub(crate) fn path_dialog(
+    title: &'static str,
+    path: Option<&str>,
+    testid: &str,
+    close: impl Fn() + Copy + 'static,
+    content: impl IntoView + 'static,
+) -> AnyView {
     let kind = DialogKind {
         class: "ask",
         label: title,
         testid,
     };
+    let head = dialog_head(title, path, close);
     modal(
         kind,
         close,
-        view! { <div class="card sheet-form plain">{head} {content}</div> },
+        view! { <div class="card sheet-form">{head} {content.into_any()}</div> },
     )
+}
+
+/// The last row of every dialog and form. `note` is on the left, and says why the `main` button is disabled or has failed. That button is
+/// on the far right, after the `others`, of which Cancel is the first.
+pub(crate) fn form_footer(
+    note: impl IntoView + 'static,
+    others: impl IntoView + 'static,
+    main: impl IntoView + 'static,
+) -> AnyView {
+    view! {
+        <div class="form-footer">
+            <div class="form-note" aria-live="polite">{note.into_any()}</div>
+            <div class="form-buttons">{others.into_any()} {main.into_any()}</div>
+        </div>
+    }
+    .into_any()
+}
+
+pub(crate) fn cancel_button(close: impl Fn() + 'static) -> AnyView {
+    button("form-cancel", "Cancel", close)
 }
 
 #[derive(Clone, Copy)]
@@ -222,30 +249,25 @@ pub(crate) fn input_dialog<T: Clone + Send + Sync + 'static>(
     };
 
     let error = Memo::new(move |_| input.get().err());
-    let content = view! {
-        <form class="card sheet-form plain" on:submit=submit>
-            {dialog_head(view! { <h2>{title}</h2> <p class="mono soft">{path}</p> }, close)}
-            {fields}
-            <div class="sheet-actions">
-                <button
-                    type="submit"
-                    class="button solid"
-                    data-testid=format!("{name}-review")
-                    prop:disabled=move || error.read().is_some()
-                >
-                    {submit_label}
-                </button>
-                <span class="soft" aria-live="polite">{dynamic(move || error.get())}</span>
-            </div>
-        </form>
+    let main = view! {
+        <button
+            type="submit"
+            class="button solid"
+            data-testid=format!("{name}-review")
+            prop:disabled=move || error.read().is_some()
+        >
+            {submit_label}
+        </button>
     };
 
-    let kind = DialogKind {
-        class: "ask",
-        label: title,
-        testid: &format!("{name}-dialog"),
+    let content = view! {
+        <form class="sheet-form" on:submit=submit>
+            {fields}
+            {form_footer(dynamic(move || error.get()), cancel_button(close), main)}
+        </form>
     };
-    modal(kind, close, content)
+    let testid = format!("{name}-dialog");
+    path_dialog(title, Some(&path), &testid, close, content)
 }
 
 /// A part of a plan or its result.
@@ -253,16 +275,25 @@ pub(crate) fn dialog_section(title: &'static str, content: impl IntoView + 'stat
     view! { <section class="sheet-part"><h3>{title}</h3> {content.into_any()}</section> }.into_any()
 }
 
-/// The title with the path and the environment of the cluster.
-pub(crate) fn review_head(title: &'static str, path: &str, close: impl Fn() + 'static) -> AnyView {
-    let cluster = untrack(|| expect_context::<Router>().cluster());
-    let title = view! { <h2><span>{title}</span> <span class="mono">{path_text(path)}</span> <span class="chip" data-testid="plan-cluster">{cluster}</span> <EnvironmentLabel/></h2> };
-    dialog_head(title, close)
-}
+/// A dialog about a `path` also names its cluster and environment.
+pub(crate) fn dialog_head(
+    title: &'static str,
+    path: Option<&str>,
+    close: impl Fn() + 'static,
+) -> AnyView {
+    let subject = path.map(|path| view! { <span class="mono">{path_text(path)}</span> });
+    let cluster = path.map(|_| {
+        let name = untrack(|| expect_context::<Router>().cluster());
+        view! { <span class="sheet-cluster"><span class="pill" data-testid="plan-cluster">{name}</span> <EnvironmentLabel/></span> }
+    });
 
-pub(crate) fn dialog_head(title: impl IntoView + 'static, close: impl Fn() + 'static) -> AnyView {
-    let close = icon_button("Close", Icon::CLOSE, None, close);
-    view! { <div class="sheet-head"><div>{title.into_any()}</div> {close}</div> }.into_any()
+    view! {
+        <div class="sheet-head">
+            <div><h2><span>{title}</span> {subject}</h2> {cluster}</div>
+            {icon_button("Close", Icon::CLOSE, None, close)}
+        </div>
+    }
+    .into_any()
 }
 
 /// Not on touch screens, where the keyboard would cover the text.
@@ -278,53 +309,5 @@ fn restore_focus(before: Option<web_sys::Element>) {
     if open_dialog().is_none() {
         let before = before.filter(|element| element.is_connected());
         set_focus(before.or_else(|| find_element("#main")));
-    }
-}
-
-#[component]
-pub(crate) fn ToastList() -> impl IntoView {
-    let toasts = expect_context::<Toasts>();
-    let router = expect_context::<Router>();
-    let ids = move || {
-        toasts
-            .shown
-            .with(|shown| shown.iter().map(|toast| toast.id).collect::<Vec<_>>())
-    };
-
-    let row = move |id: u32, _| {
-        let toast = toasts
-            .shown
-            .read_untracked()
-            .iter()
-            .find(|toast| toast.id == id)
-            .cloned()?;
-
-        let action = toast.action.map(|ToastAction { label, run }| {
-            let press = move |_| {
-                toasts.dismiss(id);
-                run();
-            };
-            view! { <button type="button" class="link" data-testid="toast-lead" on:click=press>{label}</button> }
-        });
-
-        let audit = toast.audit_id.map(|id| {
-            let href = untrack(|| router.href(Page::Audit(Some(id.clone()))));
-            view! { <a class="link" href=href data-testid="audit-id" data-id=id>"Audit"</a> }
-        });
-
-        Some(view! {
-            <div class=format!("toast {}", level_class(toast.level)) data-testid="toast">
-                {level_mark(toast.level)} <span>{prose(&toast.message)}</span> {action} {audit}
-                <button type="button" class="icon-button" aria-label="Dismiss" on:click=move |_| toasts.dismiss(id)>
-                    {icon(Icon::CLOSE)}
-                </button>
-            </div>
-        })
-    };
-
-    view! {
-        <div class="toasts" role="status" aria-live="polite">
-            {keyed_rows(ids, row)}
-        </div>
     }
 }

@@ -8,8 +8,8 @@ use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::{Action, Outcome, Plan, TeamNote, ZnodePath};
 
 use crate::components::{
-    CopyButton, Icon, age, data_change, dialog_section, dynamic, icon, level_class, level_mark,
-    local_and_utc, prose, team_note,
+    CopyButton, age, data_change, dialog_section, dynamic, level_class, level_mark, local_and_utc,
+    prose, team_note,
 };
 use crate::format::{Level, format_number, or_unknown, visible_name};
 use crate::router::{Page, Router};
@@ -169,33 +169,44 @@ pub(crate) fn warning_list(
     (notes.iter().map(team_note).collect_view(), risks)
 }
 
-/// `done` describes the result of a successful action.
-pub(crate) fn result_panel(
-    result: &ExecutionResult,
-    done: impl Fn() -> String + Send + 'static,
-) -> AnyView {
+/// The team's notes, and the risks in short. The details of the dialog need the whole [`warning_list`].
+pub(crate) fn risk_summary(warnings: &[Statement<Warning>], notes: &[TeamNote]) -> AnyView {
+    let risks = risk_sentences(warnings);
+    let risks = (!risks.is_empty()).then(|| {
+        view! { <p class="risk" data-testid="plan-risk">{level_mark(Level::Warn)} <span>{risks}</span></p> }
+    });
+
+    (risks, notes.iter().map(team_note).collect_view()).into_any()
+}
+
+/// Plans list their main risk first.
+pub(crate) fn risk_sentences(warnings: &[Statement<Warning>]) -> Vec<AnyView> {
+    let risks = warnings.iter().filter_map(|warning| {
+        let risk = prose(text::risk(warning.code(), &warning.to_string())?);
+        Some((warning.code().to_string(), risk))
+    });
+
+    let sentence = |(index, (code, risk)): (usize, (String, _))| {
+        view! { <span class:strong=index == 0 data-code=code>{risk} " "</span> }.into_any()
+    };
+    risks.enumerate().map(sentence).collect()
+}
+
+/// For an action that has failed, or is incomplete. `done` says what it has achieved.
+pub(crate) fn result_panel(result: &ExecutionResult, done: String, excluded: u32) -> AnyView {
     let router = expect_context::<Router>();
     let (level, title) = match result.outcome {
-        Outcome::Done if result.gone == Some(false) => (Level::Info, dynamic(done).into_any()),
-        Outcome::Done => (Level::Ok, dynamic(done).into_any()),
-        Outcome::Refused => (Level::Warn, "Refused. Nothing was changed.".into_any()),
-        Outcome::Unknown => (Level::Critical, "Result unknown".into_any()),
+        Outcome::Done => (Level::Warn, done),
+        Outcome::Refused => (Level::Warn, "Nothing was changed".to_owned()),
+        Outcome::Unknown => (Level::Critical, "Result unknown".to_owned()),
     };
 
     let body = match (&result.refusal, result.outcome) {
         (Some(refusal), _) => Some(text::as_sentence(&refusal.to_string())),
         (None, Outcome::Unknown) => Some(text::OUTCOME_UNKNOWN_BODY.to_owned()),
-        (None, _) => None,
+        (None, Outcome::Done) => text::shortfall(result, excluded),
+        (None, Outcome::Refused) => None,
     };
-
-    let gone = result.gone.map(|gone| {
-        let text = if gone {
-            "The holder has released the lock."
-        } else {
-            text::STILL_HOLDS
-        };
-        view! { <p data-testid="plan-gone" data-gone=gone.to_string()>{text}</p> }
-    });
 
     let created = result.created.clone().map(|path| {
         let target = path.to_string();
@@ -203,18 +214,13 @@ pub(crate) fn result_panel(
         view! { <dt>"New znode"</dt><dd class="mono"><a class="link" href=href>{target}</a></dd> }
     });
 
-    let mark = match level {
-        Level::Ok => view! { <span class="mark done">{icon(Icon::CHECK)}</span> }.into_any(),
-        level => level_mark(level).into_any(),
-    };
     let entry = router.href(Page::Audit(Some(result.audit_id.clone())));
     let json = serde_json::to_string_pretty(result).unwrap_or_default();
 
     view! {
         <div class=format!("outcome {}", level_class(level)) data-testid="plan-outcome" data-outcome=result.outcome.to_string() role="status">
-            <p class="outcome-title">{mark} <span class="strong">{title}</span></p>
+            <p class="outcome-title">{level_mark(level)} <span class="strong">{title}</span></p>
             {body.map(|body| view! { <p>{prose(&body)}</p> })}
-            {gone}
             <dl class="facts">
                 <dt>"Audit log"</dt>
                 <dd>

@@ -1,9 +1,10 @@
-//! The review dialog: shows the plan of an action or a job, executes it, and shows its result.
+//! The review dialog: shows the plan of an action or a job, and executes it. It shows the result only if that is no complete success.
 
 mod action;
 mod approval;
 mod changes;
 mod form;
+mod handover;
 mod job;
 mod options;
 mod plan_view;
@@ -12,14 +13,15 @@ mod target;
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::operation::{Operation, OperationPlanBody};
+use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{ActionKind, RefusalCode};
 
 use crate::api::ApiError;
 use crate::components::review::approval::{approval_status, matching_approval};
 use crate::components::review::form::{ConfirmFields, confirm_form};
 use crate::components::{
-    DialogKind, button, dynamic, level_class, level_mark, modal, prose, review_head, skeleton,
-    step_up_form, when,
+    DialogKind, button, dialog_head, dynamic, form_footer, level_class, level_mark, modal, prose,
+    skeleton, step_up_form, when,
 };
 use crate::format::Level;
 use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
@@ -34,8 +36,7 @@ struct Dialog {
     review: StoredValue<Review>,
     stage: RwSignal<Stage>,
     fields: ConfirmFields,
-    /// Whether the user has chosen the release by force.
-    is_forced: RwSignal<bool>,
+    choice: ReleaseChoice,
     idempotency_key: StoredValue<String>,
     /// After a change, this is the new plan.
     shown_plan: Memo<Option<OperationPlanBody>>,
@@ -43,6 +44,14 @@ struct Dialog {
     has_changed: Memo<bool>,
     /// The user's request for approval of this plan, reason and ticket.
     approval: Memo<Option<Operation>>,
+}
+
+/// Among the ways to free a lock.
+#[derive(Clone, Copy, Default)]
+struct ReleaseChoice {
+    chosen: RwSignal<Option<RemedyKind>>,
+    /// Whether anything but force is available.
+    has_alternative: RwSignal<bool>,
 }
 
 /// The parts of the dialog in which actions and jobs differ.
@@ -81,10 +90,11 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let replacement = content.replacement;
     let body = view! {
         <div class="sheet-body" class:changed=dialog.has_changed data-action=action_kind>
-            {review_head(title, &subject, move || dialog.close())}
+            {dialog_head(title, Some(&subject), move || dialog.close())}
             {dynamic(move || stage_banner(dialog, replacement))}
             {when(move || matches!(*stage.read(), Stage::Planning), || skeleton(9))}
             {when(move || stage.read().plan().is_some(), plan_and_form)}
+            {when(move || matches!(*stage.read(), Stage::Refused(_)), move || closing_footer(dialog, ()))}
             {content.result}
         </div>
     };
@@ -95,6 +105,12 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
         testid: "plan-dialog",
     };
     modal(kind, move || dialog.dismiss(), body)
+}
+
+/// Ends a dialog in which nothing is left to execute.
+fn closing_footer(dialog: Dialog, others: impl IntoView + 'static) -> AnyView {
+    let close = button("plan-close", "Close", move || dialog.close());
+    form_footer((), others, close)
 }
 
 impl Dialog {
@@ -111,7 +127,7 @@ impl Dialog {
             reviews: expect_context(),
             stage,
             fields,
-            is_forced: RwSignal::new(false),
+            choice: ReleaseChoice::default(),
             idempotency_key: StoredValue::new(api::new_idempotency_key()),
             shown_plan,
             has_changed: Memo::new(move |_| {
@@ -238,10 +254,13 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             }
 
             let can_force = error.code() == Some(RefusalCode::ConsumerAlive);
-            let force = can_force.then(|| button("plan-force", "Plan by force…", replace));
+            let force = can_force.then(|| button("plan-force", "Return by force…", replace));
             let buttons = view! { {again("Review again")} {force} }.into_any();
 
-            let title = "This is not possible";
+            let title = match can_force {
+                true => "The consumer may still be working",
+                false => "This is not possible",
+            };
             problem_banner(
                 Level::Warn,
                 "plan-refused",
@@ -334,7 +353,7 @@ pub(crate) fn problem_banner(
                 <p class="strong">{title.to_owned()}</p>
                 <p>{prose(body)}</p>
             </div>
-            {buttons}
+            <div class="form-buttons">{buttons}</div>
         </div>
     }
     .into_any()

@@ -10,9 +10,9 @@ use zooscope_protocol::{Action, ActionKind};
 
 use crate::api::StoredPlan;
 use crate::components::{
-    Icon, age, button, countdown, dynamic, empty_state, error_message, error_state, job_figures,
-    job_plan, keyed_rows, level_class, level_mark, local_and_utc, path_text, plan_details, prose,
-    skeleton, when,
+    Icon, age, button, countdown, dynamic, empty_state, error_message, error_state, form_footer,
+    job_figures, job_plan, keyed_rows, level_class, level_mark, local_and_utc, path_text,
+    plan_details, prose, skeleton, when,
 };
 use crate::format::Level;
 use crate::pages::approvals::decision::decision_form;
@@ -240,7 +240,7 @@ impl Card {
             None => match self.stored.error() {
                 Some(error) => view! {
                     <div role="alert">{error_message(&error.message())}</div>
-                    <div class="sheet-actions">{button("approval-retry", "Retry", move || self.stored.refetch())}</div>
+                    {form_footer((), (), button("approval-retry", "Retry", move || self.stored.refetch()))}
                 }
                 .into_any(),
                 None => skeleton(3),
@@ -258,7 +258,7 @@ impl Card {
 
             return view! {
                 <section class="job-progress">{job_figures(progress)}</section>
-                <div class="sheet-actions">{button("approval-open", "Show job…", show)}</div>
+                {form_footer((), (), button("approval-open", "Show job…", show))}
             }
             .into_any();
         }
@@ -287,18 +287,15 @@ impl Card {
                 .set(plan.map(|plan| Review::of_request(&request, &plan)));
         };
 
-        view! {
-            <div class="sheet-actions">
-                <button type="button" class="button" data-testid="approval-open" on:click=resume>{dynamic(label)}</button>
-                <span class="action" title=OWN_REQUEST>
-                    <button type="button" class="button" disabled=true aria-description=OWN_REQUEST data-testid="approval-approve">
-                        "Approve"
-                    </button>
-                </span>
-                <span class="soft">{OWN_REQUEST}</span>
-            </div>
-        }
-        .into_any()
+        let approve = view! {
+            <span class="action" title=OWN_REQUEST>
+                <button type="button" class="button" disabled=true aria-description=OWN_REQUEST data-testid="approval-approve">
+                    "Approve"
+                </button>
+            </span>
+        };
+        let main = view! { <button type="button" class="button" data-testid="approval-open" on:click=resume>{dynamic(label)}</button> };
+        form_footer(OWN_REQUEST, approve, main)
     }
 }
 

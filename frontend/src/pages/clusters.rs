@@ -17,7 +17,7 @@ use self::form::cluster_form;
 use crate::api;
 use crate::components::{
     CopyButton, Icon, Submission, button, card_dialog, dynamic, empty_state, environment_label,
-    error_message, icon, level_mark, prose, skeleton, when,
+    error_message, form_footer, icon, level_mark, prose, skeleton, when,
 };
 use crate::format::Level;
 use crate::router::{Page, Route};
@@ -248,14 +248,14 @@ fn removal_dialog(name: String, clusters: Clusters) -> AnyView {
         });
     };
 
+    let main = view! {
+        <button type="button" class="button danger" data-testid="cluster-remove-confirm" on:click=remove>"Remove cluster"</button>
+    };
     let content = view! {
         <p>{prose(&effect)}</p>
         <p class="soft">"Nothing changes in ZooKeeper. The audit log stays, and the recording expires as usual."</p>
         <div role="alert">{submission.error_view()}</div>
-        <div class="sheet-actions">
-            <button type="button" class="button danger" data-testid="cluster-remove-confirm" on:click=remove>"Remove cluster"</button>
-            {button("cluster-remove-cancel", "Cancel", close)}
-        </div>
+        {form_footer((), button("cluster-remove-cancel", "Cancel", close), main)}
     };
     card_dialog("Remove cluster", "cluster-removal", close, content)
 }

@@ -8,7 +8,7 @@ use zooscope_protocol::{ActionKind, Permission};
 use crate::api::ComparedTrees;
 use crate::components::{
     Icon, PathField, absence_state, button, comparison_view, dynamic, empty_state, error_state,
-    guarded_button, section, skeleton,
+    form_footer, guarded_button, section, skeleton,
 };
 use crate::format::visible_name;
 use crate::pages::transfer::{
@@ -208,18 +208,19 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
         SelectOption::new("false", "Never"),
     ];
 
+    let main = view! {
+        <button type="submit" class="button solid" data-testid="compare-submit" prop:disabled=move || missing().is_some()>
+            "Compare"
+        </button>
+    };
+
     view! {
-        <form class="sheet-form plain compare-form" on:submit=submit>
+        <form class="sheet-form compare-form" on:submit=submit>
             {dynamic(cluster_field)}
             {dynamic(source_field)}
             <PathField label="Target path in this cluster" testid="compare-target" value=target/>
             {select_field("Compare ACLs", "compare-acl", acl, acl_options)}
-            <div class="sheet-actions">
-                <button type="submit" class="button solid" data-testid="compare-submit" prop:disabled=move || missing().is_some()>
-                    "Compare"
-                </button>
-                <span class="soft" aria-live="polite">{dynamic(missing)}</span>
-            </div>
+            {form_footer(dynamic(missing), (), main)}
         </form>
     }
     .into_any()

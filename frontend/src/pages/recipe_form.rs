@@ -9,7 +9,8 @@ use zooscope_protocol::{Declaration, Permission};
 
 use crate::browser::{set_focus, sleep};
 use crate::components::{
-    CopyButton, PathField, dynamic, footnote, level_mark, path_text, prose, protection_note,
+    CopyButton, PathField, cancel_button, dynamic, footnote, form_footer, level_mark, path_text,
+    prose, protection_note,
 };
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
 use crate::router::{Page, Route, Router};
@@ -224,8 +225,8 @@ pub(crate) fn recipe_form(form: RecipeForm, recipes: Fetch<RecipesBody>) -> impl
             {form_fields(form)}
             <div class="trial-answer" aria-live="polite" data-testid="trial">
                 {dynamic(result)}
-                {save_button(form, declaration, trial, recipes)}
             </div>
+            {save_button(form, declaration, trial, recipes)}
         </div>
     }
 }
@@ -546,28 +547,30 @@ fn save_button(
         });
     };
 
-    view! {
-        <p class="keep">
-            <span title=move || disabled_reason.get()>
-                <button
-                    type="button"
-                    class="button"
-                    data-testid="recipe-keep"
-                    prop:disabled=move || disabled_reason.get().is_some() || is_saving.get()
-                    aria-description=move || disabled_reason.get()
-                    on:click=press
-                >
-                    {dynamic(move || match form.edited_name() {
-                        _ if is_saving.get() => "Saving…",
-                        Some(_) => "Save changes",
-                        None => "Save recipe",
-                    })}
-                </button>
-            </span>
-            {dynamic(move || form.edited_name().map(|_| view! {
-                <button type="button" class="link" on:click=move |_| form.clear()>"Cancel"</button>
-            }))}
-            <span class="quiet">{dynamic(move || disabled_reason.get())}</span>
-        </p>
-    }
+    let main = view! {
+        <button
+            type="button"
+            class="button solid"
+            data-testid="recipe-keep"
+            prop:disabled=move || disabled_reason.get().is_some() || is_saving.get()
+            aria-description=move || disabled_reason.get()
+            on:click=press
+        >
+            {dynamic(move || match form.edited_name() {
+                _ if is_saving.get() => "Saving…",
+                Some(_) => "Save changes",
+                None => "Save recipe",
+            })}
+        </button>
+    };
+
+    let cancel = move || {
+        form.edited_name()
+            .map(|_| cancel_button(move || form.clear()))
+    };
+    form_footer(
+        dynamic(move || disabled_reason.get()),
+        dynamic(cancel),
+        main,
+    )
 }

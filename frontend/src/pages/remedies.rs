@@ -6,15 +6,15 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Finding, Member, ZnodePath};
 
 use crate::components::{
-    CopyButton, countdown, dynamic, finding_item, footnote, keyed_rows, latest, path_suffix, prose,
-    remedy_button, when,
+    copy_address_button, countdown, dynamic, finding_item, footnote, keyed_rows, latest,
+    path_suffix, prose, remedy_button, when,
 };
-use crate::format::{UNKNOWN, member_name, or_unknown};
+use crate::format::{member_name, short_session};
+use crate::router::{Page, Router};
 use crate::state::ViewHandle;
 use crate::text;
 
-const REMEDY_KINDS: [RemedyKind; 3] = [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release];
-
+/// The panel *Options*. Empty while the lock has no holder.
 pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoView + use<> {
     let lock = lock.clone();
     // In the order of the holders above.
@@ -40,13 +40,12 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
 
     let content = move || {
         let lock = lock.clone();
-        let row = move |path, index: ReadSignal<usize>| {
-            holder_remedies(view, &lock, path, index.get_untracked())
-        };
+        let row =
+            move |path, index: ReadSignal<usize>| holder_remedies(view, lock.clone(), path, index);
 
         view! {
-            <section class="section live-only" data-testid="remedies">
-                <header class="section-head"><h2>"Options, safest first"</h2></header>
+            <section class="panel options live-only" class:several=move || { paths.read().len() > 1 } data-testid="remedies">
+                <header class="panel-head"><h2>"Options"</h2> <span class="quiet">"Safest first"</span></header>
                 {keyed_rows(move || paths.get(), row)}
                 {dynamic(rest)}
             </section>
@@ -61,8 +60,13 @@ fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Re
     Some(&of_holder.remedies)
 }
 
-/// Only the first holder, at `index` 0, starts unfolded.
-fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, index: usize) -> AnyView {
+/// Only the first holder, at `index` 0, starts unfolded. The style sheet hides the name of a sole holder.
+fn holder_remedies(
+    view: ViewHandle,
+    lock: ZnodePath,
+    path: ZnodePath,
+    index: ReadSignal<usize>,
+) -> AnyView {
     let holder_path = path.clone();
     let member = view.select(move |detail: &LockDetail| {
         detail
@@ -73,21 +77,27 @@ fn holder_remedies(view: ViewHandle, lock: &ZnodePath, path: ZnodePath, index: u
     });
 
     let name = latest(move || member.read().as_ref().map(member_name));
+
     let holder_path = path.clone();
-
-    let remedy = move |kind: RemedyKind| {
-        let holder_path = holder_path.clone();
-        let remedy = view.select(move |detail: &LockDetail| {
-            let remedies = remedies_of(detail, &holder_path)?;
-            remedies.iter().find(|remedy| remedy.kind == kind).cloned()
-        });
-
-        remedy_row(lock, kind, remedy, member)
+    let current = view.select(move |detail: &LockDetail| {
+        remedies_of(detail, &holder_path).map(<[Remedy]>::to_vec)
+    });
+    let remedy_of = move |kind: RemedyKind| {
+        let remedies = current.read();
+        let mut remedies = remedies.iter().flatten();
+        remedies.find(|remedy| remedy.kind == kind).cloned()
     };
 
-    let rows: Vec<_> = REMEDY_KINDS.into_iter().map(remedy).collect();
+    let kinds = move || {
+        let can_ask = remedy_of(RemedyKind::Revoke).is_some_and(|remedy| remedy.offered);
+        text::remedy_order(can_ask).to_vec()
+    };
+    let rows = keyed_rows(kinds, move |kind, _| {
+        remedy_row(&lock, kind, Memo::new(move |_| remedy_of(kind)), member)
+    });
+
     let path = path.to_string();
-    let open = index == 0;
+    let open = move || index.get() == 0;
 
     view! {
         <details class="holder-remedies" data-testid="holder-remedies" data-path=path.clone() open=open>
@@ -111,20 +121,28 @@ fn remedy_row(
     kind: RemedyKind,
     remedy: Memo<Option<Remedy>>,
     member: Memo<Option<Member>>,
-) -> impl IntoView + use<> {
+) -> AnyView {
     let offered = Memo::new(move |_| remedy.read().as_ref().is_some_and(|remedy| remedy.offered));
-    let reason = Memo::new(move |_| {
-        remedy
-            .read()
-            .as_ref()
-            .map(|remedy| remedy.why.to_string())
-            .unwrap_or_default()
-    });
+    let line = Memo::new(move |_| remedy.read().as_ref().map(text::remedy_line));
+    let advice = move || remedy.read().as_ref().map(text::remedy_advice);
 
-    let not_offered_chip =
-        move || (!offered.get()).then(|| view! { <span class="chip">"not available"</span> });
-    let facts = (kind == RemedyKind::Stop)
-        .then(|| dynamic(move || offered.get().then(|| client_facts(remedy))));
+    let expires = Memo::new(move |_| remedy.read().as_ref()?.expires);
+    let expiry = move || {
+        let time_left = countdown(expires.get()?);
+        Some(
+            view! { " Its session ends in " <span data-testid="remedy-ends">{time_left}</span> "." },
+        )
+    };
+    let client = (kind == RemedyKind::Stop).then(|| client_link(remedy, member));
+
+    let lock = lock.clone();
+    let button = move || match offered.get() {
+        true => untrack(|| {
+            remedy_button(&lock, kind, remedy, member)
+                .unwrap_or_else(|| copy_address_button(remedy))
+        }),
+        false => view! { <span class="remedy-unavailable">"Unavailable"</span> }.into_any(),
+    };
 
     view! {
         <li
@@ -135,49 +153,31 @@ fn remedy_row(
             data-offered=move || offered.get().to_string()
         >
             <div class="remedy-text">
-                <p><span class="strong">{text::remedy_title(kind)}</span> " " {dynamic(not_offered_chip)}</p>
-                <p class="soft">{dynamic(move || reason.with(|reason| prose(&text::as_sentence(reason))))}</p>
-                {facts}
+                <p><span class="strong">{text::remedy_title(kind)}</span> " " {client}</p>
+                <p class="remedy-line" title=advice>{dynamic(move || line.read().as_deref().map(prose))} {dynamic(expiry)}</p>
             </div>
-            {remedy_button(lock, kind, remedy, member)}
+            {dynamic(button)}
         </li>
     }
+    .into_any()
 }
 
-fn client_facts(remedy: Memo<Option<Remedy>>) -> impl IntoView + use<> {
-    let client = Memo::new(move |_| remedy.read().as_ref()?.client.clone());
-    let server = Memo::new(move |_| remedy.read().as_ref()?.server.clone());
-    let expiry = Memo::new(move |_| remedy.read().as_ref()?.expires);
-    let ephemerals =
-        Memo::new(move |_| remedy.read().as_ref().map_or(0, |remedy| remedy.ephemerals));
+/// Leads to the session, whose page shows its server and everything else that ends with it.
+fn client_link(remedy: Memo<Option<Remedy>>, member: Memo<Option<Member>>) -> AnyView {
+    let router = expect_context::<Router>();
+    let client = Memo::new(move |_| {
+        let session = member.read().as_ref()?.session?;
+        let remedy = remedy.get().filter(|remedy| remedy.offered)?;
+        Some((session, remedy.client))
+    });
 
-    let client_address = move || match client.get() {
-        Some(client) => view! {
-            <span data-testid="remedy-client">{client.clone()}</span> " "
-            <CopyButton value=client what="address"/>
-        }
-        .into_any(),
-        None => UNKNOWN.into_any(),
-    };
-
-    let expiry = move || {
-        let expiry = expiry.get()?;
-        Some(
-            view! { <dt>"Session ends in"</dt><dd data-testid="remedy-ends">{countdown(expiry)}</dd> },
-        )
-    };
-
-    view! {
-        <dl class="facts remedy-facts">
-            <dt>"Client"</dt>
-            <dd class="mono">{dynamic(client_address)}</dd>
-            <dt>"Connected to"</dt>
-            <dd class="mono">{dynamic(move || or_unknown(server.get()))}</dd>
-            {dynamic(expiry)}
-            <dt>"Also deleted"</dt>
-            <dd>{dynamic(move || text::many(u64::from(ephemerals.get()), "ephemeral znode", "ephemeral znodes"))}</dd>
-        </dl>
-    }
+    dynamic(move || {
+        let (session, address) = client.get()?;
+        let href = router.href(Page::Session(session.to_string()));
+        let label = address.unwrap_or_else(|| short_session(session));
+        Some(view! { <a class="link mono" href=href data-testid="remedy-client">{label}</a> })
+    })
+    .into_any()
 }
 
 pub(crate) fn findings_with_fixes(

@@ -1,13 +1,21 @@
-//! Toasts about jobs whose dialog is closed. The jobs run in the console either way.
+//! Toasts about jobs that have succeeded, or whose dialog is closed. The jobs run in the console either way.
+
+use std::sync::Arc;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::RefusalCode;
+use zooscope_protocol::action::{OperationPlan, Transfer};
+use zooscope_protocol::compare::TreeSource;
+use zooscope_protocol::job::{JobAction, JobProgress, JobState};
 use zooscope_protocol::operation::{Operation, OperationState};
 
 use crate::format::Level;
-use crate::router::Router;
-use crate::state::{ConnectionState, Operations, Review, Reviews, Stream, Toasts};
+use crate::router::{Page, Route, Router};
+use crate::state::{
+    ConnectionState, JobReview, JobSource, Operations, Review, Reviews, Stream, Toast, ToastAction,
+    ToastLink, Toasts,
+};
 use crate::{api, text};
 
 /// A job that the user wants to hear about when it ends.
@@ -52,10 +60,11 @@ pub(crate) fn show_job_toasts(
         }
 
         let shown = reviews.shown_job.get();
-        if let Some(id) = shown.clone() {
-            let open = reviews.open.read_untracked();
-            let job_cluster = open.as_ref().map_or(cluster.as_str(), Review::cluster);
-            follow(job_cluster.to_owned(), id);
+        if let Some(id) = shown.clone()
+            && let Some(review) = &*reviews.open.read_untracked()
+            && !is_opened_after_end(review, operations)
+        {
+            follow(review.cluster().to_owned(), id);
         }
 
         let is_connected = stream.connection.get() == ConnectionState::Open;
@@ -64,6 +73,12 @@ pub(crate) fn show_job_toasts(
             let current = operations.get(&job.id);
             if shown.as_ref() == Some(&job.id) {
                 job.dismiss(toasts);
+
+                let progress = current.as_ref().and_then(|job| job.progress.as_ref());
+                if progress.is_some_and(has_succeeded) {
+                    close_dialog(reviews, job.id.clone());
+                    return true;
+                }
                 return current.is_none_or(|job| job.state != OperationState::Finished);
             }
 
@@ -80,6 +95,87 @@ pub(crate) fn show_job_toasts(
 
         Some(cluster)
     });
+}
+
+/// Whether the user has opened the dialog to read the results of a job.
+fn is_opened_after_end(review: &Review, operations: Operations) -> bool {
+    let Review::Job(JobReview {
+        source: JobSource::Started(id),
+        ..
+    }) = review
+    else {
+        return false;
+    };
+
+    let job = operations.get(id);
+    job.is_some_and(|job| job.state == OperationState::Finished)
+}
+
+fn has_succeeded(progress: &JobProgress) -> bool {
+    progress.state == JobState::Done && progress.missing() == 0
+}
+
+/// Waits for the next frame, so that pages see the start of a job that has ended at once.
+fn close_dialog(reviews: Reviews, id: String) {
+    request_animation_frame(move || {
+        if reviews.shown_job.get_untracked() == Some(id) {
+            reviews.open.set(None);
+        }
+    });
+}
+
+/// Only the plan says whether the job can be undone. Without it, the toast still leads to the results.
+async fn show_success(job: Operation, done: u32, reviews: Reviews, toasts: Toasts) {
+    let stored = api::stored_plan(&job.cluster, &job.id).await.ok();
+    let can_undo = done > 0
+        && stored
+            .as_ref()
+            .is_some_and(|stored| stored.requirements.undo);
+
+    let undo = Review::undo_of_job(job.cluster.clone(), job.scope.clone(), job.digest.clone());
+    let undo = ToastAction {
+        label: "Undo",
+        run: Arc::new(move || reviews.undo(undo.clone())),
+    };
+    let links = stored.map(|stored| transfer_links(&job.cluster, &stored.plan));
+
+    toasts.push(Toast {
+        action: can_undo.then_some(undo),
+        links: links.unwrap_or_default(),
+        details: Some(reviews.opener("Results", Review::of_job(&job))),
+        ..Toast::new(
+            Level::Ok,
+            text::job_result(job.kind, done, job.scope.as_str()),
+        )
+    });
+}
+
+/// Leads to the target of an import, a copy or a move. Empty for other jobs.
+pub(crate) fn transfer_links(cluster: &str, plan: &OperationPlan) -> Vec<ToastLink> {
+    let transfer = plan
+        .job()
+        .and_then(|work| Some((work, work.transfer.as_ref()?)));
+    let Some((work, transfer)) = transfer else {
+        return Vec::new();
+    };
+
+    let Transfer { from, to, .. } = &transfer.request;
+    let target = Route::new(cluster, Page::Tree(Some(to.to_string())));
+    let mut links = vec![ToastLink::new("Open", "job-open", target)];
+
+    if let TreeSource::Subtree {
+        cluster: source,
+        path,
+    } = from
+        && work.action == (JobAction::Copy {})
+    {
+        let route = Route::new(cluster, Page::Compare)
+            .with("from", source.as_deref().unwrap_or(cluster))
+            .with("source", path.as_str())
+            .with("target", to.as_str());
+        links.push(ToastLink::new("Compare", "job-compare", route));
+    }
+    links
 }
 
 /// The stream may be behind, so only the console can say that a job is unknown.
@@ -119,12 +215,15 @@ impl FollowedJob {
             return true;
         };
 
-        let level = if !progress.is_finished() {
-            Level::Info
-        } else if progress.missing() == 0 {
-            Level::Ok
-        } else {
-            Level::Warn
+        if has_succeeded(progress) {
+            self.dismiss(toasts);
+            spawn_local(show_success(job.clone(), progress.done, reviews, toasts));
+            return false;
+        }
+
+        let level = match progress.is_finished() {
+            true => Level::Warn,
+            false => Level::Info,
         };
 
         if progress.is_finished() || self.toast.is_none() {

@@ -14,14 +14,14 @@ use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{
-    Action, ActionKind, Item, Member, Node, Outcome, RefusalCode, RevisionId, ZnodePath,
+    Action, ActionKind, Item, Member, Node, Outcome, RefusalCode, RevisionId, SessionId, ZnodePath,
 };
 
 use crate::api::{ApiError, Execution, StoredPlan};
 use crate::browser::after_dialog_closes;
-use crate::format::Level;
-use crate::router::Router;
-use crate::state::{Stream, ToastAction, Toasts};
+use crate::format::{Level, identity_name};
+use crate::router::{Page, Route, Router};
+use crate::state::{Stream, Toast, ToastAction, ToastLink, Toasts};
 use crate::{api, text};
 
 const MAX_REMEMBERED_JOBS: usize = 10;
@@ -142,8 +142,13 @@ impl Review {
         }
     }
 
+    pub(crate) fn is_forced_return(&self) -> bool {
+        matches!(self, Self::Action(ActionReview { action: Action::GiveBack(action), .. }) if action.force)
+    }
+
     pub(crate) fn title(&self) -> &'static str {
         match self {
+            Self::Action(_) if self.is_forced_return() => "Return an item by force to",
             Self::Action(review) => text::review_title(review.action.kind()),
             Self::Job(review) => match &review.source {
                 JobSource::New(request) => text::job_action_title(&request.action),
@@ -210,11 +215,30 @@ impl ActionReview {
         }
     }
 
-    pub(crate) fn target_name(&self) -> String {
-        match &self.action {
-            Action::Evict(_) => self.subject(),
+    /// Says what an action that is done has achieved.
+    pub(crate) fn result_message(&self, result: &ExecutionResult) -> String {
+        let subject = match (&self.action, &result.created) {
+            (Action::Revoke(_), _) if result.gone == Some(true) => {
+                return format!("The holder released {}", self.scope);
+            }
+            (Action::Release(_) | Action::Revoke(_) | Action::Evict(_), _) => self.subject(),
+            (Action::Create(_), Some(created)) => created.to_string(),
             _ => self.target_path().to_string(),
-        }
+        };
+        text::result_message(self.action.kind(), &subject)
+    }
+
+    /// The client that the action takes a lock or an item from, without stopping it.
+    pub(crate) fn displaced_client(&self, plan: &OperationPlan) -> Option<DisplacedClient> {
+        let identities = &plan.transaction()?.identities;
+        let planned = identities.iter().find(|znode| znode.session.is_some());
+        let znodes = || self.seen.iter().chain(planned);
+        let name = znodes().find_map(|znode| identity_name(znode.identity.as_deref()));
+
+        Some(DisplacedClient {
+            caution: text::displaced_client(self.action.kind(), name.as_deref())?,
+            session: znodes().find_map(|znode| znode.session),
+        })
     }
 
     pub(crate) fn other_identities(&self, plan: &Transaction) -> Vec<ExpectedZnode> {
@@ -231,6 +255,12 @@ impl ActionReview {
     }
 }
 
+pub(crate) struct DisplacedClient {
+    /// Says that it may still be running.
+    pub(crate) caution: String,
+    pub(crate) session: Option<SessionId>,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "only the open dialog has one")]
 pub(crate) enum Stage {
@@ -242,7 +272,7 @@ pub(crate) enum Stage {
     Gone(OperationPlanBody),
     Refused(ApiError),
     Working(OperationPlanBody),
-    /// A single action has ended.
+    /// A single action has ended, but not with a complete success.
     Finished(ExecutionResult),
     /// The job with this ID has started. The stream has its progress.
     Started(String),
@@ -443,17 +473,46 @@ impl Reviews {
         std::mem::take(&mut *self.is_undo_next.write_value())
     }
 
-    /// For an action that is done.
-    fn show_result(self, review: &ActionReview, result: &ExecutionResult, can_undo: bool) {
+    /// For an action that is done. `shortfall` says what it has not achieved.
+    fn show_result(
+        self,
+        review: &ActionReview,
+        body: &OperationPlanBody,
+        result: &ExecutionResult,
+        shortfall: Option<String>,
+    ) {
         let (done, outcome) = (review.clone(), result.clone());
-        let undo = can_undo.then(|| ToastAction {
+        let undo = body.requirements.undo.then(|| ToastAction {
             label: "Undo",
             run: Arc::new(move || self.undo_action(done.clone(), &outcome)),
         });
 
-        let message = text::result_message(review.action.kind(), &review.target_name());
-        self.toasts
-            .show_result(message, undo, result.audit_id.clone());
+        let link =
+            |label, testid, page| ToastLink::new(label, testid, Route::new(&review.cluster, page));
+        let displaced = review.displaced_client(&body.plan);
+        let session = displaced.as_ref().and_then(|client| client.session);
+        let session = session.map(|id| {
+            link(
+                "Open session",
+                "toast-session",
+                Page::Session(id.to_string()),
+            )
+        });
+        let created = result.created.as_ref().map(ToString::to_string);
+        let created = created.map(|path| link("Open znode", "toast-open", Page::Tree(Some(path))));
+        let audit = ToastLink::audit(&review.cluster, &result.audit_id);
+
+        let message = review.result_message(result);
+        let toast = match shortfall {
+            Some(shortfall) => Toast::new(Level::Warn, format!("{message}. {shortfall}")),
+            None => Toast::new(Level::Ok, message),
+        };
+        self.toasts.push(Toast {
+            caution: displaced.map(|client| client.caution),
+            action: undo,
+            links: session.into_iter().chain(created).chain([audit]).collect(),
+            ..toast
+        });
     }
 
     fn action_review(
@@ -470,7 +529,7 @@ impl Reviews {
         }))
     }
 
-    /// Executes the plan of `stage`. Shows the result in a toast if the dialog was closed.
+    /// Executes the plan of `stage`. A complete success closes the dialog and becomes a toast, as does any result if it was closed.
     pub(crate) fn execute(self, review: Review, stage: RwSignal<Stage>, request: ExecuteRequest) {
         let Some(plan) = stage.read_untracked().plan().cloned() else {
             return;
@@ -480,10 +539,7 @@ impl Reviews {
         stage.set(Stage::Working(plan.clone()));
         self.set_progress(&review, Some(Progress::Sent));
 
-        let can_undo = plan.requirements.undo;
-        let is_undo = review.kind() == ActionKind::Restore;
-        let ends_in_toast = (can_undo || is_undo) && plan.plan.excluded_count() == 0;
-
+        let executed = plan.clone();
         spawn_local(async move {
             let next = match api::execute(review.cluster(), &plan.plan, &request).await {
                 Ok(Execution::Finished(result)) => Stage::Finished(result),
@@ -507,13 +563,18 @@ impl Reviews {
 
             if let (Review::Action(review), Stage::Finished(result)) = (&review, &next)
                 && result.outcome == Outcome::Done
-                && (ends_in_toast || stage.is_disposed())
             {
-                self.show_result(review, result, can_undo);
-                if !stage.is_disposed() {
-                    self.open.set(None);
+                let shortfall = text::shortfall(result, executed.plan.excluded_count());
+                if stage.is_disposed() {
+                    return self.show_result(review, &executed, result, shortfall);
                 }
-            } else if let Some(unseen) = stage.try_set(next) {
+                if shortfall.is_none() {
+                    self.show_result(review, &executed, result, None);
+                    return self.open.set(None);
+                }
+            }
+
+            if let Some(unseen) = stage.try_set(next) {
                 self.show_toast(&review, unseen);
             }
         });
@@ -585,11 +646,16 @@ impl Reviews {
 
     /// Shows a toast with a button that opens the review, and returns its ID.
     pub(crate) fn toast_with_review(self, level: Level, message: String, review: Review) -> u32 {
-        let action = ToastAction {
-            label: "Show",
+        self.toasts
+            .show(level, message, Some(self.opener("Show", review)))
+    }
+
+    /// The button of a toast that opens a review.
+    pub(crate) fn opener(self, label: &'static str, review: Review) -> ToastAction {
+        ToastAction {
+            label,
             run: Arc::new(move || self.open.set(Some(review.clone()))),
-        };
-        self.toasts.show(level, message, Some(action))
+        }
     }
 
     pub(crate) fn is_in_progress(self, path: ZnodePath) -> bool {

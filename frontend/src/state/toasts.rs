@@ -7,13 +7,19 @@ use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
 use crate::api::ApiError;
+use crate::browser::find_element;
 use crate::format::Level;
+use crate::router::{Page, Route};
 
 const MAX_TOASTS: usize = 4;
+const MESSAGE_LIFETIME: Duration = Duration::from_secs(6);
+/// For a toast with a button or a link.
+const OFFER_LIFETIME: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Toasts {
-    pub(crate) shown: RwSignal<Vec<Toast>>,
+    /// With their IDs, the oldest first.
+    pub(crate) shown: RwSignal<Vec<(u32, Toast)>>,
     next: StoredValue<u32>,
 }
 
@@ -25,17 +31,72 @@ pub(crate) struct ToastAction {
 }
 
 #[derive(Clone)]
+pub(crate) struct ToastLink {
+    pub(crate) label: &'static str,
+    pub(crate) testid: &'static str,
+    pub(crate) route: Route,
+    /// Of the audit entry.
+    pub(crate) id: Option<String>,
+}
+
+impl ToastLink {
+    pub(crate) fn new(label: &'static str, testid: &'static str, route: Route) -> Self {
+        Self {
+            label,
+            testid,
+            route,
+            id: None,
+        }
+    }
+
+    pub(crate) fn audit(cluster: &str, id: &str) -> Self {
+        let route = Route::new(cluster, Page::Audit(Some(id.to_owned())));
+        Self {
+            id: Some(id.to_owned()),
+            ..Self::new("Audit entry", "audit-id", route)
+        }
+    }
+}
+
+#[derive(Clone)]
 pub(crate) struct Toast {
-    pub(crate) id: u32,
     pub(crate) level: Level,
     pub(crate) message: String,
+    /// A risk that remains after a success.
+    pub(crate) caution: Option<String>,
     pub(crate) action: Option<ToastAction>,
-    /// The audit entry of the action whose result it shows.
-    pub(crate) audit_id: Option<String>,
+    pub(crate) links: Vec<ToastLink>,
+    /// Opens the results of a job.
+    pub(crate) details: Option<ToastAction>,
+}
+
+impl Toast {
+    pub(crate) fn new(level: Level, message: String) -> Self {
+        Self {
+            level,
+            message,
+            caution: None,
+            action: None,
+            links: Vec::new(),
+            details: None,
+        }
+    }
+
+    /// `None` if it stays until it is dismissed: only a plain success may be missed.
+    fn lifetime(&self) -> Option<Duration> {
+        if self.level != Level::Ok || self.caution.is_some() {
+            return None;
+        }
+
+        let is_message = self.action.is_none() && self.details.is_none() && self.links.is_empty();
+        Some(match is_message {
+            true => MESSAGE_LIFETIME,
+            false => OFFER_LIFETIME,
+        })
+    }
 }
 
 impl Toasts {
-    /// Disappears after six seconds if the level is `Ok`.
     pub(crate) fn show_message(self, level: Level, message: String) {
         self.show(level, message, None);
     }
@@ -77,38 +138,42 @@ impl Toasts {
 
     /// Returns the ID for [`Toasts::dismiss`].
     pub(crate) fn show(self, level: Level, message: String, action: Option<ToastAction>) -> u32 {
-        let seconds = if action.is_some() { 20 } else { 6 };
+        self.push(Toast {
+            action,
+            ..Toast::new(level, message)
+        })
+    }
+
+    /// Returns the ID for [`Toasts::dismiss`].
+    pub(crate) fn push(self, toast: Toast) -> u32 {
         let id = self.next.get_value();
         self.next.set_value(id.wrapping_add(1));
 
-        self.shown.update(|shown| {
-            shown.push(Toast {
-                id,
-                level,
-                message,
-                action,
-                audit_id: None,
-            });
-            let excess = shown.len().saturating_sub(MAX_TOASTS);
-            shown.drain(..excess);
-        });
-
-        if level == Level::Ok {
-            set_timeout(move || self.dismiss(id), Duration::from_secs(seconds));
+        if let Some(lifetime) = toast.lifetime() {
+            self.dismiss_after(id, lifetime);
         }
+
+        self.shown.update(|shown| {
+            // Successes make room first, so that they don't push out a warning.
+            if shown.len() >= MAX_TOASTS {
+                let success = shown.iter().position(|(_, old)| old.lifetime().is_some());
+                shown.remove(success.unwrap_or(0));
+            }
+            shown.push((id, toast));
+        });
         id
     }
 
-    pub(crate) fn show_result(self, message: String, undo: Option<ToastAction>, audit_id: String) {
-        self.show(Level::Ok, message, undo);
-
-        if let Some(toast) = self.shown.write().last_mut() {
-            toast.audit_id = Some(audit_id);
-        }
+    /// Waits for as long as the user points at the toasts, or has the focus in one.
+    fn dismiss_after(self, id: u32, delay: Duration) {
+        let expire = move || match find_element(".toasts:is(:hover, :focus-within)") {
+            Some(_) => self.dismiss_after(id, MESSAGE_LIFETIME),
+            None => self.dismiss(id),
+        };
+        set_timeout(expire, delay);
     }
 
     pub(crate) fn dismiss(self, id: u32) {
-        self.shown
-            .update(|shown| shown.retain(|toast| toast.id != id));
+        self.shown.write().retain(|(other, _)| *other != id);
     }
 }

@@ -1,14 +1,14 @@
 //! Actions on locks and items, and the audit log.
 
 use zooscope_protocol::ActionKind;
-use zooscope_protocol::action::{Due, ReturnPosition};
+use zooscope_protocol::action::{Due, ExecutionResult, ReturnPosition, WarningCode};
 use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobState};
 use zooscope_protocol::operation::Operation;
-use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::remedy::{AdviceCode, Remedy, RemedyKind};
 
-use crate::format::format_number;
-use crate::text::many;
+use crate::format::{format_duration_seconds, format_number};
+use crate::text::{many, plain, split_first_sentence};
 
 /// The path or the session follows it.
 pub fn review_title(kind: ActionKind) -> &'static str {
@@ -64,7 +64,7 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
     let template = match kind {
         ActionKind::Requeue => "Requeued {}",
         ActionKind::Release => "Released {}",
-        ActionKind::Revoke => "Asked the holder {} to release the lock",
+        ActionKind::Revoke => "Asked the holder to release {}",
         ActionKind::Evict => "Released all locks of {}",
         ActionKind::Fix => "Deleted {}",
         ActionKind::GiveBack => "Returned {}",
@@ -85,7 +85,83 @@ pub fn result_message(kind: ActionKind, path: &str) -> String {
     template.replace("{}", path)
 }
 
-pub fn znodes_left_out(count: u32) -> String {
+/// Says what an action that is done has not achieved. `None` for a complete success.
+pub fn shortfall(result: &ExecutionResult, excluded: u32) -> Option<String> {
+    match result.gone {
+        Some(false) => Some(STILL_HOLDS.to_owned()),
+        _ => (excluded > 0).then(|| znodes_left_out(excluded)),
+    }
+}
+
+/// The risk that remains after an action has taken a lock or an item from a client. `None` for other actions.
+pub fn displaced_client(kind: ActionKind, name: Option<&str>) -> Option<String> {
+    let role = match kind {
+        ActionKind::Release | ActionKind::Evict => "holder",
+        ActionKind::GiveBack => "consumer",
+        _ => return None,
+    };
+
+    Some(match name {
+        Some(name) => format!("The previous {role}, {name}, may still be running."),
+        None => format!("The previous {role} may still be running."),
+    })
+}
+
+/// For a job that has processed all its `count` items.
+pub fn job_result(kind: ActionKind, count: u32, scope: &str) -> String {
+    let items = many(count.into(), "item", "items");
+    let znodes = many(count.into(), "znode", "znodes");
+
+    match kind {
+        ActionKind::Requeue => format!("Requeued {items} in {scope}"),
+        ActionKind::GiveBack => format!("Returned {items} to {scope}"),
+        ActionKind::DeadLetter => format!("Moved {items} of {scope} to the dead-letter queue"),
+        ActionKind::Replay => format!("Put back {items} from {scope}"),
+        ActionKind::Delete | ActionKind::DeleteTree => format!("Deleted {znodes} in {scope}"),
+        ActionKind::SetAcl => format!("Replaced the ACL of {znodes} in {scope}"),
+        ActionKind::Restore => format!("Restored {znodes} in {scope}"),
+        _ => result_message(kind, scope),
+    }
+}
+
+/// The part of a warning that a dialog shows above its folded details, which have all of it. `None` for a warning that
+/// is the same for most plans, or only elaborates on another one.
+pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
+    match code {
+        WarningCode::AgeResets
+        | WarningCode::OldConsumerReaction
+        | WarningCode::SequenceNumberReused
+        | WarningCode::UnknownApplication
+        | WarningCode::UnknownConsumers => None,
+        // These state the risk first, and then explain it.
+        WarningCode::CopiesGone
+        | WarningCode::CopiesSecrets
+        | WarningCode::EphemeralsBecomePersistent
+        | WarningCode::EqualItemsMerge
+        | WarningCode::HolderUnchecked
+        | WarningCode::HolderWaits
+        | WarningCode::InFlightInvisible
+        | WarningCode::LockPathUnknown
+        | WarningCode::LocksSkipped
+        | WarningCode::MoveBetweenClusters
+        | WarningCode::NoUndo
+        | WarningCode::NoWaiters
+        | WarningCode::OldHolderFenced
+        | WarningCode::OldHolderNotNotified
+        | WarningCode::OldHolderReactionUnknown
+        | WarningCode::OriginalsGone
+        | WarningCode::PersistentHolder
+        | WarningCode::ProcessedTwice
+        | WarningCode::ZnodesLeftOut => Some(first_sentence(warning)),
+        _ => Some(warning),
+    }
+}
+
+fn first_sentence(sentences: &str) -> &str {
+    split_first_sentence(sentences).map_or(sentences, |(first, _)| first)
+}
+
+fn znodes_left_out(count: u32) -> String {
     match count {
         1 => "Incomplete: 1 znode was left out.".to_owned(),
         _ => format!(
@@ -147,16 +223,45 @@ pub fn is_destructive(kind: ActionKind) -> bool {
 // Asking a holder to release.
 pub const WAITING_FOR_HOLDER: &str =
     "The holder has been asked. Waiting up to ten seconds for it to release the lock.";
-pub const STILL_HOLDS: &str = "The holder still has the lock after ten seconds. Stop its client, or release the lock by force.";
+const STILL_HOLDS: &str = "The holder still has the lock after ten seconds. Stop its client, or release the lock by force.";
 
 pub fn remedy_title(kind: RemedyKind) -> &'static str {
     match kind {
-        RemedyKind::Revoke => "Ask the holder to release",
+        RemedyKind::Revoke => "Ask to release",
         RemedyKind::Stop => "Stop the client",
         RemedyKind::Release => "Release by force",
         RemedyKind::Fix => "Fix",
     }
 }
+
+/// The safest first. A holder that can be asked finishes its work, so that is safer than stopping it.
+pub fn remedy_order(can_ask: bool) -> [RemedyKind; 3] {
+    match can_ask {
+        true => [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release],
+        false => [RemedyKind::Stop, RemedyKind::Revoke, RemedyKind::Release],
+    }
+}
+
+/// The effect of a remedy in one line, or why it is not available.
+pub fn remedy_line(remedy: &Remedy) -> String {
+    match (remedy.why.code(), remedy.timeout_ms) {
+        (AdviceCode::StopClient, Some(timeout)) => format!(
+            "Frees the lock within {}.",
+            format_duration_seconds(u64::from(timeout).next_multiple_of(1_000))
+        ),
+        (AdviceCode::StopClient, None) => FREED_WITH_SESSION.to_owned(),
+        (AdviceCode::AwaitExpiry, _) => "It is disconnected. Waiting may be enough.".to_owned(),
+        (AdviceCode::AskToRelease, _) => "The application decides when.".to_owned(),
+        _ => as_sentence(first_sentence(&remedy.why.to_string())),
+    }
+}
+
+/// All of the advice, for the tooltip of its line.
+pub fn remedy_advice(remedy: &Remedy) -> String {
+    plain(&as_sentence(&remedy.why.to_string()))
+}
+
+pub const FREED_WITH_SESSION: &str = "Frees the lock when its session ends.";
 
 pub fn holders_without_remedies(count: usize) -> String {
     let missing = many(
@@ -373,6 +478,24 @@ pub fn entry_title(entry: &AuditEntry) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_general_risks_are_folded_entirely() {
+        let warning = "It may fail. This is why.";
+
+        assert_eq!(risk(WarningCode::UnknownConsumers, warning), None);
+        assert_eq!(risk(WarningCode::NoUndo, warning), Some("It may fail."));
+        assert_eq!(risk(WarningCode::Protection, warning), Some(warning));
+    }
+
+    #[test]
+    fn only_forced_actions_leave_a_caution() {
+        assert_eq!(
+            displaced_client(ActionKind::Release, Some("ann")).as_deref(),
+            Some("The previous holder, ann, may still be running.")
+        );
+        assert_eq!(displaced_client(ActionKind::Revoke, Some("ann")), None);
+    }
 
     #[test]
     fn reason_becomes_a_sentence() {

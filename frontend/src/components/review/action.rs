@@ -5,12 +5,15 @@ use zooscope_protocol::action::{ExecutionResult, GiveBack};
 use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::{Action, Outcome};
 
+use super::handover::handover;
 use super::options::release_options;
-use super::plan_view::{details, holds_now, summary};
+use super::plan_view::{details, summary};
 use super::target::{replan_on_change, successor};
-use super::{Content, Dialog};
-use crate::browser::focus_without_scrolling;
-use crate::components::{button, dynamic, result_panel, when};
+use super::{Content, Dialog, closing_footer};
+use crate::browser::{find_element, set_focus};
+use crate::components::{button, dynamic, level_mark, result_panel, team_note, when};
+use crate::format::Level;
+use crate::router::{Page, Route};
 use crate::state::{ActionReview, Review, Stage, ViewHandle};
 use crate::text;
 
@@ -35,7 +38,7 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
             } else {
                 None
             };
-            Some(result_view(dialog, review, target, result, done))
+            Some(result_view(dialog, review, result, done))
         }
         _ => None,
     };
@@ -63,19 +66,35 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
 fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHandle) -> AnyView {
     let stage = dialog.stage;
     let plan = Memo::new(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
-    let is_gone = Memo::new(move |_| matches!(*stage.read(), Stage::Gone(_)));
 
-    let summary = move || {
-        let plan = plan.read();
-        Some(summary(
-            target,
-            &review.read_value(),
-            plan.as_ref()?,
-            is_gone,
-        ))
+    let affected = match review.read_value().action {
+        Action::Release(_) => {
+            let notes = move || {
+                Some(
+                    plan.read()
+                        .as_ref()?
+                        .notes
+                        .iter()
+                        .map(team_note)
+                        .collect_view(),
+                )
+            };
+            let options = release_options(dialog, review, target, plan);
+            (
+                handover(dialog, review, target, plan),
+                dynamic(notes),
+                options,
+            )
+                .into_any()
+        }
+        Action::Revoke(_) => {
+            let summary = move || Some(summary(None, plan.read().as_ref()?));
+            (handover(dialog, review, target, plan), dynamic(summary)).into_any()
+        }
+        _ => dynamic(move || Some(summary(Some(&*review.read_value()), plan.read().as_ref()?)))
+            .into_any(),
     };
 
-    let is_release = matches!(review.read_value().action, Action::Release(_));
     let is_revoke = matches!(review.read_value().action, Action::Revoke(_));
     let waiting_for_holder = move || {
         (is_revoke && matches!(*stage.read(), Stage::Working(_)))
@@ -83,8 +102,7 @@ fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHand
     };
 
     view! {
-        {dynamic(summary)}
-        {is_release.then(|| release_options(dialog, review, target, plan))}
+        {affected}
         {details(stage, review, plan, dialog.has_changed)}
         {dynamic(waiting_for_holder)}
     }
@@ -105,56 +123,38 @@ fn alternative(review: ActionReview) -> Option<Review> {
     }
 }
 
-/// `done` is the plan, if it was executed.
+/// `done` is the plan, if it was executed in part.
 fn result_view(
     dialog: Dialog,
     review: StoredValue<ActionReview>,
-    target: ViewHandle,
     result: &ExecutionResult,
     done: Option<&OperationPlanBody>,
 ) -> AnyView {
-    let can_undo = done.is_some_and(|body| body.requirements.undo);
-    let excluded = done
-        .map(|body| body.plan.excluded_count())
-        .filter(|count| *count > 0);
-    let incomplete = excluded.map(|count| {
-        let sentence = text::znodes_left_out(count);
-        view! { <p class="warn" data-testid="plan-incomplete">{sentence}</p> }
-    });
+    let message = review.read_value().result_message(result);
+    let excluded = done.map_or(0, |body| body.plan.excluded_count());
 
-    let close_button = NodeRef::new();
-    focus_without_scrolling(close_button);
+    let displaced = done.and_then(|body| review.read_value().displaced_client(&body.plan));
+    let caution = displaced.map(|client| {
+        let session = client.session.map(|id| {
+            let href = Route::new(&review.read_value().cluster, Page::Session(id.to_string())).href();
+            view! { <a class="link" href=href on:click=move |_| dialog.close()>"Open session"</a> }
+        });
+        view! { <p class="risk" data-testid="plan-caution">{level_mark(Level::Warn)} <span>{client.caution} " " {session}</span></p> }
+    });
 
     let outcome = result.clone();
     let undo = move || {
         dialog.close();
         dialog.reviews.undo_action(review.get_value(), &outcome);
     };
+    let can_undo = done.is_some_and(|body| body.requirements.undo);
+
+    // The button that had the focus is gone.
+    request_animation_frame(|| set_focus(find_element("dialog [data-testid=plan-close]")));
 
     view! {
-        <div class="sheet-read">
-            {result_panel(result, move || result_text(&review.read_value(), target))}
-            {incomplete}
-            <div class="sheet-actions">
-                <button type="button" class="button solid" data-testid="plan-close" node_ref=close_button on:click=move |_| dialog.close()>
-                    "Close"
-                </button>
-                {can_undo.then(|| button("plan-undo", "Undo", undo))}
-            </div>
-        </div>
+        <div class="sheet-read">{result_panel(result, message, excluded)} {caution}</div>
+        {closing_footer(dialog, can_undo.then(|| button("plan-undo", "Undo", undo)))}
     }
     .into_any()
-}
-
-/// After a release, the live view tells who holds the lock now. Reactive.
-fn result_text(review: &ActionReview, target: ViewHandle) -> String {
-    let holders = match (&review.action, &review.seen) {
-        (Action::Release(_), Some(released)) => holds_now(target, released),
-        _ => None,
-    };
-
-    holders.unwrap_or_else(|| {
-        let message = text::result_message(review.action.kind(), &review.target_name());
-        format!("{message}.")
-    })
 }

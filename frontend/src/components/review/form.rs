@@ -1,17 +1,20 @@
 //! The form that executes a plan, or requests its approval.
 
 use leptos::prelude::*;
-use zooscope_protocol::ActionKind;
 use zooscope_protocol::action::{Confirmation, EffectCode, Work};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{OperationPlanBody, OperationState};
+use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::{Action, ActionKind};
 
 use super::Dialog;
 use crate::components::{
-    button, dynamic, focus_field_on_mount, is_reason_missing, level_mark, when,
+    Icon, button, dynamic, focus_field_on_mount, form_footer, icon, is_reason_missing, level_mark,
+    when,
 };
 use crate::format::Level;
-use crate::state::{ClusterState, Stage};
+use crate::router::{Page, Route};
+use crate::state::{ActionReview, ClusterState, Review, Stage};
 use crate::text;
 
 #[derive(Clone, Copy, Default)]
@@ -83,12 +86,16 @@ impl Dialog {
         };
 
         let is_release = self.review.read_value().kind() == ActionKind::Release;
-        let needs_choice = is_release && !self.is_forced.get() && self.approval_state().is_none();
+        let is_forced = self.choice.chosen.get() == Some(RemedyKind::Release);
+        let needs_choice = is_release && !is_forced && self.approval_state().is_none();
 
         let own_reason = || match self.approval_state() {
             Some(OperationState::Waiting) => Some("Not approved yet.".to_owned()),
             Some(OperationState::Rejected) => Some(text::REJECTED_REQUEST.to_owned()),
-            _ if needs_choice => Some("Choose an option.".to_owned()),
+            _ if needs_choice && self.choice.has_alternative.get() => {
+                Some("Choose an option.".to_owned())
+            }
+            _ if needs_choice => Some("Tick the box to accept the risk.".to_owned()),
             _ => self.fields.missing_input(plan),
         };
         cluster.disabled_reason.get().or_else(own_reason)
@@ -102,6 +109,10 @@ impl Dialog {
             return "Ask for approval".to_owned();
         }
 
+        if self.review.read_value().is_forced_return() {
+            return "Return by force".to_owned();
+        }
+
         match self.shown_plan.read().as_ref().map(|body| &body.plan.work) {
             Some(Work::Transaction(work)) => text::execute_button(work.action.kind()).to_owned(),
             Some(Work::Job(work)) => text::job_button(&work.action, work.count),
@@ -111,6 +122,51 @@ impl Dialog {
 }
 
 pub(super) fn confirm_form(dialog: Dialog) -> AnyView {
+    let alternative = Memo::new(move |_| {
+        let chosen = dialog.choice.chosen.get();
+        chosen.filter(|kind| *kind != RemedyKind::Release)
+    });
+
+    dynamic(move || {
+        let alternative = alternative.get();
+        untrack(|| match (alternative, dialog.review.get_value()) {
+            (Some(kind), Review::Action(review)) => alternative_footer(dialog, kind, review),
+            _ => execution_form(dialog),
+        })
+    })
+    .into_any()
+}
+
+fn cancel(dialog: Dialog) -> AnyView {
+    button("plan-cancel", "Cancel", move || dialog.close())
+}
+
+/// Leads to the next step of a safer way to free the lock.
+fn alternative_footer(dialog: Dialog, kind: RemedyKind, review: ActionReview) -> AnyView {
+    let holder = review.action.target().cloned();
+
+    if kind == RemedyKind::Stop {
+        let link = holder.and_then(|holder| holder.session).map(|session| {
+            let href = Route::new(&review.cluster, Page::Session(session.to_string())).href();
+            view! { <a class="button solid" href=href data-testid="plan-continue" on:click=move |_| dialog.close()>"Open session"</a> }
+        });
+        return form_footer(
+            "Stop it on its host. The console cannot do that.",
+            cancel(dialog),
+            link,
+        );
+    }
+
+    let request = holder.map(|holder| {
+        let action = Action::Revoke(holder);
+        Review::Action(ActionReview { action, ..review })
+    });
+    let ask = move |_| dialog.replace(request.clone());
+    let main = view! { <button type="button" class="button solid" data-testid="plan-continue" on:click=ask>"Ask holder…"</button> };
+    form_footer((), cancel(dialog), main)
+}
+
+fn execution_form(dialog: Dialog) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let disabled_reason = Memo::new(move |_| dialog.disabled_reason(cluster));
 
@@ -125,26 +181,27 @@ pub(super) fn confirm_form(dialog: Dialog) -> AnyView {
         Memo::new(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
     let confirmation = move || Some(confirmation_field(dialog, confirmation.get()?));
 
-    let is_destructive = text::is_destructive(dialog.review.read_value().kind());
+    let review = dialog.review.read_value();
+    let is_destructive = text::is_destructive(review.kind()) || review.is_forced_return();
+
+    let missing =
+        view! { <span data-testid="plan-missing">{dynamic(move || disabled_reason.get())}</span> };
+    let main = view! {
+        <button
+            type="submit"
+            class=if is_destructive { "button danger" } else { "button solid" }
+            data-testid="plan-execute"
+            prop:disabled=move || disabled_reason.with(Option::is_some)
+        >
+            {dynamic(move || dialog.button_label())}
+        </button>
+    };
 
     view! {
         <form class="sheet-form" on:submit=submit>
             <div class="answers">{reason_and_ticket(dialog)} {dynamic(confirmation)}</div>
             {notes(dialog)}
-            <div class="sheet-actions">
-                <button
-                    type="submit"
-                    class=if is_destructive { "button danger" } else { "button solid" }
-                    data-testid="plan-execute"
-                    prop:disabled=move || disabled_reason.with(Option::is_some)
-                >
-                    {dynamic(move || dialog.button_label())}
-                </button>
-                {button("plan-cancel", "Cancel", move || dialog.close())}
-                <span class="soft disabled-reason" aria-live="polite" data-testid="plan-missing">
-                    {dynamic(move || disabled_reason.get())}
-                </span>
-            </div>
+            {form_footer(missing, cancel(dialog), main)}
         </form>
     }
     .into_any()
@@ -179,7 +236,26 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
             .as_ref()
             .is_some_and(|plan| plan.requirements.reason)
     };
-    let needs_ticket = move || ticket_pattern.with(Option::is_some);
+
+    // A request for approval from the command line may have a ticket that no policy asks for.
+    let has_ticket = move || ticket_pattern.with(Option::is_some) || !ticket.read().is_empty();
+    let ticket_field = move || {
+        view! {
+            <label>
+                <span>"Ticket"</span>
+                <input
+                    autocomplete="off"
+                    spellcheck="false"
+                    maxlength="100"
+                    placeholder=move || ticket_pattern.get()
+                    data-testid="plan-ticket"
+                    prop:required=move || ticket_pattern.with(Option::is_some)
+                    bind:value=ticket
+                    prop:readOnly=is_read_only
+                />
+            </label>
+        }
+    };
 
     view! {
         <label>
@@ -195,19 +271,7 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
                 prop:readOnly=is_read_only
             />
         </label>
-        <label>
-            <span>{dynamic(move || if needs_ticket() { "Ticket" } else { "Ticket (optional)" })}</span>
-            <input
-                autocomplete="off"
-                spellcheck="false"
-                maxlength="100"
-                placeholder=move || ticket_pattern.get()
-                data-testid="plan-ticket"
-                prop:required=needs_ticket
-                bind:value=ticket
-                prop:readOnly=is_read_only
-            />
-        </label>
+        {when(has_ticket, ticket_field)}
     }
     .into_any()
 }
@@ -215,9 +279,13 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
 fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
     let typed = dialog.fields.confirmation;
 
+    let (what, expected) = (confirmation.what.to_string(), confirmation.expected.clone());
+    let is_correct = move || confirmation.accepts(&typed.read());
+
     view! {
-        <label class="wide" title=confirmation.what.to_string()>
-            <span>"Type " <code class="expected">{confirmation.expected}</code> " to confirm"</span>
+        <label class="confirmation" title=what>
+            <span>"Type " <code class="expected">{expected}</code></span>
+            {when(is_correct, || view! { <span class="mark ok">{icon(Icon::CHECK)}</span> })}
             <input
                 class="mono"
                 autocomplete="off"

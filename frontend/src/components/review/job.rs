@@ -4,23 +4,23 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
-use zooscope_protocol::compare::TreeSource;
 use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobResult, JobState};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::{AclEntry, View};
 
 use super::changes::change_list;
 use super::plan_view::is_folded;
-use super::{Content, Dialog};
+use super::{Content, Dialog, closing_footer};
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    Icon, button, dialog_section, dynamic, icon, level_mark, path_list, prose, sentences, skeleton,
-    warning_list, when,
+    Icon, button, dialog_section, dynamic, form_footer, icon, level_mark, path_list, prose,
+    risk_summary, sentences, skeleton, warning_list, when,
 };
 use crate::format::{Level, format_number, visible_name};
 use crate::router::{Page, Route};
 use crate::state::{
-    ConnectionState, Review, Stage, Stream, Toasts, ViewHandle, use_cluster_view, use_fetch,
+    ConnectionState, Review, Stage, Stream, ToastLink, Toasts, ViewHandle, transfer_links,
+    use_cluster_view, use_fetch,
 };
 use crate::{api, text};
 
@@ -83,13 +83,14 @@ pub(crate) fn job_plan(cluster: &str, id: &str, plan: &OperationPlan) -> Option<
         </dl>
         {(plan.excluded_count() > 0).then(|| skipped_items(plan))}
         {sentences(&effects, "effects")}
-        {warning_list(&plan.warnings, &plan.notes)}
+        {risk_summary(&plan.warnings, &plan.notes)}
         {(work.count > 0).then_some(znodes)}
         <details class="technical">
             <summary>
                 <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
-                <span class="strong">"Technical details"</span>
+                <span class="strong">"Details"</span>
             </summary>
+            {warning_list(&plan.warnings, &[])}
             {sentences(&details, "effects")}
         </details>
     };
@@ -167,9 +168,9 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
     let progress = Memo::new(move |_| job.read().as_ref()?.progress.clone());
     let state = Memo::new(move |_| progress.read().as_ref().map(|progress| progress.state));
 
-    let buttons = move || {
+    let footer = move || {
         let state = state.get();
-        untrack(|| buttons(dialog, job.get(), state))
+        untrack(|| footer(dialog, job.get(), state))
     };
 
     let rows = Memo::new(move |_| progress.read().as_ref().map(|job| job.results.clone()));
@@ -190,10 +191,10 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
                 {when(move || view.with(|content| content.is_none()), || skeleton(3))}
                 {when(move || state.get().is_some(), move || job_figures(progress))}
                 {dynamic(move || interruption(view, progress))}
-                <div class="sheet-actions">{dynamic(buttons)}</div>
             </section>
             {dialog_section("Results", view! { {dynamic(results)} {dynamic(footnote)} })}
         </div>
+        {dynamic(footer)}
     }
     .into_any()
 }
@@ -246,14 +247,14 @@ fn interruption(view: ViewHandle, progress: Memo<Option<JobProgress>>) -> Option
     )
 }
 
-fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> AnyView {
-    let close = || button("plan-close", "Close", move || dialog.close());
+fn footer(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> AnyView {
     let Some(job) = job else {
-        return close();
+        return closing_footer(dialog, ());
     };
 
     if matches!(state, Some(JobState::Running | JobState::Stopping)) {
-        return stop_button(job, state == Some(JobState::Stopping));
+        let stop = stop_button(job, state == Some(JobState::Stopping));
+        return form_footer("You can close this dialog. The job continues.", (), stop);
     }
 
     // The button that had the focus is gone.
@@ -275,38 +276,16 @@ fn buttons(dialog: Dialog, job: Option<Operation>, state: Option<JobState>) -> A
             dialog.undo(undo.clone());
         })
     };
-    let links = move || plan.value(|stored| transfer_links(dialog, &stored.plan));
-    view! { {close()} {when(can_undo, undo_button)} {dynamic(links)} }.into_any()
-}
 
-/// Leads to the target of an import, a copy or a move.
-fn transfer_links(dialog: Dialog, plan: &OperationPlan) -> Option<AnyView> {
-    let work = plan.job()?;
-    let Transfer { from, to, .. } = &work.transfer.as_ref()?.request;
-    let cluster = dialog.review.read_value().cluster().to_owned();
-
-    let link = |label: &'static str, route: Route| {
+    let link = move |ToastLink { label, route, .. }| {
         view! { <a class="button" href=route.href() on:click=move |_| dialog.close()>{label}</a> }
     };
-    let open = link(
-        "Open",
-        Route::new(&cluster, Page::Tree(Some(to.to_string()))),
-    );
-
-    let compare = match from {
-        TreeSource::Subtree {
-            cluster: source,
-            path,
-        } if work.action == (JobAction::Copy {}) => {
-            let route = Route::new(&cluster, Page::Compare)
-                .with("from", source.as_deref().unwrap_or(&cluster))
-                .with("source", path.as_str())
-                .with("target", to.as_str());
-            Some(link("Compare", route))
-        }
-        _ => None,
+    let links = move || {
+        let links = plan
+            .value(|stored| transfer_links(dialog.review.read_value().cluster(), &stored.plan))?;
+        Some(links.into_iter().map(link).collect_view())
     };
-    Some(view! { {open} {compare} }.into_any())
+    closing_footer(dialog, (dynamic(links), when(can_undo, undo_button)))
 }
 
 fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
@@ -321,7 +300,6 @@ fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
         <button type="button" class="button" data-testid="job-stop" disabled=is_stopping on:click=stop>
             {if is_stopping { "Stopping…" } else { "Stop" }}
         </button>
-        <span class="soft">"You can close this dialog. The job continues."</span>
     }
     .into_any()
 }

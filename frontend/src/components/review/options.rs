@@ -1,17 +1,59 @@
 //! The ways to free a lock in the release dialog, safest first.
 
 use leptos::prelude::*;
+use zooscope_protocol::Plan;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Action, Plan};
 
 use super::Dialog;
-use crate::browser::{find_element, set_focus};
-use crate::components::{button, dynamic, focus_field_on_mount, level_mark, prose, when};
+use crate::browser::{find_element, is_touch_screen, set_focus};
+use crate::components::{
+    Icon, copy_address_button, dynamic, icon, keyed_rows, latest, level_mark, prose,
+    risk_sentences, when,
+};
 use crate::format::Level;
-use crate::state::{ActionReview, Review, ViewHandle};
+use crate::state::{ActionReview, ViewHandle};
 use crate::text;
+
+/// All methods are reactive.
+#[derive(Clone, Copy)]
+struct Options {
+    dialog: Dialog,
+    /// `None` until the stream has them. It has those of the first holders only.
+    remedies: Memo<Option<Vec<Remedy>>>,
+    has_session: bool,
+    plan: Memo<Option<Plan>>,
+}
+
+impl Options {
+    fn remedy(self, kind: RemedyKind) -> Option<Remedy> {
+        let remedies = self.remedies.read();
+        let mut remedies = remedies.iter().flatten();
+        remedies.find(|remedy| remedy.kind == kind).cloned()
+    }
+
+    fn is_available(self, kind: RemedyKind) -> bool {
+        match (kind, self.remedy(kind)) {
+            // The dialog has its plan.
+            (RemedyKind::Release, _) => true,
+            (_, Some(remedy)) => remedy.offered,
+            (_, None) => kind == RemedyKind::Stop && self.has_session,
+        }
+    }
+
+    fn listed(self) -> Vec<RemedyKind> {
+        let kinds = text::remedy_order(self.is_available(RemedyKind::Revoke)).into_iter();
+        let is_known = |kind: &RemedyKind| self.is_available(*kind) || self.remedy(*kind).is_some();
+        kinds.filter(is_known).collect()
+    }
+
+    /// `None` if only force is left.
+    fn safest(self) -> Option<RemedyKind> {
+        let mut kinds = self.listed().into_iter();
+        kinds.find(|kind| *kind != RemedyKind::Release && self.is_available(*kind))
+    }
+}
 
 pub(super) fn release_options(
     dialog: Dialog,
@@ -19,80 +61,102 @@ pub(super) fn release_options(
     target: ViewHandle,
     plan: Memo<Option<Plan>>,
 ) -> AnyView {
-    let is_offered = move |kind: RemedyKind| {
-        let path = review.read_value().target_path().clone();
-        let offered = target.read(|detail: &LockDetail| {
-            let holders = detail.remedies.iter().filter(|holder| holder.path == path);
-            let mut remedies = holders.flat_map(|holder| &holder.remedies);
-            remedies.any(|remedy| remedy.kind == kind && remedy.offered)
-        });
-        offered == Some(true)
+    let path = review.read_value().target_path().clone();
+    let current = target.select(move |detail: &LockDetail| {
+        let holder = detail.remedies.iter().find(|holder| holder.path == path)?;
+        Some(holder.remedies.clone())
+    });
+
+    let session = review
+        .read_value()
+        .action
+        .target()
+        .and_then(|holder| holder.session);
+    let options = Options {
+        dialog,
+        remedies: latest(move || current.get()),
+        has_session: session.is_some(),
+        plan,
     };
 
-    let ask = move || {
-        let review = review.get_value();
-        let action = review.action.target().cloned().map(Action::Revoke);
-        dialog.replace(action.map(|action| Review::Action(ActionReview { action, ..review })));
-    };
-    let revoke = move || {
-        view! {
-            <div class="release-option">
-                <p class="strong">{text::remedy_title(RemedyKind::Revoke)}</p>
-                {button("plan-option-revoke", "Ask…", ask)}
-            </div>
+    let choice = dialog.choice;
+    Effect::new(move || {
+        choice.has_alternative.set(options.safest().is_some());
+        if choice
+            .chosen
+            .get()
+            .is_some_and(|kind| !options.is_available(kind))
+        {
+            choice.chosen.set(None);
         }
-    };
+    });
 
-    let stop = || {
-        view! {
-            <div class="release-option">
-                <p class="strong">"Stop its process"</p>
-                <p class="soft">"The lock is freed when its session ends."</p>
-            </div>
-        }
-    };
-
-    let force_option = NodeRef::new();
-    if !dialog.is_forced.get_untracked() {
-        focus_field_on_mount(force_option);
+    if choice.chosen.get_untracked().is_none() && !is_touch_screen() {
+        request_animation_frame(|| set_focus(find_element("dialog .release-options input")));
     }
-    let force = move |_| {
-        dialog.is_forced.set(true);
-        set_focus(find_element("dialog .sheet-form input:required"));
-    };
 
     view! {
-        <div class="release-options" data-testid="plan-options">
-            {when(move || is_offered(RemedyKind::Revoke), revoke)}
-            {when(move || is_offered(RemedyKind::Stop), stop)}
-            <label class="release-option force">
-                <input
-                    type="radio"
-                    data-testid="plan-option-force"
-                    prop:checked=move || dialog.is_forced.get()
-                    node_ref=force_option
-                    on:change=force
-                />
-                <span class="strong">{text::remedy_title(RemedyKind::Release)}</span>
-                <span class="release-risk">{level_mark(Level::Warn)} " " {dynamic(move || plan.read().as_ref().map(|plan| prose(&risks(plan))))}</span>
-            </label>
+        <div class="release-options" role="group" aria-label="Options, safest first" data-testid="plan-options">
+            {keyed_rows(move || options.listed(), move |kind, _| option_row(options, kind))}
         </div>
     }
     .into_any()
 }
 
-/// The first sentence of each specific risk. The details have the whole texts.
-fn risks(plan: &Plan) -> String {
-    let mut leads = String::new();
-    for warning in &plan.warnings {
-        let sentence = match warning.code() {
-            WarningCode::UnknownApplication => continue,
-            WarningCode::HolderUnchecked => "The holder is not verified.".to_owned(),
-            _ => warning.to_string(),
-        };
+fn option_row(options: Options, kind: RemedyKind) -> AnyView {
+    let is_available = Memo::new(move |_| options.is_available(kind));
+    let remedy = Memo::new(move |_| options.remedy(kind));
 
-        leads.push_str(text::split_first_sentence(&sentence).map_or(&*sentence, |(lead, _)| lead));
-        leads.push(' ');
+    let line = move || match kind {
+        RemedyKind::Release => options.plan.read().as_ref().map(risk).into_any(),
+        _ => {
+            let line = remedy.read().as_ref().map(text::remedy_line);
+            prose(line.as_deref().unwrap_or(text::FREED_WITH_SESSION)).into_any()
+        }
+    };
+    let safest = || view! { <span class="pill ok">{icon(Icon::CHECK)} "Safest"</span> };
+
+    view! {
+        <div class="release-option" class:unavailable=move || !is_available.get() data-kind=kind.to_string()>
+            <label>
+                {when(move || is_available.get(), move || option_input(options, kind))}
+                <span class="option-title">
+                    {text::remedy_title(kind)} " " {when(move || options.safest() == Some(kind), safest)}
+                </span>
+                <span class="option-line" title=move || remedy.read().as_ref().map(text::remedy_advice)>{dynamic(line)}</span>
+            </label>
+            {copy_address_button(remedy)}
+        </div>
     }
-    leads
+    .into_any()
+}
+
+/// Force alone is no choice, so it is then a checkbox.
+fn option_input(options: Options, kind: RemedyKind) -> AnyView {
+    let choice = options.dialog.choice;
+    let name = match kind {
+        RemedyKind::Release => "force".to_owned(),
+        other => other.to_string(),
+    };
+
+    view! {
+        <input
+            type=move || if options.safest().is_some() { "radio" } else { "checkbox" }
+            name="release-option"
+            data-testid=format!("plan-option-{name}")
+            prop:checked=move || choice.chosen.get() == Some(kind)
+            on:change=move |event| choice.chosen.set(event_target_checked(&event).then_some(kind))
+        />
+    }
+    .into_any()
+}
+
+fn risk(plan: &Plan) -> AnyView {
+    let mut codes = plan.warnings.iter().map(|warning| warning.code());
+    let cause = codes
+        .any(|code| code == WarningCode::OldHolderNotNotified)
+        .then_some("The holder is not notified. ");
+
+    view! { {level_mark(Level::Warn)} <span>{cause} {risk_sentences(&plan.warnings)}</span> }
+        .into_any()
 }

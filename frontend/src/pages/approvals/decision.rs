@@ -5,7 +5,7 @@ use zooscope_protocol::operation::ApprovalDecision;
 
 use super::Card;
 use crate::api::Verdict;
-use crate::components::{Submission, dynamic, is_reason_missing};
+use crate::components::{Submission, dynamic, form_footer, is_reason_missing};
 use crate::state::{CurrentUser, Toasts};
 use crate::{api, text};
 
@@ -98,11 +98,7 @@ pub(super) fn decision_form(card: Card) -> AnyView {
                 <textarea rows="2" maxlength="500" placeholder="Required to reject" data-testid="approval-why" bind:value=reason></textarea>
             </label>
             <div role="alert">{submission.error_view()}</div>
-            <div class="sheet-actions">
-                {button(APPROVE)}
-                {button(REJECT)}
-                <span class="soft" aria-live="polite">{dynamic(move || disabled_reason(Verdict::Approve))}</span>
-            </div>
+            {form_footer(dynamic(move || disabled_reason(Verdict::Approve)), button(REJECT), button(APPROVE))}
         </form>
     }
     .into_any()

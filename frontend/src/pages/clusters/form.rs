@@ -8,7 +8,7 @@ use super::draft::{Authentication, Draft, ENVIRONMENTS};
 use super::test_result::test_result;
 use crate::api;
 use crate::browser::{find_element, set_focus};
-use crate::components::{Submission, button, segmented_control, when};
+use crate::components::{Submission, button, form_footer, segmented_control, when};
 use crate::pages::recipe_form::{checkbox, select_field};
 use crate::router::{Page, Route, Router};
 use crate::state::Toasts;
@@ -67,6 +67,18 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
         })
     });
 
+    let errors = view! { <div role="alert" data-testid="cluster-error">{testing.error_view()} {submission.error_view()}</div> };
+    let main = view! {
+        <button
+            type="submit"
+            class="button solid"
+            data-testid="cluster-save"
+            aria-disabled=move || submission.is_running.get().to_string()
+        >
+            {verb}
+        </button>
+    };
+
     view! {
         <form class="panel cluster-form" method="post" aria-label=verb on:submit=submit>
             <div class="cluster-fields">
@@ -77,19 +89,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
                 {checkbox("Read-only", Some("Disables all actions in this cluster."), draft.read_only)}
             </div>
             {test_result(result, testing.is_running)}
-            <div class="cluster-actions sheet-actions">
-                <div role="alert" data-testid="cluster-error">{testing.error_view()} {submission.error_view()}</div>
-                {cancel}
-                {button("cluster-test", "Test connection", test)}
-                <button
-                    type="submit"
-                    class="button solid"
-                    data-testid="cluster-save"
-                    aria-disabled=move || submission.is_running.get().to_string()
-                >
-                    {verb}
-                </button>
-            </div>
+            {form_footer(errors, (cancel, button("cluster-test", "Test connection", test)), main)}
         </form>
     }
     .into_any()

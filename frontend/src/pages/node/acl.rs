@@ -239,7 +239,7 @@ fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
     let content = view! { {entry_list(rows)} {scope} };
     input_dialog(
         InputLabels {
-            title: "Edit access",
+            title: "Edit access to",
             submit_label: "Review…",
         },
         "acl",

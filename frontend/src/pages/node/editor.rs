@@ -14,8 +14,8 @@ use self::conflict::{Choice, conflict_banner, merge_view};
 use crate::api::ApiError;
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    EDIT, action_button, button, data_diff_in, dynamic, footnote, guarded_button, latest,
-    level_mark, prose, when,
+    EDIT, action_button, button, data_diff_in, dynamic, footnote, form_footer, guarded_button,
+    latest, level_mark, prose, when,
 };
 use crate::format::{Charset, Draft, Level, Merge, MergeRegion};
 use crate::pages::node::FetchedNode;
@@ -302,7 +302,6 @@ pub(super) fn editor_section(editor: Editor, is_deleted: Signal<bool>) -> impl I
 
 fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let reviews = expect_context::<Reviews>();
     let field = NodeRef::<Textarea>::new();
     Effect::new(move || set_focus(field.get()));
 
@@ -356,23 +355,35 @@ fn editor_form(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
             {dynamic(move || note.get().map(footnote))}
             {merge_view(editor)}
             {dynamic(changes)}
-            <div class="sheet-actions">
-                <button
-                    type="button"
-                    class="button solid"
-                    data-testid="editor-review"
-                    prop:disabled=move || disabled_reason.read().is_some()
-                    on:click=move |_| editor.review(reviews)
-                >
-                    "Review…"
-                </button>
-                {button("editor-discard", "Discard changes", discard)}
-                {file_button(editor.draft)}
-                <span class="soft" aria-live="polite">{dynamic(move || disabled_reason.get())}</span>
-            </div>
+            {editor_footer(editor, disabled_reason, discard)}
         </section>
     }
     .into_any()
+}
+
+fn editor_footer(
+    editor: Editor,
+    disabled_reason: Memo<Option<String>>,
+    discard: impl Fn() + 'static,
+) -> AnyView {
+    let reviews = expect_context::<Reviews>();
+    let main = view! {
+        <button
+            type="button"
+            class="button solid"
+            data-testid="editor-review"
+            prop:disabled=move || disabled_reason.read().is_some()
+            on:click=move |_| editor.review(reviews)
+        >
+            "Review…"
+        </button>
+    };
+
+    let others = (
+        button("editor-discard", "Discard changes", discard),
+        file_button(editor.draft),
+    );
+    form_footer(dynamic(move || disabled_reason.get()), others, main)
 }
 
 /// The name of the format or the JSON error, and the button that indents JSON.

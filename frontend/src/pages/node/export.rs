@@ -5,9 +5,7 @@ use zooscope_protocol::request::ExportRequest;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AuthMode, ChildRange, View, ZnodePath};
 
-use crate::components::{
-    CopyButton, DialogKind, dialog_head, dynamic, modal, path_text, shell_quote,
-};
+use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, shell_quote};
 use crate::format::format_size;
 use crate::router::Router;
 use crate::state::{CurrentUser, Stream, use_view};
@@ -49,26 +47,21 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let url = api::link(&router.cluster(), &request);
     let command = backup_command(user, &url);
 
-    let title = view! { <h2><span>"Export"</span> <span class="mono">{path_text(path.as_str())}</span></h2> };
+    let download = view! { <a class="button solid" href=url download="" data-testid="export-download">"Download"</a> };
     let content = view! {
-        <div class="card sheet-form plain">
-            {dialog_head(title, close)}
-            <p class="soft">{dynamic(size)}</p>
-            <p class="soft">"The file is compressed with gzip and has a line of JSON for each znode."</p>
-            <div class="sheet-actions">
-                <a class="button solid" href=url download="" data-testid="export-download">"Download"</a>
-            </div>
-            <p class="soft">"Run this command for regular backups:"</p>
-            <p><code>{command.clone()}</code> <CopyButton value=command what="command"/></p>
-        </div>
+        <p>{dynamic(size)}</p>
+        <p class="soft">"The file is compressed with gzip and has a line of JSON for each znode."</p>
+        <p class="soft">"Run this command for regular backups:"</p>
+        <p><code>{command.clone()}</code> <CopyButton value=command what="command"/></p>
+        {form_footer((), button("export-close", "Close", close), download)}
     };
-
-    let kind = DialogKind {
-        class: "ask",
-        label: "Export",
-        testid: "export-dialog",
-    };
-    modal(kind, close, content)
+    path_dialog(
+        "Export",
+        Some(path.as_str()),
+        "export-dialog",
+        close,
+        content,
+    )
 }
 
 fn export_size(list: &ChildList) -> String {

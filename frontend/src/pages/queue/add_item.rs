@@ -143,7 +143,7 @@ fn put_form(context: QueueContext) -> AnyView {
 
     input_dialog(
         InputLabels {
-            title: "Add a test item",
+            title: "Add a test item to",
             submit_label: "Review…",
         },
         "put",

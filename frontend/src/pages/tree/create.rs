@@ -68,7 +68,7 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
 
     input_dialog(
         InputLabels {
-            title: "New znode",
+            title: "New znode in",
             submit_label: "Review…",
         },
         "create",

@@ -35,6 +35,8 @@ pub struct Remedy {
     pub server: Option<String>,
     /// For [`RemedyKind::Stop`]: when the session expires, if its client has no connection.
     pub expires: Option<Timestamp>,
+    /// For [`RemedyKind::Stop`]: the session's timeout in milliseconds, if a server reported it.
+    pub timeout_ms: Option<u32>,
     /// For [`RemedyKind::Stop`]: the number of ephemeral znodes that are deleted with the session.
     pub ephemerals: u32,
 }
@@ -103,6 +105,7 @@ impl Remedy {
             client: None,
             server: None,
             expires: None,
+            timeout_ms: None,
             ephemerals: 0,
         }
     }

@@ -116,6 +116,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
         client,
         server,
         expires,
+        timeout_ms,
         ephemerals,
         ..Remedy::offered(RemedyKind::Stop, why, None)
     }

@@ -32,7 +32,7 @@ impl Wording for Effect {
             Self::ItemMovedToTail { position } => item_moved_to_tail(position),
             Self::ItemGivenBack => "The item becomes available at its current position.".into(),
             Self::DataAndAclKept { size } => format!("Its data ({}) and its ACL stay the same.", bytes(*size)),
-            Self::ItemDeadLettered { dead_letter } => format!("The item moves to `{}`, where no consumer of the queue takes it.", dead_letter.text()),
+            Self::ItemDeadLettered { dead_letter } => item_dead_lettered(dead_letter),
             Self::OriginStored => "Its original path, your name, your reason and the time are stored with it. You can replay it later.".into(),
             Self::ItemAdded { size, framed: false } => format!("Adds an item of {}.", bytes(*size)),
             Self::ItemAdded { size, framed: true } => format!("Adds an item of {}, including Curator's framing.", bytes(*size)),
@@ -153,6 +153,16 @@ fn item_moved_to_tail(position: &TailPosition) -> String {
             directory.text()
         ),
     }
+}
+
+/// Names only the directory. The steps of the plan have the generated name.
+fn item_dead_lettered(dead_letter: &FactPath) -> String {
+    let path = dead_letter.text();
+    let directory = match path.rsplit_once('/') {
+        Some((parent, _)) if !parent.is_empty() => parent,
+        _ => path,
+    };
+    format!("The item moves to `{directory}`, where no consumer of the queue takes it.")
 }
 
 fn creates_parents(parent: &FactPath, count: u32) -> String {

@@ -1,4 +1,4 @@
-//! The risks of plans. The frontend emphasises the first sentence of each.
+//! The risks of plans. The first sentence of each names the risk: of many, a dialog shows no more until its details are opened.
 
 use super::{Wording, counted};
 use crate::LockKind;
@@ -45,8 +45,8 @@ impl Wording for Warning {
             Self::SequenceNumberReused => "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had \
                  the same name.".into(),
             Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),
-            Self::LockPathUnknown => "If this queue was built with a lock path that the console does not see, a consumer may be \
-                 processing the item. It would then be processed twice.".into(),
+            Self::LockPathUnknown => "The item is processed twice if a consumer already has it. The console cannot see that if this queue \
+                 was built with a lock path that it does not know.".into(),
             Self::UnknownConsumers => "The application may depend on the item's name or position. The console knows only the layout of \
                  this queue, not its producers and consumers.".into(),
             Self::LockMayBeReused => "A running kazoo client that reuses its object for one of these locks fails until it creates a new one.".into(),
@@ -176,8 +176,8 @@ fn no_waiters(lock: &FactPath, more: u32) -> String {
     };
 
     format!(
-        "The console sees no client waiting for `{}`{others}. A lock like this often signals that its owner is alive, so releasing it may \
-         trigger the application's cleanup while the owner is still working.",
+        "The application may start its cleanup while the holder still works. The console sees no client waiting for `{}`{others}, \
+         and a lock like this often signals that its owner is alive.",
         lock.text()
     )
 }
@@ -296,9 +296,9 @@ fn counters_restart(
 
 fn holder_unchecked(is_pending: bool) -> &'static str {
     if is_pending {
-        "The console has not yet verified that this client holds the lock. Start the action again to recheck."
+        "The holder is not verified yet. Start the action again to recheck."
     } else {
-        "The console could not check that this client really holds the lock. It is disconnected, or a ZooKeeper server does not \
+        "The holder is not verified. The console is disconnected, or a ZooKeeper server does not \
          report its watches; the Sessions page shows which. If in doubt, look at the client's log."
     }
 }
@@ -318,9 +318,9 @@ fn listener_unknown(missing: MissingWatches) -> String {
 
 fn processed_twice(is_disconnected: bool) -> &'static str {
     if is_disconnected {
-        "The consumer has lost its connection but may still run. If it continues with the item, the item is processed twice."
+        "The item may be processed twice. The consumer has lost its connection, but may still run and continue with it."
     } else {
-        "The consumer is not notified and continues with the item while another one takes it, so the item is processed twice."
+        "The item may be processed twice. The consumer is not notified, and continues with it while another one takes it."
     }
 }
 
@@ -351,9 +351,9 @@ fn processed_again(reason: &str) -> String {
 
 fn in_flight_invisible(is_declared: bool) -> &'static str {
     if is_declared {
-        "The console cannot tell whether a consumer is already processing the item. If one is, the item is processed twice."
+        "The item is processed twice if a consumer already has it. The console cannot tell whether one has."
     } else {
-        "Consumers of this queue delete an item before they process it. If one has already taken it, the action is too late."
+        "A consumer may take the item first. Consumers of this queue delete an item before they process it, so the action is then too late."
     }
 }
 

@@ -103,7 +103,7 @@ reasons! {
         DirectoryDeleted,
 
         /// `description` is from the recipe.
-        #[refusal(NotAllowed, "{description}")]
+        #[refusal(NotAllowed, "this recipe has no release requests. {description}")]
         NotRevocable { description: RecipeText },
 
         /// Curator writes no data for a revocable lock.
@@ -112,7 +112,7 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "this client is not listening for release requests: its session does not watch its own znode. Stop it, or release the lock by \
+            "this client is not listening for release requests. Its session does not watch its own znode. Stop it, or release the lock by \
              force"
         )]
         HolderNotListening,

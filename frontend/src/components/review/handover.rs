@@ -1,0 +1,128 @@
+//! The holder of a lock and its successor, as the stream has them now.
+
+use leptos::prelude::*;
+use zooscope_protocol::action::{EffectCode, ExpectedZnode};
+use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::{Action, Member, Plan};
+
+use super::Dialog;
+use super::plan_view::is_folded;
+use crate::components::{
+    Icon, dynamic, elapsed_with_level, icon, latest, level_class, lock_level, prose,
+};
+use crate::format::{Level, identity_name, member_name};
+use crate::state::{ActionReview, Stage, ViewHandle};
+
+/// A plan names at most this many next holders.
+const MAX_SUCCESSORS: usize = 3;
+
+pub(super) fn handover(
+    dialog: Dialog,
+    review: StoredValue<ActionReview>,
+    target: ViewHandle,
+    plan: Memo<Option<Plan>>,
+) -> AnyView {
+    let ActionReview { action, seen, .. } = review.get_value();
+    let holder = seen.map(|seen| holder(dialog, seen, target));
+
+    // A holder that is only asked may keep the lock.
+    let successors = matches!(action, Action::Release(_)).then(|| {
+        view! {
+            <span class="handover-arrow" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
+            {successors(target, plan)}
+        }
+    });
+
+    view! { <div class="handover">{holder} {successors}</div> }.into_any()
+}
+
+fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle) -> AnyView {
+    let czxid = seen.czxid;
+    let is_gone = Memo::new(move |_| matches!(*dialog.stage.read(), Stage::Gone(_)));
+
+    let current = target.select(move |detail: &LockDetail| {
+        let mut holders = detail.holders.iter();
+        holders.find(|holder| holder.czxid == czxid).cloned()
+    });
+    let member = latest(move || current.get());
+    let name = move || {
+        let member = member.read();
+        member
+            .as_ref()
+            .map_or_else(|| owner_name(&seen), member_name)
+    };
+    let address = move || {
+        let address = member.read().as_ref()?.client.clone()?;
+        Some(view! { <span>{address}</span> })
+    };
+
+    // The lock knows only when its first holder acquired it. The znode tells when its client queued.
+    let held_since = target.select(move |detail: &LockDetail| {
+        let index = detail
+            .holders
+            .iter()
+            .position(|holder| holder.czxid == czxid)?;
+        let acquired = detail.lock.as_ref()?.held_since.filter(|_| index == 0);
+        acquired.or(Some(detail.holders.get(index)?.created))
+    });
+
+    let worst = target.select(|detail: &LockDetail| detail.lock.as_deref().map(lock_level));
+    let level = move || {
+        worst
+            .get()
+            .filter(|level| *level >= Level::Warn)
+            .unwrap_or(Level::Ok)
+    };
+    let held_for =
+        move || (!is_gone.get()).then(|| elapsed_with_level(move || held_since.get(), level));
+
+    view! {
+        <div class="party" data-testid="plan-holder">
+            <p class="party-role">{dynamic(move || if is_gone.get() { "Former holder" } else { "Holder" })}</p>
+            <span class=move || format!("party-dot holds is-{}", level_class(level())) aria-hidden="true"></span>
+            <p class="party-name">{dynamic(name)}</p>
+            <p class="party-facts">{dynamic(address)} {dynamic(held_for)}</p>
+        </div>
+    }
+    .into_any()
+}
+
+fn owner_name(znode: &ExpectedZnode) -> String {
+    let session = || znode.session.map(|session| session.to_string());
+    let name = identity_name(znode.identity.as_deref()).or_else(session);
+    name.unwrap_or_else(|| znode.path.name().to_owned())
+}
+
+/// Shows the plan's sentence about a next holder until the stream has its name.
+fn successors(target: ViewHandle, plan: Memo<Option<Plan>>) -> AnyView {
+    let waiters = target.select(|detail: &LockDetail| {
+        let waiters = detail.waiters.iter().take(MAX_SUCCESSORS);
+        waiters.cloned().collect::<Vec<Member>>()
+    });
+
+    let lines = move || {
+        let (plan, waiters) = (plan.read(), waiters.read());
+        let mut names = waiters.iter().map(member_name);
+        let effects = plan.as_ref()?.effects.iter();
+
+        let lines = effects
+            .filter(|effect| !is_folded(effect.code()))
+            .map(|effect| {
+                let name = (effect.code() == EffectCode::NextHolder).then(|| names.next());
+                match name.flatten() {
+                    Some(name) => view! { <p class="party-name">{name}</p> }.into_any(),
+                    None => view! { <p class="soft">{prose(&effect.to_string())}</p> }.into_any(),
+                }
+            });
+        Some(lines.collect::<Vec<_>>())
+    };
+
+    view! {
+        <div class="party" data-testid="plan-next">
+            <p class="party-role">"Next"</p>
+            <span class="party-dot" aria-hidden="true"></span>
+            {dynamic(lines)}
+        </div>
+    }
+    .into_any()
+}
