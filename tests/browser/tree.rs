@@ -56,6 +56,12 @@ async fn tree_shows_large_directory_and_html_as_text() {
 async fn check_changes(browser: &Browser, client: &Client) {
     toggle(browser, "/tree").await;
     toggle(browser, "/tree/one").await;
+    for (path, level) in [("/tree", "2"), ("/tree/one/two", "4")] {
+        browser
+            .wait_for_attribute(&row_selector("tree", path), "aria-level", level)
+            .await;
+    }
+
     browser
         .click_selector(&row_selector("tree", "/tree/one/two"))
         .await;

@@ -1,5 +1,6 @@
 //! One row of the tree.
 
+use leptos::attr::custom::custom_attribute;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use zooscope_protocol::Child;
@@ -192,17 +193,20 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     };
     let check_box = (depth > 0).then(|| tree.selection.check_box(key.clone(), tree.rows));
 
+    // Leptos has no method for this attribute.
+    let level = custom_attribute("aria-level", (depth + 1).to_string());
+
     view! {
         <div
             class="row"
             class:chosen=is_chosen
             role="treeitem"
+            {..level}
             tabindex=tabindex
             data-row=""
             data-match=is_match
             data-testid="tree-row"
             data-path=key
-            attr:aria-level=(depth + 1).to_string()
             aria-setsize=move || position.get().siblings.to_string()
             aria-posinset=move || position.get().number.to_string()
             aria-expanded=move || has_children.get().then(|| is_open.get().to_string())
