@@ -57,6 +57,13 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
         client.delete(path, None).await.expect("a znode is deleted");
     }
 
+    // The growth of `/deep` is spread over its children. That of `/jobs` is in one.
+    for number in 0..40 {
+        zookeeper::put(&client, &format!("/deep/{number}/value"), b"0123456789").await;
+        zookeeper::put(&client, &format!("/jobs/mail/{number}"), b"12345").await;
+    }
+    zookeeper::put(&client, "/jobs/mail", b"123").await;
+
     count_up(&client).await;
     server.kill9();
     server

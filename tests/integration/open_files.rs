@@ -357,7 +357,14 @@ async fn long_logs_are_read_from_their_end() {
             .iter()
             .map(|growth| (growth.path.as_str(), growth.znodes, growth.bytes)),
     );
-    assert_eq!(growth, [("/counter", 1, 5)]);
+    assert_eq!(
+        growth,
+        [
+            ("/deep", 81, 400),
+            ("/jobs/mail", 41, 203),
+            ("/counter", 1, 5)
+        ]
+    );
 
     assert_small_disk_is_announced(&data);
     assert_small_memory_is_announced(&data);

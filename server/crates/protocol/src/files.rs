@@ -433,7 +433,8 @@ pub struct FilesActivity {
     pub writers: Vec<Total>,
 }
 
-/// How much a directory of the first two levels has grown. One of the first level does not include those below it.
+/// How much a subtree has grown, including its top. That is a child of the root, or a grandchild if a few of those have nearly all of
+/// the growth. Rows don't overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Growth {

@@ -1,14 +1,13 @@
 //! Sums up all changes for an overview: when they happened, what was deleted, what grew, and who wrote most.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use foldhash::fast::RandomState;
 use zooscope_protocol::files::{Deletion, FilesActivity, Growth, Total};
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::query::{DeletionFinder, prefix};
-use crate::znode::ancestors;
 use crate::{
     Change, ChangeFilter, DataDirectory, DeleteCause, Effect, Position, StepKind, SubtreeDeletion,
     Sum,
@@ -18,14 +17,17 @@ const BARS: u64 = 96;
 const MAX_ROWS: usize = 50;
 /// Sessions are dropped from the list of writers when it is longer, after this many steps.
 const WRITER_BATCH: usize = 10_000;
-/// Deeper changes count for their ancestor at this depth.
-const GROWTH_DEPTH: usize = 2;
+/// A child of the root is replaced by its own children if this many of them have nine tenths of its growth.
+const MAIN_CHILDREN: usize = 5;
+
+/// For a child of the root, its whole subtree. For a directory of the second level, its descendants.
+type Directories = HashMap<String, DirectoryGrowth, RandomState>;
 
 #[derive(Default)]
 struct DirectoryGrowth {
     znodes: i64,
     bytes: i64,
-    /// The bars in which the number of znodes has changed, the newest first.
+    /// The bars in which the number of znodes has changed.
     znodes_by_bar: Vec<(usize, i64)>,
 }
 
@@ -40,8 +42,12 @@ impl DataDirectory {
         let period_ms = from.millis_until(self.step(until).time);
         let bar_ms = period_ms / BARS + 1;
 
-        let mut bars = vec![0; (period_ms / bar_ms) as usize + 1];
-        let mut directories = HashMap::<String, DirectoryGrowth, RandomState>::default();
+        let last_bar = (period_ms / bar_ms) as usize;
+        let bar_of =
+            |change: &Change| ((from.millis_until(change.time) / bar_ms) as usize).min(last_bar);
+
+        let mut bars = vec![0; last_bar + 1];
+        let mut directories = Directories::default();
         let mut writers = HashMap::<SessionId, Sum, RandomState>::default();
         let mut finder = DeletionFinder::default();
         let mut omitted = 0;
@@ -52,7 +58,7 @@ impl DataDirectory {
             ..ChangeFilter::default()
         };
         for change in self.changes(&filter).filter(|change| visible(&change.path)) {
-            let bar = ((from.millis_until(change.time) / bar_ms) as usize).min(bars.len() - 1);
+            let bar = bar_of(&change);
             bars[bar] += 1;
             writers.entry(change.session).or_default().add(&change);
             if writers.len() > WRITER_BATCH && change.position.0 + WRITER_BATCH < pruned_at.0 {
@@ -60,13 +66,14 @@ impl DataDirectory {
                 pruned_at = change.position;
             }
 
-            let directory = directory_of(change.path.as_str());
-            match directories.get_mut(directory) {
-                Some(growth) => growth.add(&change, bar),
-                None => directories
-                    .entry(directory.to_owned())
-                    .or_default()
-                    .add(&change, bar),
+            for directory in directories_of(change.path.as_str()) {
+                match directories.get_mut(directory) {
+                    Some(growth) => growth.add(&change, bar),
+                    None => directories
+                        .entry(directory.to_owned())
+                        .or_default()
+                        .add(&change, bar),
+                }
             }
             // Short-lived directories must not fill the memory.
             if change.kind == Effect::Created
@@ -91,12 +98,35 @@ impl DataDirectory {
         let mut deletions = finder.finish();
         omitted += keep_largest(&mut deletions);
 
+        // Counting each znode of the second level above would cost an entry for each item of a queue.
+        let mut grown = largest_growth(directories);
+        let second_level: HashMap<Vec<u8>, usize, RandomState> = (grown.iter().enumerate())
+            .filter(|(_, (path, _))| path.depth() > 1 && visible(path))
+            .map(|(row, (path, _))| (path.as_str().as_bytes().to_vec(), row))
+            .collect();
+        for change in
+            self.changes_where(self.first(), until, |path| second_level.contains_key(path))
+        {
+            let row = second_level.get(change.path.as_str().as_bytes());
+            if let Some((_, growth)) = row.and_then(|row| grown.get_mut(*row)) {
+                growth.add(&change, bar_of(&change));
+            }
+        }
+
+        let row = |(path, growth): (ZnodePath, DirectoryGrowth)| Growth {
+            path,
+            znodes: growth.znodes,
+            bytes: growth.bytes,
+            trend: growth.trend(bars.len()),
+        };
+        let growth = grown.into_iter().map(row).collect();
+
         FilesActivity {
             from,
             bar_ms,
             deletion_count: (deletions.len() + omitted) as u64,
             deletions: self.describe(deletions, visible),
-            growth: largest_growth(directories, bars.len()),
+            growth,
             writers: busiest(&writers),
             bars,
         }
@@ -195,10 +225,10 @@ impl From<Sum> for Total {
     }
 }
 
-/// The parent, so that the items of a queue near the root make one row.
-fn directory_of(path: &str) -> &str {
-    let parent = ancestors(path).next().filter(|parent| *parent != "/");
-    prefix(parent.unwrap_or(path), GROWTH_DEPTH)
+/// The keys of [`Directories`] for which a change counts.
+fn directories_of(path: &str) -> impl Iterator<Item = &str> {
+    let second = Some(prefix(path, 2)).filter(|second| *second != path);
+    std::iter::once(prefix(path, 1)).chain(second)
 }
 
 /// Returns the number of dropped subtrees. Empty directories don't count.
@@ -208,27 +238,40 @@ fn keep_largest(deletions: &mut Vec<SubtreeDeletion>) -> usize {
     deletions.drain(deletions.len().min(MAX_ROWS)..).count()
 }
 
-fn largest_growth(
-    directories: HashMap<String, DirectoryGrowth, RandomState>,
-    bars: usize,
-) -> Vec<Growth> {
+/// Subtrees that don't overlap, the largest first.
+fn largest_growth(directories: Directories) -> Vec<(ZnodePath, DirectoryGrowth)> {
     let mut grown: Vec<_> = directories
         .into_iter()
         .filter(|(_, growth)| growth.weight() > 0)
         .collect();
     grown.sort_by(|a, b| (b.1.weight(), &a.0).cmp(&(a.1.weight(), &b.0)));
 
+    let mut child_weights = HashMap::<&str, Vec<i64>>::new();
+    for (path, growth) in grown.iter().filter(|(path, _)| prefix(path, 1) != path) {
+        let weights = child_weights.entry(prefix(path, 1)).or_default();
+        weights.push(growth.weight());
+    }
+
+    let is_listed_whole = |(path, growth): &&(String, DirectoryGrowth)| {
+        let children = child_weights.get(path.as_str()).into_iter().flatten();
+        let main_weight: i64 = children.take(MAIN_CHILDREN).sum();
+        prefix(path, 1) == path && main_weight * 10 < growth.weight() * 9
+    };
+    let whole: HashSet<String> = grown
+        .iter()
+        .filter(is_listed_whole)
+        .map(|(path, _)| path.clone())
+        .collect();
+
+    let is_row = |path: &str| match prefix(path, 1) {
+        top if top == path => whole.contains(top),
+        top => !whole.contains(top),
+    };
     let rows = grown
         .into_iter()
+        .filter(|(path, _)| is_row(path))
         .take(MAX_ROWS)
-        .filter_map(|(path, growth)| {
-            Some(Growth {
-                path: path.parse().ok()?,
-                znodes: growth.znodes,
-                bytes: growth.bytes,
-                trend: growth.trend(bars),
-            })
-        });
+        .filter_map(|(path, growth)| Some((path.parse().ok()?, growth)));
     rows.collect()
 }
 
