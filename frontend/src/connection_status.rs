@@ -68,9 +68,13 @@ impl ConnectionStatus {
                 format!("scanning · {} %", (read * 100 / total).min(100))
             }
             Self::Past { .. } => "not live".to_owned(),
-            Self::Files(None) => "files".to_owned(),
+            Self::Files(None | Some(Certainty::NotConfirmed | Certainty::TimeOccursTwice)) => {
+                "files".to_owned()
+            }
             Self::Files(Some(Certainty::Exact)) => "files · exact".to_owned(),
-            Self::Files(Some(_)) => "files · uncertain".to_owned(),
+            Self::Files(Some(Certainty::Fuzzy | Certainty::WrongDigest | Certainty::Gap)) => {
+                "files · uncertain".to_owned()
+            }
             Self::Live(millis) => format!("live · {}", format_duration(*millis)),
             Self::Stale { age_ms: None, .. } => "stale".to_owned(),
             Self::Stale {
@@ -163,6 +167,14 @@ mod tests {
             "scanning · 100 %"
         );
         assert_eq!(ConnectionStatus::Live(449).label(), "live · 0.4 s");
+    }
+
+    #[test]
+    fn usual_end_of_files_is_not_uncertain() {
+        let label = |certainty| ConnectionStatus::Files(Some(certainty)).label();
+
+        assert_eq!(label(Certainty::NotConfirmed), "files");
+        assert_eq!(label(Certainty::Gap), "files · uncertain");
     }
 
     #[test]

@@ -43,6 +43,8 @@ pub const NO_EVIDENCE_NOTE: &str = "Unknown without live data.";
 pub const FILES_ACTIONS: &str = "The console shows files, so there are no actions.";
 pub const NEEDS_CLUSTER_BODY: &str =
     "The console shows the files of a data directory. This page needs a running cluster.";
+pub const LAST_GOOD_MOMENT: &str =
+    "This is the last good moment in the files. Transactions are missing after it.";
 pub const UNCERTAIN_MOMENT: &str = "The files do not have the exact tree of this moment.";
 pub const NO_NODE_IN_FILES_BODY: &str =
     "It does not exist at this moment. Its changes are listed below.";

@@ -156,7 +156,7 @@ impl Stages<'_> {
         transactions: usize,
         progress: impl FnMut(u64, u64),
     ) -> Result<Stage, OpenFilesError> {
-        let from = directory.go_back(directory.last(), transactions);
+        let from = directory.go_back(directory.last_good(), transactions);
         let next_stage = if directory.summary().is_partial {
             Some(OpeningStage::OlderFiles)
         } else {

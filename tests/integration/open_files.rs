@@ -243,6 +243,26 @@ async fn export_in_a_gap_of_the_files_is_refused() {
 }
 
 #[tokio::test]
+async fn files_that_end_in_a_gap_open_before_it() {
+    let files = data_directory("incident-3.8");
+    let data = files.path().join("server/data/version-2");
+    for name in ["log.69", "snapshot.67", "snapshot.fe"] {
+        std::fs::remove_file(data.join(name)).unwrap();
+    }
+    let console = Console::open_files(&[&data]).await;
+
+    let summary: FilesSummary = get(&console, "files").await.json();
+    let mut ranges = summary.uncertain.iter();
+    let gap = ranges.find(|range| range.certainty == Certainty::Gap);
+    let last_good = gap.unwrap().from.zxid;
+
+    let reply = get(&console, "locks").await;
+    assert_eq!(reply.headers[CERTAINTY_HEADER], "exact");
+    assert_eq!(reply.headers[ZXID_HEADER], last_good.to_string().as_str());
+    assert!(changes(&console, "limit=1").await.items[0].zxid > last_good);
+}
+
+#[tokio::test]
 async fn open_refuses_a_folder_without_zookeeper_files() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().to_str().unwrap();

@@ -115,16 +115,23 @@ pub(crate) fn CertaintyBanner() -> impl IntoView {
             return None;
         };
 
-        // Nearly all files end like this. The top bar and the Overview say so.
-        let is_usual_end = certainty == Certainty::NotConfirmed && !router.is_rewound();
-
-        (certainty != Certainty::Exact && !is_usual_end).then(|| {
-            view! {
-                <section class="page-banner" aria-label="Certainty" data-testid="certainty">
-                    {icon(Icon::WARN)}
-                    <p class="grow strong">{certainty.explanation()}</p>
-                </section>
+        let files = cluster.info.read().as_ref().and_then(|info| info.files);
+        let is_end = !router.is_rewound();
+        let sentence = match certainty {
+            _ if is_end && files.is_some_and(|files| files.ends_before_gap) => {
+                text::LAST_GOOD_MOMENT
             }
+            Certainty::Exact => return None,
+            // Nearly all files end like this. The Overview says so.
+            Certainty::NotConfirmed if is_end => return None,
+            _ => certainty.explanation(),
+        };
+
+        Some(view! {
+            <section class="page-banner" aria-label="Certainty" data-testid="certainty">
+                {icon(Icon::WARN)}
+                <p class="grow strong">{sentence}</p>
+            </section>
         })
     })
 }

@@ -50,7 +50,8 @@ impl FilesFlags {
     /// For exports and comparisons, which lead to writes. Fails in a gap.
     pub(super) async fn load_known_tree(&self, at: Option<&Moment>) -> Result<Files, Failure> {
         let files = self.load(at, Lookback::None).await?;
-        if files.directory.certainty(files.until) == Certainty::Gap {
+        let requested = at.map_or(files.directory.last(), |_| files.until);
+        if files.directory.certainty(requested) == Certainty::Gap {
             return Err(Failure::runtime(
                 "the files lack transactions at this moment; choose another one, or add the folder of another member with --from",
             ));
@@ -179,7 +180,7 @@ fn end_of(listing: &DirectoryListing, outline: &Outline<'_>) -> Result<LogMoment
 fn locate(directory: &DataDirectory, moment: replay::Moment) -> Option<Position> {
     let last = directory.summary().last;
     let is_covered = match moment {
-        replay::Moment::End => true,
+        replay::Moment::End => return Some(directory.last_good()),
         replay::Moment::Zxid(zxid) => zxid <= last.zxid,
         replay::Moment::Time(time) => time <= last.time,
     };

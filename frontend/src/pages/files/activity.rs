@@ -14,7 +14,7 @@ use crate::components::{
 };
 use crate::format::{format_duration, format_number, format_size};
 use crate::router::{Page, Router};
-use crate::state::{Load, Rewind, use_request};
+use crate::state::{ClusterState, Load, Rewind, use_request};
 use crate::timeline::{Steps, TimeRange, gap_sides};
 
 const MARKED_DELETIONS: usize = 3;
@@ -72,10 +72,22 @@ fn changes_panel(activity: &FilesActivity) -> AnyView {
     };
     let rewind = expect_context::<Rewind>();
 
-    let rates: Vec<_> = bars
-        .iter()
-        .map(|count| Some(*count as f64 * 1_000.0 / bar_ms as f64))
-        .collect();
+    // The recording ends at the last good moment, so it lacks the gap after it.
+    let files = expect_context::<ClusterState>()
+        .info
+        .read()
+        .as_ref()
+        .and_then(|info| info.files);
+    let last_good = files
+        .filter(|files| files.ends_before_gap)
+        .map(|files| files.until);
+
+    let rate = |(bar, count): (usize, &u64)| {
+        let start = Timestamp(from.0.saturating_add_unsigned(bar as u64 * bar_ms));
+        let is_unknown = *count == 0 && last_good.is_some_and(|last_good| start > last_good);
+        (!is_unknown).then(|| *count as f64 * 1_000.0 / bar_ms as f64)
+    };
+    let rates: Vec<_> = bars.iter().enumerate().map(rate).collect();
     let series = Series {
         name: "Changes/s".to_owned(),
         class: "series-1",
@@ -104,8 +116,12 @@ fn changes_panel(activity: &FilesActivity) -> AnyView {
     let with_gaps = Memo::new(move |_| {
         let mut gaps = rewind.gaps();
         gaps.retain(|gap| gap.cause.code() == GapCauseCode::FilesNotExact);
+
+        let range = range.get();
+        let mut sides = gap_sides(range, &gaps);
+        sides.extend(last_good.map(|since| (range.position(since), range.position(whole.to))));
         ChartData {
-            gaps: gap_sides(range.get(), &gaps),
+            gaps: sides,
             ..data.clone()
         }
     });

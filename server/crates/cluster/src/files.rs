@@ -118,7 +118,7 @@ impl FilesReader {
     /// Of all znodes. The first call blocks while it reads all changes.
     pub fn activity(&self) -> &FilesActivity {
         self.activity
-            .get_or_init(|| self.directory().activity(self.until(), |_| true))
+            .get_or_init(|| self.directory().activity(self.directory().last(), |_| true))
     }
 
     /// Whether earlier moments than [`Self::first`] are still being read.

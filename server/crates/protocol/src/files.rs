@@ -19,6 +19,8 @@ pub struct FilesInfo {
     /// The last transaction in the shown tree.
     pub zxid: Zxid,
     pub certainty: Certainty,
+    /// Whether `until` is the last good moment of files that end in a gap. Later changes are listed, but have no tree.
+    pub ends_before_gap: bool,
     /// Timelines and problems are computed from here on.
     pub computed_from: Timestamp,
     /// Whether ZooKeeper would refuse to start from one of the folders, or lose transactions.

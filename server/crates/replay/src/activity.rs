@@ -52,6 +52,8 @@ impl DataDirectory {
         let mut finder = DeletionFinder::default();
         let mut omitted = 0;
         let mut pruned_at = until;
+        // After a gap, the earlier size of a znode is unknown.
+        let last_good = self.last_good().min(until);
 
         let filter = ChangeFilter {
             until: Some(until),
@@ -66,7 +68,9 @@ impl DataDirectory {
                 pruned_at = change.position;
             }
 
-            for directory in directories_of(change.path.as_str()) {
+            let grown =
+                directories_of(change.path.as_str()).filter(|_| change.position <= last_good);
+            for directory in grown {
                 match directories.get_mut(directory) {
                     Some(growth) => growth.add(&change, bar),
                     None => directories
@@ -98,20 +102,8 @@ impl DataDirectory {
         let mut deletions = finder.finish();
         omitted += keep_largest(&mut deletions);
 
-        // Counting each znode of the second level above would cost an entry for each item of a queue.
         let mut grown = largest_growth(directories);
-        let second_level: HashMap<Vec<u8>, usize, RandomState> = (grown.iter().enumerate())
-            .filter(|(_, (path, _))| path.depth() > 1 && visible(path))
-            .map(|(row, (path, _))| (path.as_str().as_bytes().to_vec(), row))
-            .collect();
-        for change in
-            self.changes_where(self.first(), until, |path| second_level.contains_key(path))
-        {
-            let row = second_level.get(change.path.as_str().as_bytes());
-            if let Some((_, growth)) = row.and_then(|row| grown.get_mut(*row)) {
-                growth.add(&change, bar_of(&change));
-            }
-        }
+        self.add_own_changes(&mut grown, last_good, &mut visible, bar_of);
 
         let row = |(path, growth): (ZnodePath, DirectoryGrowth)| Growth {
             path,
@@ -129,6 +121,30 @@ impl DataDirectory {
             growth,
             writers: busiest(&writers),
             bars,
+        }
+    }
+
+    /// Adds the changes of the listed directories of the second level themselves. In the first pass, that would cost an entry for each
+    /// item of a queue.
+    fn add_own_changes(
+        &self,
+        grown: &mut [(ZnodePath, DirectoryGrowth)],
+        until: Position,
+        mut visible: impl FnMut(&ZnodePath) -> bool,
+        bar_of: impl Fn(&Change) -> usize,
+    ) {
+        let rows: HashMap<Vec<u8>, usize, RandomState> = grown
+            .iter()
+            .enumerate()
+            .filter(|(_, (path, _))| path.depth() > 1 && visible(path))
+            .map(|(row, (path, _))| (path.as_str().as_bytes().to_vec(), row))
+            .collect();
+
+        for change in self.changes_where(self.first(), until, |path| rows.contains_key(path)) {
+            let row = rows.get(change.path.as_str().as_bytes());
+            if let Some((_, growth)) = row.and_then(|row| grown.get_mut(*row)) {
+                growth.add(&change, bar_of(&change));
+            }
         }
     }
 
@@ -242,7 +258,7 @@ fn keep_largest(deletions: &mut Vec<SubtreeDeletion>) -> usize {
 fn largest_growth(directories: Directories) -> Vec<(ZnodePath, DirectoryGrowth)> {
     let mut grown: Vec<_> = directories
         .into_iter()
-        .filter(|(_, growth)| growth.weight() > 0)
+        .filter(|(path, growth)| path != "/" && growth.weight() > 0)
         .collect();
     grown.sort_by(|a, b| (b.1.weight(), &a.0).cmp(&(a.1.weight(), &b.0)));
 

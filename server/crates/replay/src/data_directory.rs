@@ -74,6 +74,20 @@ impl DataDirectory {
         Position(self.steps.len() - 1)
     }
 
+    /// The last position with a reliable tree if the files end in a gap, where the tree may be one that never existed. Otherwise, and
+    /// if there is no such position, [`Self::last`].
+    pub fn last_good(&self) -> Position {
+        let last = self.last();
+        if self.certainty(last) != Certainty::Gap {
+            return last;
+        }
+
+        let reliable = self.steps.last_reliable().map(Position);
+        reliable
+            .filter(|position| *position >= self.first_with_tree)
+            .unwrap_or(last)
+    }
+
     /// Logs can begin before the oldest snapshot. Their changes are known, but the tree is empty. The last position if there is no tree at all.
     pub fn first_with_tree(&self) -> Position {
         self.first_with_tree

@@ -157,6 +157,18 @@ impl Steps {
         run.map_or(Certainty::Gap, |(_, certainty)| *certainty)
     }
 
+    /// The last step whose tree is reliable. `None` if there is none.
+    pub(crate) fn last_reliable(&self) -> Option<usize> {
+        let mut end = self.len();
+        for (&start, &certainty) in self.certainties.iter().rev() {
+            if start < end && is_reliable(certainty) {
+                return Some(end - 1);
+            }
+            end = end.min(start);
+        }
+        None
+    }
+
     /// The number of steps at the start that are earlier.
     pub(crate) fn partition_point(&self, is_earlier: impl Fn(&Step) -> bool) -> usize {
         let mut reader = self.reader();

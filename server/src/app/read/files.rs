@@ -72,7 +72,7 @@ impl Read for DeletionsRequest {
         scan(source, move |source, files| {
             let directory = files.directory();
             let found = directory.search_deletions(
-                files.until(),
+                directory.last(),
                 limit,
                 |path| pattern.is_match(path),
                 source.path_filter(),
@@ -141,7 +141,7 @@ fn activity(source: &Source, files: &FilesReader) -> FilesActivity {
     let mut activity = if source.visible.visibility.hides_znodes() {
         files
             .directory()
-            .activity(files.until(), source.path_filter())
+            .activity(files.directory().last(), source.path_filter())
     } else {
         files.activity().clone()
     };
@@ -163,8 +163,8 @@ fn logged_changes(
     request: LoggedChangesRequest,
     limit: usize,
 ) -> ChangePage {
-    let end = files.until();
     let directory = files.directory();
+    let end = directory.last();
     let until = match request.before {
         Some(before) => directory.at_zxid(Zxid(before.0.saturating_sub(1))),
         None => Some(end),
@@ -207,10 +207,7 @@ fn logged_changes(
 /// The sums of all changes, the largest first. Paths are cut after `depth` names.
 fn totals(source: &Source, files: &FilesReader, by: TotalsBy, depth: usize) -> Vec<Total> {
     let directory = files.directory();
-    let filter = ChangeFilter {
-        until: Some(files.until()),
-        ..ChangeFilter::default()
-    };
+    let filter = ChangeFilter::default();
 
     let group = match by {
         TotalsBy::Path => GroupBy::Path { depth },
@@ -287,7 +284,12 @@ impl<'a> ClientNames<'a> {
                     .computed_from()
                     .max(Position(near.saturating_sub(MAX_NAMING_DISTANCE))),
             ),
-            until: Some(files.until().min(Position(near + MAX_NAMING_DISTANCE))),
+            until: Some(
+                files
+                    .directory()
+                    .last()
+                    .min(Position(near + MAX_NAMING_DISTANCE)),
+            ),
             ..ChangeFilter::default()
         };
 

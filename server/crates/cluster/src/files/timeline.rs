@@ -55,11 +55,11 @@ impl Files {
     /// Enough to see hand-overs and rates, and replayed in less than a second.
     pub const RECENT_TRANSACTIONS: u32 = 20_000;
 
-    /// All of a directory.
+    /// All of a directory, up to its last good moment.
     pub fn new(directory: Arc<DataDirectory>) -> Self {
         Self {
             from: directory.first_with_tree(),
-            until: directory.last(),
+            until: directory.last_good(),
             directory,
             now: None,
             has_contention_map: true,
@@ -138,6 +138,8 @@ impl Timeline {
             until: self.end,
             zxid: step.zxid,
             certainty: step.certainty,
+            ends_before_gap: self.until == self.directory.last_good()
+                && self.until < self.directory.last(),
             computed_from: self.computed_from,
             has_start_problem: self.start_checks.iter().any(StartCheck::is_problem),
         }
