@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use zooscope_host::clock::{self, ClockReading};
 use zooscope_protocol::cluster::MirrorErrorCode;
-use zooscope_protocol::ensemble::{CheckGap, ClientHosts, Ensemble, EnsembleMark};
+use zooscope_protocol::ensemble::{CheckGap, Ensemble, EnsembleMark};
 use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
 
 use self::disk::DiskWatch;
@@ -37,6 +37,7 @@ use crate::options::Options;
 use crate::servers::{DetailsRequest, Sampler};
 use crate::zookeeper::{Error, SessionHandle};
 
+pub use self::hosts::HostReport;
 pub(crate) use checks::has_no_evidence;
 pub use quotas::hard_quotas;
 
@@ -65,7 +66,7 @@ struct State {
     hosts_requested_at: Option<Instant>,
     are_watches_requested: bool,
     /// With the start of their round. `None` while they are not requested.
-    hosts: watch::Sender<Option<(Instant, ClientHosts)>>,
+    hosts: watch::Sender<Option<(Instant, Arc<HostReport>)>>,
 }
 
 impl EnsembleWatcher {
@@ -94,9 +95,9 @@ impl EnsembleWatcher {
         std::mem::take(&mut self.0.lock().unsaved_states)
     }
 
-    /// The clients by host, sorted by address. Unless they are being queried already, it waits up to six seconds for the next round.
+    /// The clients by host. Unless they are being queried already, it waits up to six seconds for the next round.
     /// However many callers ask, a server lists its connections at most every five seconds, and its watches every thirty.
-    pub async fn client_hosts(&self, counts_watches: bool) -> ClientHosts {
+    pub async fn client_hosts(&self, counts_watches: bool) -> Arc<HostReport> {
         let now = Instant::now();
         let mut rounds = {
             let mut state = self.0.lock();
@@ -152,7 +153,7 @@ impl EnsembleWatcher {
                 .await;
             let hosts = request
                 .hosts
-                .then(|| (now.instant, hosts::client_hosts(&samples)));
+                .then(|| (now.instant, Arc::new(hosts::host_report(&samples))));
 
             let quotas = self.0.lock().quotas.clone();
             let unlisted = self.0.lock().unlisted.clone();

@@ -17,7 +17,7 @@ pub mod zookeeper;
 pub use cluster::{Cluster, Services};
 pub use connection_test::test_connection;
 pub use demand::Demand;
-pub use ensemble::{EnsembleWatcher, hard_quotas};
+pub use ensemble::{EnsembleWatcher, HostReport, hard_quotas};
 pub use files::{Files, FilesReader, OpenFilesError};
 pub use mirror::{
     ChangeReceiver, EarlierValues, Journal, Landmark, Mirror, MirrorStats, NoAnswer, Reader,

@@ -17,6 +17,7 @@ mod causes;
 mod families;
 mod findings;
 mod frames;
+mod hosts;
 mod list;
 mod locks;
 mod overview;
@@ -31,6 +32,7 @@ mod znodes;
 
 pub use causes::causes;
 pub use frames::{ContentQuery, ContentSource};
+pub use hosts::NamedHostsQuery;
 pub use locks::{lock, lock_around, lock_detection_reason, lock_member, lock_paths};
 pub use queues::{items, items_after, queue, queue_detection_reason, queue_paths};
 pub use recipe_trial::{TrialQuery, trial};

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use strum::IntoEnumIterator as _;
+use zooscope_model::views::NamedHostsQuery;
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
 use zooscope_protocol::ensemble::{ClientHosts, Ensemble};
@@ -30,12 +31,17 @@ impl Read for ClientHostsRequest {
             return Ok(ClientHosts::default());
         }
 
-        let hosts = source
+        let report = source
             .unredacted
             .ensemble()
             .client_hosts(self.watches)
             .await;
-        Ok(hosts.top(self.sort, limit))
+        let clients = report.clients.clone().top(self.sort, limit);
+
+        Ok(source.visible.revision().get(&NamedHostsQuery {
+            clients: &clients,
+            sessions: &report.sessions,
+        }))
     }
 }
 

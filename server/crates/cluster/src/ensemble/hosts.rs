@@ -2,13 +2,41 @@
 
 use std::collections::BTreeMap;
 
+use zooscope_protocol::SessionId;
 use zooscope_protocol::ensemble::{ClientHost, ClientHosts, MissingServer};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::session::{FailedQuery, QueryError};
 
 use crate::servers::{Failure, Sample};
 
-pub(super) fn client_hosts(samples: &[Sample]) -> ClientHosts {
+/// The result of one round of queries.
+#[derive(Debug, Default)]
+pub struct HostReport {
+    /// Sorted by address, and without names.
+    pub clients: ClientHosts,
+    /// By host.
+    pub sessions: BTreeMap<String, Vec<SessionId>>,
+}
+
+pub(super) fn host_report(samples: &[Sample]) -> HostReport {
+    let mut sessions = BTreeMap::<String, Vec<SessionId>>::new();
+    let lists = samples
+        .iter()
+        .filter_map(|sample| sample.details.hosts.value());
+    for (host, load) in lists.flat_map(|hosts| hosts.iter()) {
+        sessions
+            .entry(host.clone())
+            .or_default()
+            .extend(&load.sessions);
+    }
+
+    HostReport {
+        clients: client_hosts(samples),
+        sessions,
+    }
+}
+
+fn client_hosts(samples: &[Sample]) -> ClientHosts {
     let mut by_host: BTreeMap<&str, (ClientHost, Option<f64>)> = BTreeMap::new();
     for Sample { name, details, .. } in samples {
         for (host, load) in details
@@ -20,7 +48,7 @@ pub(super) fn client_hosts(samples: &[Sample]) -> ClientHosts {
             let (row, rate) = by_host.entry(host).or_default();
             row.has_console |= load.has_console;
             row.connections += load.connections;
-            row.sessions += load.sessions;
+            row.sessions += load.sessions.len() as u64;
 
             if let Some(requests) = load.requests_per_second {
                 *rate.get_or_insert(0.0) += requests;

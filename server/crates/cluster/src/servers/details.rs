@@ -47,10 +47,10 @@ pub(crate) struct Details {
 }
 
 /// The clients of one host on one server.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct HostLoad {
     pub(crate) connections: u64,
-    pub(crate) sessions: u64,
+    pub(crate) sessions: Vec<SessionId>,
     pub(crate) requests_per_second: Option<f64>,
     pub(crate) has_console: bool,
 }
@@ -250,7 +250,7 @@ impl DetailsPoller {
         for socket in sockets.into_iter().filter(|socket| !socket.is_query()) {
             let load = hosts.entry(socket.host().to_owned()).or_default();
             load.connections += 1;
-            load.sessions += u64::from(socket.session.is_some());
+            load.sessions.extend(socket.session);
             load.has_console |= own.is_some() && socket.session == own;
 
             if let Some(period) = period {

@@ -80,6 +80,10 @@ pub struct ClientHost {
     /// The IP address that the servers see. Behind NAT or a proxy, it stands for several machines.
     pub host: String,
     pub has_console: bool,
+    /// The names of up to three of its clients, mere addresses last. Only a client with an ephemeral znode can have one.
+    pub names: Vec<String>,
+    /// The titles of up to three applications in which its clients have ephemeral znodes, the known ones first.
+    pub applications: Vec<String>,
     /// To all servers together, including those that have no session.
     pub connections: u64,
     pub sessions: u64,
