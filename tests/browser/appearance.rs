@@ -86,7 +86,7 @@ async fn every_screen_fits_and_is_accessible() {
             "Viewing an item",
         ),
         ("tree", "tree", "config"),
-        ("ensemble", "ensemble", "standalone"),
+        ("ensemble", "ensemble", "standalone server"),
         (
             "tree?path=/config/services/mail/limits",
             "node",

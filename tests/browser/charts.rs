@@ -90,13 +90,24 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
     let browser = Browser::start().await;
 
     open_screen(&browser, &console, "ensemble").await;
-    browser.wait_for_text(HEALTH, "healthy").await;
+    browser.wait_for_text(HEALTH, "Healthy").await;
     let healthy_at = browser.script("return new Date().toISOString()").await;
     let healthy_at = healthy_at.as_str().unwrap();
 
     browser.click_selector("[data-testid=count-watches]").await;
     browser
         .wait_for_exact_text("[data-label=Watches]", "1")
+        .await;
+
+    let worker = zookeeper::client(&server.connect()).await;
+    zookeeper::put(&worker, "/billing/lock", b"").await;
+    let holder = "/billing/lock/0123456789abcdef0123456789abcdef__lock__0000000000";
+    let created = worker
+        .create(holder, b"worker-7", &zookeeper::EPHEMERAL)
+        .await;
+    created.unwrap();
+    browser
+        .wait_for_texts("[data-testid=client-host]", &["worker-7", "/billing"])
         .await;
 
     let mut sessions = Vec::new();
@@ -110,24 +121,40 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
             &["127.0.0.7", "10 of 10", "refuses more"],
         )
         .await;
-    browser.wait_for_text(HEALTH, "degraded").await;
+    browser.wait_for_text(HEALTH, "Degraded").await;
+    assert_answers_are_above_the_fold(&browser).await;
 
     let past = format!("/c/{CLUSTER}/ensemble?at={healthy_at}");
     browser.open(&console.url(&past)).await;
-    browser.wait_for_text(HEALTH, "healthy").await;
+    browser.wait_for_text(HEALTH, "Healthy").await;
     browser
-        .wait_for_texts(
-            CHART,
-            &[
-                "Mean latency",
-                "Requests/s",
-                "Connections",
-                "Watches",
-                "Znodes",
-                "Size on disk",
-            ],
-        )
+        .wait_for_texts(CHART, &["Latency", "Requests", "Connections"])
+        .await;
+    browser
+        .click_selector("[aria-label=Charts] button:last-child")
+        .await;
+    browser
+        .wait_for_texts(CHART, &["Watches", "Znodes", "Size on disk"])
         .await;
     assert_eq!(browser.count("[data-testid=client-hosts]").await, 0);
     browser.close().await;
+}
+
+/// While the check of the connection limit fails.
+async fn assert_answers_are_above_the_fold(browser: &Browser) {
+    browser.wait_for_text(CHART, "Requests").await;
+    browser
+        .wait_for_texts(
+            ".health-checks",
+            &["checks passed", "Connection limit", "failed"],
+        )
+        .await;
+    let checks = browser.text(".health-checks").await;
+    assert!(!checks.contains("Open files"), "{checks}");
+
+    let below_the_fold =
+        "return ['[data-testid=server]', '.chart-axis', '[data-testid=client-host]:last-child']
+        .filter(part => document.querySelector(part).getBoundingClientRect().bottom > 900)";
+    assert_eq!(browser.script(below_the_fold).await, serde_json::json!([]));
+    assert_eq!(browser.count("[data-testid=server-load] .legend").await, 1);
 }

@@ -95,10 +95,10 @@ async fn overview_shows_problems_first() {
 
 /// Returns to the overview.
 async fn follow_link_to_servers(browser: &Browser, address: &str) {
-    browser.wait_for_text(HEALTH, "ZooKeeper is healthy").await;
+    browser.wait_for_text(HEALTH, "Healthy").await;
     browser.click_selector(&format!("{HEALTH} a")).await;
     browser
-        .wait_for_texts("[data-testid=server]", &[address, "standalone"])
+        .wait_for_texts("[data-testid=server]", &[address, "Standalone"])
         .await;
 
     browser.script("history.back()").await;

@@ -58,7 +58,7 @@ async fn standalone_servers_are_reported_until_they_join() {
     let balanced = start_console(&load_balancer(&servers).await, NO_ADMIN).await;
     wait_for_problem(&balanced, FindingCode::SeparateServers).await;
     wait_for(&balanced, "the summary has the cause", |report| {
-        report.summary() == "ZooKeeper is degraded: one address routes to separate servers"
+        report.summary() == "ZooKeeper is degraded: 1 address routes to separate servers"
     })
     .await;
     drop((twin, balanced));

@@ -27,7 +27,7 @@ pub(crate) enum Unit {
 }
 
 impl Unit {
-    fn format(self, value: f64) -> String {
+    pub(crate) fn format(self, value: f64) -> String {
         match self {
             Self::Count => format_average(value),
             Self::Seconds => format_duration((value * 1_000.0) as u64),
@@ -50,7 +50,7 @@ pub(crate) struct Series {
 /// Its series share one scale, which starts at zero. A single series is drawn as an area.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Panel {
-    /// The quantity, unless the series are named after it.
+    /// The quantity, unless the series are named after it. With it, the panel shows only values, and the page has the legend.
     pub(crate) title: Option<&'static str>,
     pub(crate) unit: Unit,
     pub(crate) series: Vec<Series>,
@@ -179,8 +179,6 @@ fn lane_view(lane: BarLane, gaps: &[(f64, f64)]) -> AnyView {
 }
 
 fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-
     let highest = panel
         .series
         .iter()
@@ -199,9 +197,27 @@ fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
         shapes.push(view! { <div class=series.class>{area} {line}</div> });
     }
 
-    let title = panel
-        .title
-        .map(|title| view! { <span class="chart-title">{title}</span> });
+    let head = match panel.title {
+        Some(title) => title_and_values(title, panel),
+        None => panel_legend(panel, highest),
+    };
+
+    view! {
+        <div class="chart-panel" data-testid="chart-panel">
+            {head}
+            <div class="chart-area">
+                <span class="chart-scale num">{Vec::from(scale)}</span>
+                {still_shapes(gaps, Vec::new())}
+                {shapes}
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+fn panel_legend(panel: Panel, highest: Option<f64>) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
     let note = panel
         .note
         .clone()
@@ -214,17 +230,34 @@ fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
     };
 
     view! {
-        <div class="chart-panel" data-testid="chart-panel">
-            <p class="legend num">
-                {title} {dynamic(legend)} {note}
-                <span class="quiet chart-peak" data-testid="chart-peak">{peak}</span>
-            </p>
-            <div class="chart-area">
-                <span class="chart-scale num">{Vec::from(scale)}</span>
-                {still_shapes(gaps, Vec::new())}
-                {shapes}
-            </div>
-        </div>
+        <p class="legend num">
+            {dynamic(legend)} {note}
+            <span class="quiet chart-peak" data-testid="chart-peak">{peak}</span>
+        </p>
+    }
+    .into_any()
+}
+
+/// Without a cursor or a moment, the values are the highest ones.
+fn title_and_values(title: &'static str, panel: Panel) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let note = panel.note.clone();
+
+    let values = move || {
+        let at = rewind.pointed.get().or_else(|| rewind.moment());
+        let entry = |series: &Series| {
+            let value = at.map_or_else(|| series.steps.highest(), |at| series.steps.value_at(at));
+            legend_entry(
+                series.class,
+                &or_unknown(value.map(|value| panel.unit.format(value))),
+            )
+        };
+        panel.series.iter().map(entry).collect_view()
+    };
+
+    view! {
+        <p class="chart-title">{title} " " <span class="quiet">{note}</span></p>
+        <p class="chart-values num">{dynamic(values)}</p>
     }
     .into_any()
 }

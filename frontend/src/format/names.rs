@@ -1,5 +1,7 @@
 //! Short names for paths, clients, recipes and browsers.
 
+use zooscope_protocol::address::host_of;
+use zooscope_protocol::ensemble::EnsembleServer;
 use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::history::RecordedContender;
 use zooscope_protocol::{LockMode, Member, RecipeNames, SessionId};
@@ -75,6 +77,39 @@ pub fn readable_name(name: &str) -> String {
     match url_decoded(name) {
         Some(decoded) => visible_name(&escape_invisible(&decoded).replace(['\n', '\r', '\t'], " ")),
         None => visible_name(name),
+    }
+}
+
+/// A short name for each server: the first label of its host name, else its `myid`, else its address. All are different.
+pub fn server_labels(servers: &[EnsembleServer]) -> Vec<String> {
+    type Label = fn(&EnsembleServer) -> Option<String>;
+
+    let by_host: Label = |server| {
+        let label = host_of(&server.name).split('.').next()?;
+        let is_name = label.starts_with(char::is_alphabetic) && server.name.contains(':');
+        is_name.then(|| label.to_owned())
+    };
+    let by_id: Label = |server| Some(format!("Server {}", server.id.filter(|id| *id > 0)?));
+
+    let distinct = |label: Label| {
+        let labels: Vec<String> = servers.iter().map(label).collect::<Option<_>>()?;
+        let different: std::collections::BTreeSet<&String> = labels.iter().collect();
+        (different.len() == labels.len()).then(|| labels.clone())
+    };
+    let addresses = || servers.iter().map(|server| server.name.clone()).collect();
+    distinct(by_host)
+        .or_else(|| distinct(by_id))
+        .unwrap_or_else(addresses)
+}
+
+/// Separates a name such as `broker 1 (kafka-1:9092)` from its address, so that they can be shown side by side.
+pub fn split_address(name: &str) -> (&str, Option<&str>) {
+    let parts = name
+        .strip_suffix(')')
+        .and_then(|rest| rest.rsplit_once(" ("));
+    match parts {
+        Some((own, address)) if host_of(address) != address => (own, Some(address)),
+        _ => (name, None),
     }
 }
 
@@ -195,6 +230,41 @@ pub fn browser_name(agent: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn servers_get_the_shortest_distinct_label() {
+        let labels = |names: [&str; 2], ids: [Option<u64>; 2]| {
+            let server = |(name, id): (&str, _)| EnsembleServer {
+                name: name.to_owned(),
+                id,
+                ..EnsembleServer::default()
+            };
+            server_labels(&Vec::from_iter(names.into_iter().zip(ids).map(server)))
+        };
+        let ids = [Some(1), Some(2)];
+
+        assert_eq!(
+            labels(["zk-a.eu:2181", "zk-b.eu:2181"], ids),
+            ["zk-a", "zk-b"]
+        );
+        assert_eq!(
+            labels(["zk.eu:2181", "zk.us:2181"], ids),
+            ["Server 1", "Server 2"]
+        );
+        assert_eq!(
+            labels(["10.0.0.1:1", "11.0.0.1:1"], [Some(1), None]),
+            ["10.0.0.1:1", "11.0.0.1:1"]
+        );
+    }
+
+    #[test]
+    fn only_an_address_is_split_from_a_name() {
+        assert_eq!(
+            split_address("broker 1 (k:9092)"),
+            ("broker 1", Some("k:9092"))
+        );
+        assert_eq!(split_address("worker (backup)"), ("worker (backup)", None));
+    }
 
     #[test]
     fn name_keeps_its_number() {

@@ -11,19 +11,21 @@ use crate::components::{
     button, config_line, dynamic, level_mark, option_control, prose, short_time, show_more,
     skeleton,
 };
-use crate::format::{Level, format_number, or_unknown};
+use crate::format::{
+    Level, escape_invisible, format_number, or_unknown, split_address, visible_name,
+};
 use crate::router::{Router, UrlOption};
 use crate::state::{Load, use_fetch};
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3);
-const FIRST_HOSTS: u32 = 10;
+const FIRST_HOSTS: u32 = 4;
 const MAX_HOSTS: u32 = 500;
 const SORT: &str = "hosts";
 
 #[rustfmt::skip]
 static ORDERS: [UrlOption<HostSort>; 3] = [
-    UrlOption { value: HostSort::Connections, in_url: "", label: "Connections" },
-    UrlOption { value: HostSort::Requests, in_url: "requests", label: "Requests" },
+    UrlOption { value: HostSort::Requests, in_url: "", label: "Requests" },
+    UrlOption { value: HostSort::Connections, in_url: "connections", label: "Connections" },
     UrlOption { value: HostSort::Watches, in_url: "watches", label: "Watches" },
 ];
 
@@ -105,13 +107,14 @@ pub(super) fn clients_panel() -> AnyView {
             <header class="panel-head">
                 <h2>"Clients"</h2>
                 <span class="quiet">{dynamic(move || clients.value(ClientHosts::summary))}</span>
+                {dynamic(more)}
                 <span class="spacer"></span>
                 <span class="quiet" role="status">{dynamic(watches_state)}</span>
                 {button("count-watches", "Count watches", count_watches)}
                 {option_control("Sort hosts by", SORT, &ORDERS)}
             </header>
             {dynamic(table)}
-            <div class="server-notes panel-body soft">{dynamic(more)} {dynamic(caveats)} {dynamic(setting)}</div>
+            <div class="server-notes panel-body soft">{dynamic(caveats)} {dynamic(setting)}</div>
         </section>
     }
     .into_any()
@@ -123,11 +126,11 @@ fn host_table(hosts: &[ClientHost]) -> AnyView {
             <thead>
                 <tr>
                     <th scope="col" class="o-path">"Host"</th>
+                    <th scope="col" class="o-owner">"Application"</th>
                     <th scope="col" class="o-state">"Connections to one server"</th>
                     <th scope="col" class="o-count right">"Connections"</th>
-                    <th scope="col" class="o-count right">"Sessions"</th>
-                    <th scope="col" class="o-count right">"Requests/s"</th>
                     <th scope="col" class="o-count right">"Watches"</th>
+                    <th scope="col" class="o-count right">"Requests/s"</th>
                 </tr>
             </thead>
             <tbody>{hosts.iter().map(host_row).collect_view()}</tbody>
@@ -142,13 +145,29 @@ fn host_row(host: &ClientHost) -> AnyView {
     } else {
         Level::Ok
     };
-    let own = host
-        .has_console
-        .then(|| view! { <span class="quiet">" (includes this console)"</span> });
+    let mut names: Vec<String> = host
+        .names
+        .iter()
+        .map(|name| escape_invisible(split_address(name).0))
+        .collect();
+    if host.has_console {
+        names.insert(0, "this console".to_owned());
+    }
+    if !names.is_empty() && host.sessions > names.len() as u64 {
+        names.push("…".to_owned());
+    }
+    let names = names.join(", ");
 
-    let refusal = host
-        .is_at_limit()
-        .then(|| format!(": {} refuses more", host.busiest_server));
+    let applications: Vec<String> = host
+        .applications
+        .iter()
+        .map(|title| visible_name(title))
+        .collect();
+    let applications = or_unknown((!applications.is_empty()).then(|| applications.join(", ")));
+
+    let refusal = host.is_at_limit().then(
+        || view! { <span class="refusal">{format!("{} refuses more", host.busiest_server)}</span> },
+    );
     let meter = host.limit.map(|limit| {
         let width = format!(
             "{}%",
@@ -161,12 +180,16 @@ fn host_row(host: &ClientHost) -> AnyView {
 
     view! {
         <tr class:at-limit=host.is_at_limit() data-testid="client-host">
-            <td class="o-path"><span class="o-mark">{level_mark(level)}</span> <span class="mono">{host.host.clone()}</span> {own}</td>
-            <td class="o-state" data-label="To one server">{meter} {host.share_of_limit()} {refusal}</td>
+            <td class="o-path cut">
+                <span class="o-mark">{level_mark(level)}</span>
+                <span class="mono">{host.host.clone()}</span> " "
+                <span class="soft" title=names.clone()>{names.clone()}</span>
+            </td>
+            <td class="o-owner cut" data-label="Application" title=applications.clone()>{applications.clone()}</td>
+            <td class="o-state" data-label="To one server">{meter} <span class="num">{host.share_of_limit()}</span> " " {refusal}</td>
             {figure("Connections", Some(host.connections))}
-            {figure("Sessions", Some(host.sessions))}
-            {figure("Requests/s", host.requests_per_second)}
             {figure("Watches", host.watches)}
+            {figure("Requests/s", host.requests_per_second)}
         </tr>
     }
     .into_any()

@@ -13,35 +13,64 @@ use crate::size::format_size;
 impl Ensemble {
     /// Without a full stop, such as `ZooKeeper is degraded: 2 of 3 servers serving`.
     pub fn summary(&self) -> String {
-        let count = |has_role: fn(ServerRole) -> bool| {
-            let roles = self.servers.iter().map(|server| server.role);
-            roles.filter(|role| has_role(*role)).count()
-        };
-
         let health = format!("ZooKeeper is {}", self.health.label());
+        match self.serving() {
+            Some(serving) => format!("{health}: {serving}"),
+            None => health,
+        }
+    }
+
+    /// Without a full stop, such as `2 of 3 servers serving`. `None` if no role is known.
+    pub fn serving(&self) -> Option<String> {
         let total = self.servers.len();
-        let serving = count(ServerRole::is_serving);
-        let unknown = count(|role| role == ServerRole::Unknown);
+        let serving = self.count(ServerRole::is_serving);
+        let unknown = self.count(|role| role == ServerRole::Unknown);
 
         if unknown == total {
-            return health;
+            return None;
         }
-        if total == 1 && count(|role| role == ServerRole::Standalone) == 1 {
-            let is_split = self.checks.iter().any(|check| {
-                check.topic == CheckTopic::OneEnsemble && check.result == CheckResult::Failed
+        if total == 1 && self.count(|role| role == ServerRole::Standalone) == 1 {
+            return Some(match self.has_failed(CheckTopic::OneEnsemble) {
+                true => "1 address routes to separate servers".to_owned(),
+                false => "1 standalone server".to_owned(),
             });
-            return match is_split {
-                true => format!("{health}: one address routes to separate servers"),
-                false => format!("{health}: 1 standalone server"),
-            };
         }
 
         let noun = if total == 1 { "server" } else { "servers" };
-        let known = format!("{health}: {serving} of {total} {noun} serving");
-        match unknown {
+        let known = format!("{serving} of {total} {noun} serving");
+        Some(match unknown {
             0 => known,
             _ => format!("{known}, {unknown} unknown"),
-        }
+        })
+    }
+
+    /// How many servers may fail, as a sentence. `None` without one leader, and unless the role of each server is known.
+    pub fn redundancy(&self) -> Option<String> {
+        let is_certain = self.count(|role| role == ServerRole::Leader) == 1
+            && self.count(|role| role == ServerRole::Unknown) == 0
+            && self
+                .servers
+                .iter()
+                .all(|server| server.blind_spot.is_none())
+            && !self.has_failed(CheckTopic::OneEnsemble);
+        let voters = self.voters.filter(|_| is_certain)? as usize;
+
+        let voting = self.count(|role| matches!(role, ServerRole::Leader | ServerRole::Follower));
+        Some(match voting.min(voters).checked_sub(voters / 2 + 1)? {
+            0 => "Loses its majority if a voting server fails.".to_owned(),
+            1 => "Keeps a majority if 1 server fails.".to_owned(),
+            spare => format!("Keeps a majority if {spare} servers fail."),
+        })
+    }
+
+    pub fn has_failed(&self, topic: CheckTopic) -> bool {
+        let mut checks = self.checks.iter();
+        checks.any(|check| check.topic == topic && check.result == CheckResult::Failed)
+    }
+
+    fn count(&self, has_role: fn(ServerRole) -> bool) -> usize {
+        let roles = self.servers.iter().map(|server| server.role);
+        roles.filter(|role| has_role(*role)).count()
     }
 
     /// The failed checks, and those that were not possible, in whole sentences. Empty if all have passed. It belongs to the summary.
@@ -213,17 +242,42 @@ mod tests {
     use super::*;
     use crate::ensemble::EnsembleHealth;
 
-    fn summary(health: EnsembleHealth, roles: &[ServerRole]) -> String {
+    fn ensemble(roles: &[ServerRole]) -> Ensemble {
         let server = |role: &ServerRole| EnsembleServer {
             role: *role,
             ..EnsembleServer::default()
         };
-        let ensemble = Ensemble {
-            health,
+        Ensemble {
+            voters: Some(roles.len() as u32),
             servers: roles.iter().map(server).collect(),
             ..Ensemble::default()
-        };
-        ensemble.summary()
+        }
+    }
+
+    fn summary(health: EnsembleHealth, roles: &[ServerRole]) -> String {
+        Ensemble {
+            health,
+            ..ensemble(roles)
+        }
+        .summary()
+    }
+
+    #[test]
+    fn redundancy_counts_only_known_voters() {
+        use ServerRole::{Follower, Leader, NoAnswer, NotServing, Standalone, Unknown};
+        let redundancy = |roles: &[ServerRole]| ensemble(roles).redundancy();
+
+        assert_eq!(
+            redundancy(&[Leader, Follower, Follower]).unwrap(),
+            "Keeps a majority if 1 server fails."
+        );
+        assert_eq!(
+            redundancy(&[Leader, Follower, NoAnswer]).unwrap(),
+            "Loses its majority if a voting server fails."
+        );
+        assert_eq!(redundancy(&[Leader, Follower, Unknown]), None);
+        assert_eq!(redundancy(&[NotServing, NoAnswer, NoAnswer]), None);
+        assert_eq!(redundancy(&[Standalone]), None);
     }
 
     #[test]

@@ -1,0 +1,121 @@
+//! The newest sample of the servers, and the verdict about it.
+
+use leptos::prelude::*;
+use zooscope_protocol::ensemble::{Ensemble, EnsembleHealth, EnsembleServer, ServerRole};
+use zooscope_protocol::finding::CheckTopic;
+use zooscope_protocol::{Timestamp, View};
+
+use crate::components::{Icon, icon};
+use crate::format::server_labels;
+use crate::state::{Stream, ViewHandle, use_view};
+
+/// Older samples say nothing about the present.
+const MAX_AGE_MS: u64 = 10_000;
+const SERIES_CLASSES: [&str; 8] = [
+    "series-1",
+    "series-2",
+    "series-3",
+    "series-4",
+    "series-1 dashed",
+    "series-2 dashed",
+    "series-3 dashed",
+    "series-4 dashed",
+];
+
+pub(super) const UNKNOWN_HEALTH: &str = "ZooKeeper's health is unknown.";
+
+#[derive(Clone, Copy)]
+pub(super) struct Health {
+    stream: Stream,
+    view: ViewHandle,
+}
+
+/// A server has the same label and colour on its card and in the charts.
+#[derive(Clone, PartialEq)]
+pub(super) struct ServerKey {
+    pub(super) name: String,
+    pub(super) label: String,
+    pub(super) class: &'static str,
+}
+
+/// The colour, the icon and the word for a state.
+#[derive(Clone, Copy)]
+pub(super) struct Status {
+    pub(super) class: &'static str,
+    pub(super) symbol: Icon,
+    pub(super) label: &'static str,
+}
+
+impl Health {
+    pub(super) fn follow() -> Self {
+        Self {
+            stream: expect_context(),
+            view: use_view(|| View::Ensemble),
+        }
+    }
+
+    pub(super) fn view(self) -> ViewHandle {
+        self.view
+    }
+
+    /// `None` without a recent sample. Reactive.
+    pub(super) fn with<T>(self, read: impl FnOnce(&Ensemble) -> T) -> Option<T> {
+        let now = Timestamp(self.stream.clock.now());
+        self.view.read_current(|ensemble: &Ensemble| {
+            let is_recent = ensemble.at?.millis_until(now) <= MAX_AGE_MS;
+            is_recent.then(|| read(ensemble))
+        })?
+    }
+
+    /// Also those of an old sample. Reactive.
+    pub(super) fn keys(self) -> Vec<ServerKey> {
+        self.view.read(server_keys).unwrap_or_default()
+    }
+
+    /// Reactive.
+    pub(super) fn pill(self) -> AnyView {
+        let health = self.with(|ensemble| ensemble.health);
+        let (class, symbol, label) = match health {
+            Some(EnsembleHealth::Healthy) => ("ok", Icon::CHECK, "Healthy"),
+            Some(EnsembleHealth::Degraded) => ("warn", Icon::WARN, "Degraded"),
+            Some(EnsembleHealth::Down) => ("critical", Icon::CRITICAL, "Unavailable"),
+            Some(EnsembleHealth::PartlyKnown) => ("unknown", Icon::UNKNOWN, "Partly monitored"),
+            Some(EnsembleHealth::Unknown) => ("unknown", Icon::UNKNOWN, "Not monitored"),
+            None => ("unknown", Icon::UNKNOWN, "Unknown"),
+        };
+
+        view! { <span class=format!("pill {class}")>{icon(symbol)} {label}</span> }.into_any()
+    }
+}
+
+pub(super) fn series_class(index: usize) -> &'static str {
+    SERIES_CLASSES[index % SERIES_CLASSES.len()]
+}
+
+/// In the order of the servers.
+pub(super) fn server_keys(ensemble: &Ensemble) -> Vec<ServerKey> {
+    let labels = server_labels(&ensemble.servers);
+    let key = |(index, (server, label)): (usize, (&EnsembleServer, String))| ServerKey {
+        name: server.name.clone(),
+        label,
+        class: series_class(index),
+    };
+
+    let servers = ensemble.servers.iter().zip(labels);
+    servers.enumerate().map(key).collect()
+}
+
+pub(super) fn server_status(ensemble: &Ensemble, server: &EnsembleServer) -> Status {
+    let (class, symbol, label) = match (server.role, server.lag_ms) {
+        (ServerRole::Unknown, _) => ("unknown", Icon::UNKNOWN, "Not monitored"),
+        (role, _) if role.is_out() => ("warn", Icon::WARN, "Out of service"),
+        (_, Some(0)) => ("ok", Icon::CHECK, "In sync"),
+        (_, Some(_)) if ensemble.has_failed(CheckTopic::Servers) => ("warn", Icon::WARN, "Behind"),
+        _ => ("ok", Icon::CHECK, "Serving"),
+    };
+    Status {
+        class,
+        symbol,
+        label,
+    }
+}
