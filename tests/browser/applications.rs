@@ -8,6 +8,7 @@ use crate::appearance::check_appearance;
 use crate::helpers::{open_screen, row_selector, wait_for_rows};
 
 const PAGE: &str = "[data-testid=application-page]";
+const STATUS: &str = "[data-testid=application-status]";
 
 #[tokio::test]
 async fn application_shows_its_leader_members_and_backlog() {
@@ -27,13 +28,13 @@ async fn application_shows_its_leader_members_and_backlog() {
         (
             &first,
             "/events/brokers/ids/1",
-            r#"{"host":"kafka-1","port":9092}"#,
+            r#"{"endpoints":["PLAINTEXT://kafka-1:9092"],"host":"kafka-1","port":9092}"#,
         ),
         (&first, "/events/controller", r#"{"brokerid":1}"#),
         (
             &second,
             "/events/brokers/ids/2",
-            r#"{"host":"kafka-2","port":9092}"#,
+            r#"{"endpoints":["PLAINTEXT://kafka-2:9092"],"host":"kafka-2","port":9092}"#,
         ),
     ] {
         client
@@ -46,7 +47,7 @@ async fn application_shows_its_leader_members_and_backlog() {
     browser
         .wait_for_texts(
             "[data-testid=overview-application]",
-            &["Kafka", "kafka-1:9092"],
+            &["Kafka", "broker 1", "kafka-1:9092"],
         )
         .await;
     check_appearance(&browser, "overview-applications").await;
@@ -62,11 +63,19 @@ async fn application_shows_its_leader_members_and_backlog() {
         .click_selector(&row_selector("application", "Kafka/events"))
         .await;
     browser
-        .wait_for_texts(PAGE, &["Elections", "2 (kafka-2:9092)", "kafka-topics"])
+        .wait_for_texts(
+            PAGE,
+            &["Elections", "broker 2", "kafka-2:9092", "kafka-topics"],
+        )
+        .await;
+    browser
+        .wait_for_text(STATUS, "No problems found. 2 members, led by broker 1.")
         .await;
 
     zookeeper::put(&first, "/events/admin/delete_topics/orders", b"").await;
-    browser.wait_for_text(PAGE, "backlog of 1 topic").await;
+    browser
+        .wait_for_texts(STATUS, &["1 open problem.", "backlog of 1 topic"])
+        .await;
     browser
         .wait_for_text("[data-testid=application-problems]", "1")
         .await;

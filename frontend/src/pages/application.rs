@@ -3,22 +3,41 @@
 use leptos::prelude::*;
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::view::{Application, ApplicationDetail, Process};
-use zooscope_protocol::{Finding, Lock, Member, Queue, View, ZnodePath};
+use zooscope_protocol::{Finding, Lock, Member, Queue, SessionId, View, ZnodePath};
 
 use crate::components::{
-    DetailState, Icon, absence_state, dynamic, elapsed, finding_item, footnote, keyed_rows, latest,
-    level_mark, loading_state, lock_level, path_links, path_text, prose, section, text_of, when,
-    worst_level,
+    DetailState, Icon, absence_state, dynamic, elapsed, finding_item, footnote, icon, keyed_rows,
+    latest, level_class, level_mark, level_of, loading_state, lock_level, prose, section, text_of,
+    unknown_mark, when, worst_level, wrapping_path,
 };
-use crate::format::{Level, UNKNOWN, format_number, format_size, member_name, visible_name};
+use crate::format::{
+    Level, UNKNOWN, format_number, format_size, member_name, split_address, visible_name,
+};
 use crate::pages::list::{Row, detail_head};
 use crate::pages::locks::{blocked_waiters, holder_names};
 use crate::pages::{oldest_item_age, time_held};
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{ClusterState, use_view};
 use crate::text;
 
 type Detail = Memo<Option<ApplicationDetail>>;
+
+/// The keys of the up to four applications that have a colour in the list.
+#[derive(Clone, Copy)]
+pub(super) struct LargestApplications(pub(super) Memo<Vec<String>>);
+
+impl LargestApplications {
+    /// Empty for the others. Reactive.
+    pub(super) fn class(self, key: &str) -> &'static str {
+        let keys = self.0.read();
+        let mut colours = keys
+            .iter()
+            .zip(["series-1", "series-2", "series-3", "series-4"]);
+        colours
+            .find(|(own, _)| *own == key)
+            .map_or("", |(_, class)| class)
+    }
+}
 
 /// A table on the page. `T` is one row.
 struct Part<T: Send + Sync + 'static> {
@@ -61,14 +80,12 @@ const ELECTIONS: Part<Lock> = Part {
     total: |detail| detail.application.elections,
     cells: |election| {
         vec![
-            text_of(election, |election| {
-                names(&election.holders, election.held_by)
-            })
-            .into_any(),
-            text_of(election, |election| {
-                names(&election.waiters, election.waiter_count)
-            })
-            .into_any(),
+            names(election, "name-marker filled", |election| {
+                (&election.holders, election.held_by)
+            }),
+            names(election, "name-marker", |election| {
+                (&election.waiters, election.waiter_count)
+            }),
         ]
     },
     ..LOCKS
@@ -79,31 +96,12 @@ const GROUPS: Part<Lock> = Part {
     headings: &["Group", "Members"],
     rows: |detail| &detail.groups,
     total: |detail| detail.groups.len() as u32,
-    cells: |group| vec![text_of(group, |group| names(&group.holders, group.held_by)).into_any()],
+    cells: |group| {
+        vec![names(group, "name-marker filled", |group| {
+            (&group.holders, group.held_by)
+        })]
+    },
     ..LOCKS
-};
-
-const MEMBERS: Part<Process> = Part {
-    title: "Members",
-    headings: &["Process", "Connects from", "Present for"],
-    rows: |detail| &detail.members,
-    total: |detail| detail.application.members,
-    key: |process| {
-        process
-            .session
-            .map(|session| session.to_string())
-            .unwrap_or_default()
-    },
-    page: Page::Session,
-    level: |_| Level::Ok,
-    label: |process, _| text_of(process, text::process_name).into_any(),
-    cells: |process| {
-        let client = |process: &Process| process.client.as_deref().unwrap_or(UNKNOWN).to_owned();
-        vec![
-            text_of(process, client).into_any(),
-            elapsed(move || Some(process.read().as_ref()?.since)).into_any(),
-        ]
-    },
 };
 
 const QUEUES: Part<Queue> = Part {
@@ -152,28 +150,86 @@ pub(crate) fn application_page(key: String) -> AnyView {
         let znodes = text::many(application.usage.znodes, "znode", "znodes");
         format!("{znodes}, {}", format_size(application.usage.bytes))
     };
-    let title =
-        view! { <h1>{text_of(application, |application| visible_name(application.title()))}</h1> };
+    let is_protected = move || {
+        detail
+            .read()
+            .as_ref()
+            .is_some_and(|detail| detail.protection.is_some())
+    };
+    let title = view! {
+        {application_tile(application)}
+        <h1 class="cut">{text_of(application, |application| visible_name(application.title()))}</h1>
+        {when(is_protected, || view! { <span class="pill">{icon(Icon::SHIELD)} "Protected"</span> })}
+    };
+
+    let router = expect_context::<Router>();
+    let tree_link = dynamic(move || {
+        let href = router.live_href(Page::Tree(Some(root.get()?.to_string())));
+        Some(view! { <a class="button small" href=href>"Open in Tree"</a> })
+    });
+
+    // The title of another subtree is its root.
+    let known_root = Memo::new(move |_| {
+        let application = application.read();
+        let known = application
+            .as_ref()
+            .filter(|application| application.name.is_some())?;
+        Some(visible_name(known.root.as_str()))
+    });
     let facts = view! {
-        {dynamic(move || root.get().map(|root| path_links(root.as_str())))}
+        {dynamic(move || known_root.get().map(|root| view! { <span class="mono">{wrapping_path(&root)}</span> }))}
         <span>{text_of(application, size)}</span>
     };
 
     view! {
-        <section class="page scrolls" aria-label=label data-testid="application-page">
-            {detail_head(title, (), facts)}
+        <section class="page scrolls application" aria-label=label data-testid="application-page">
+            {detail_head(title, tree_link, facts)}
             <div class="body">{dynamic(body)}</div>
         </section>
     }
     .into_any()
 }
 
+/// The initials of a known application, or a folder.
+pub(super) fn application_tile(application: Row<Application>) -> AnyView {
+    let largest = use_context::<LargestApplications>();
+    let identity = Memo::new(move |_| {
+        let application = application.read();
+        let application = application.as_ref()?;
+        Some((application.key.clone(), application.name.clone()))
+    });
+
+    dynamic(move || {
+        let (key, name) = identity.get()?;
+        let colour = largest.map_or("", |largest| largest.class(&key));
+        let content = match name {
+            Some(name) => name.chars().take(2).collect::<String>().into_any(),
+            None => icon(Icon::FOLDER).into_any(),
+        };
+        Some(view! { <span class=format!("application-tile {colour}") aria-hidden="true">{content}</span> })
+    })
+    .into_any()
+}
+
+/// A name, with its address below it.
+pub(super) fn process_label(name: &str) -> AnyView {
+    let (own, address) = split_address(name);
+    let address =
+        address.map(|address| view! { <span class="quiet mono cut">{address.to_owned()}</span> });
+
+    view! { <span class="process-label" title=name.to_owned()><span class="cut">{own.to_owned()}</span> {address}</span> }.into_any()
+}
+
 fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
-    let problems = Memo::new(move |_| Some(detail.read().as_ref()?.problems.clone()));
     let protection =
         Memo::new(move |_| Some(detail.read().as_ref()?.protection.as_ref()?.to_string()));
     let protection_note = |reason: String| {
-        view! { <p class="aside section" data-testid="protection"><span class="strong">"Protected:"</span> " " {prose(&reason)}</p> }
+        view! {
+            <div class="aside section application-note" data-testid="protection">
+                <span class="mark">{icon(Icon::SHIELD)}</span>
+                <p><span class="strong">"Protected"</span> {prose(&reason)}</p>
+            </div>
+        }
     };
 
     let mode = Memo::new(move |_| Some(detail.read().as_ref()?.mode_text()?.to_owned()));
@@ -181,32 +237,126 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
         view! { <p class="aside section" data-testid="mode">{prose(&text)}</p> }
     };
 
-    let has_no_members = move || {
-        detail
-            .read()
-            .as_ref()
-            .is_some_and(|detail| detail.application.members == 0)
-    };
-    let no_members = || {
-        section(
-            "Members",
-            (),
-            footnote("No process has an ephemeral znode here."),
-        )
-    };
-
     view! {
-        {dynamic(move || problem_list(problems.read().as_deref()?))}
+        {status(detail)}
         {dynamic(move || mode.get().map(mode_note))}
         {part(&ELECTIONS, detail, root)}
-        {part(&MEMBERS, detail, root)}
-        {when(has_no_members, no_members)}
+        {members(detail)}
         {part(&LOCKS, detail, root)}
         {part(&QUEUES, detail, root)}
         {part(&GROUPS, detail, root)}
         {dynamic(move || protection.get().map(protection_note))}
     }
     .into_any()
+}
+
+/// The problems, or else that none were found, with the leader and the number of members.
+fn status(detail: Detail) -> AnyView {
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let problems = Memo::new(move |_| Some(detail.read().as_ref()?.problems.clone()));
+    let summary = Memo::new(move |_| {
+        Some(text::application_summary(
+            &detail.read().as_ref()?.application,
+        ))
+    });
+
+    dynamic(move || {
+        let problems = problems.get()?;
+        let worst = problems.iter().map(|cause| level_of(cause.severity)).max();
+
+        let (class, mark, headline) = match worst {
+            _ if !has_evidence.get() => ("unknown", unknown_mark("unknown"), "Current problems are unknown.".to_owned()),
+            Some(level) => (
+                level_class(level),
+                level_mark(level).into_any(),
+                text::many(problems.len() as u64, "open problem.", "open problems."),
+            ),
+            None => (
+                "ok",
+                view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any(),
+                "No problems found.".to_owned(),
+            ),
+        };
+        let summary = move || summary.get().filter(|_| has_evidence.get());
+
+        Some(view! {
+            <div class=format!("panel application-status is-{class}") data-testid="application-status">
+                <div class="application-note" title=text::APPLICATION_PROBLEMS_HINT>
+                    {mark} <p><span class="strong">{headline}</span> " " {dynamic(summary)}</p>
+                </div>
+                {problem_list(&problems)}
+            </div>
+        })
+    })
+    .into_any()
+}
+
+fn members(detail: Detail) -> AnyView {
+    let router = expect_context::<Router>();
+    let members = Memo::new(move |_| Some(detail.read().as_ref()?.members.clone()));
+    let total = Memo::new(move |_| {
+        detail
+            .read()
+            .as_ref()
+            .map_or(0, |detail| detail.application.members)
+    });
+    let sessions = move || {
+        members
+            .get()
+            .into_iter()
+            .flatten()
+            .filter_map(|process| process.session)
+            .collect::<Vec<_>>()
+    };
+
+    let card = move |session: SessionId, _| {
+        let process: Row<Process> = latest(move || {
+            let members = members.read();
+            members
+                .as_ref()?
+                .iter()
+                .find(|process| process.session == Some(session))
+                .cloned()
+        });
+        let label = move || {
+            process
+                .read()
+                .as_ref()
+                .map(|process| process_label(&text::process_name(process)))
+        };
+        let origin = move || {
+            Some(format!(
+                "Connects from {}",
+                process.read().as_ref()?.client.as_ref()?
+            ))
+        };
+
+        view! {
+            <li>
+                <a href=router.live_href(Page::Session(session.to_string()))>
+                    {dynamic(label)}
+                    <span class="quiet" title=origin>"Present for " {elapsed(move || Some(process.read().as_ref()?.since))}</span>
+                </a>
+            </li>
+        }
+        .into_any()
+    };
+
+    let content = view! {
+        {when(move || total.get() == 0, || footnote("No process has an ephemeral znode here."))}
+        <ul class="application-members" aria-label="Members">{keyed_rows(sessions, card)}</ul>
+    };
+    section("Members", row_count(total), content)
+}
+
+fn row_count(total: Memo<u32>) -> AnyView {
+    let count = move || match total.get() {
+        total if total as usize > ApplicationDetail::MAX_ROWS => {
+            text::shown_of(ApplicationDetail::MAX_ROWS, total)
+        }
+        total => total.to_string(),
+    };
+    view! { <span class="quiet num">{dynamic(count)}</span> }.into_any()
 }
 
 fn problem_list(causes: &[Finding]) -> Option<AnyView> {
@@ -267,12 +417,6 @@ fn table(
     rows: AnyView,
     total: Memo<u32>,
 ) -> AnyView {
-    let count = move || match total.get() {
-        total if total as usize > ApplicationDetail::MAX_ROWS => {
-            text::shown_of(ApplicationDetail::MAX_ROWS, total)
-        }
-        total => total.to_string(),
-    };
     let headings = headings
         .iter()
         .map(|heading| view! { <th scope="col">{*heading}</th> });
@@ -283,11 +427,7 @@ fn table(
             <tbody>{rows}</tbody>
         </table>
     };
-    section(
-        title,
-        view! { <span class="quiet num">{dynamic(count)}</span> },
-        table,
-    )
+    section(title, row_count(total), table)
 }
 
 fn table_row(
@@ -316,17 +456,43 @@ fn relative_path(path: Option<&ZnodePath>, root: &ZnodePath) -> AnyView {
         .iter()
         .flat_map(|path| path.segments().skip(root.depth()))
         .collect();
-    match path {
-        Some(path) if names.is_empty() => path_text(path.as_str()).into_any(),
-        _ => view! { <span class="mono">{visible_name(&names.join("/"))}</span> }.into_any(),
+    if let Some(title) = text::election_title(&names) {
+        return view! { <span title=visible_name(&names.join("/"))>{title}</span> }.into_any();
     }
+
+    let relative = match path {
+        Some(path) if names.is_empty() => visible_name(path.as_str()),
+        _ => visible_name(&names.join("/")),
+    };
+
+    let (head, last) = relative.split_at(relative.rfind('/').map_or(0, |slash| slash + 1));
+    view! {
+        <span class="mono" title=relative.clone()><span class="quiet">{wrapping_path(head)}</span> {last.to_owned()}</span>
+    }
+    .into_any()
 }
 
-fn names(members: &[Member], total: u32) -> String {
-    let shown: Vec<String> = members.iter().map(member_name).collect();
-    match total.saturating_sub(shown.len() as u32) {
-        _ if shown.is_empty() => UNKNOWN.to_owned(),
-        0 => shown.join(", "),
-        rest => format!("{} {}", shown.join(", "), text::and_more(rest)),
-    }
+/// `select` returns the first members, and the number of all.
+fn names(
+    lock: Row<Lock>,
+    marker: &'static str,
+    select: fn(&Lock) -> (&Vec<Member>, u32),
+) -> AnyView {
+    dynamic(move || {
+        let lock = lock.read();
+        let (members, total) = select(lock.as_ref()?);
+        if members.is_empty() {
+            return Some(UNKNOWN.into_any());
+        }
+
+        let entry = |member: &Member| {
+            let name = member_name(member);
+            view! { <span class=marker title=name.clone()>{split_address(&name).0.to_owned()}</span> }
+        };
+        let entries: Vec<_> = members.iter().map(entry).collect();
+        let rest = total.saturating_sub(entries.len() as u32);
+        let rest = (rest > 0).then(|| view! { <span class="quiet num">{format!("+{rest}")}</span> });
+        Some(view! { <span class="application-names">{entries} {rest}</span> }.into_any())
+    })
+    .into_any()
 }

@@ -11,7 +11,9 @@ use crate::components::{
     level_of, option_control, text_of, when,
 };
 use crate::format::{UNKNOWN, format_number, format_rate, format_size, or_unknown, visible_name};
-use crate::pages::application::application_page;
+use crate::pages::application::{
+    LargestApplications, application_page, application_tile, process_label,
+};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, use_view};
@@ -22,6 +24,14 @@ enum Measure {
     Znodes,
     Size,
     Changes,
+}
+
+#[derive(Clone, PartialEq)]
+struct Share {
+    /// `None` for the rest.
+    key: Option<String>,
+    title: String,
+    percent: u32,
 }
 
 static MEASURES: [UrlOption<Measure>; 3] = [
@@ -44,9 +54,7 @@ static MEASURES: [UrlOption<Measure>; 3] = [
 
 const COLUMNS: &[Column<Row<Application>>] = &[
     Column::new("c-name fill", "Application and root", application_name),
-    Column::new("c-holder fill", "Leader", |application| {
-        text_of(application, leader_name).into_any()
-    }),
+    Column::new("c-holder fill", "Leader", leader),
     Column::new(
         "c-members right num",
         "Members",
@@ -101,9 +109,25 @@ pub(crate) fn Applications() -> impl IntoView {
         },
     };
 
+    let router = expect_context::<Router>();
+    let content = data.view.select(ApplicationList::clone);
+    let shares = Memo::new(move |_| shares(&content.read(), router.option("share", &MEASURES)));
+
+    // By key, so that two applications keep their colours when one overtakes the other.
+    let largest = LargestApplications(Memo::new(move |_| {
+        let mut keys: Vec<String> = shares
+            .get()
+            .into_iter()
+            .filter_map(|share| share.key)
+            .collect();
+        keys.sort();
+        keys
+    }));
+    provide_context(largest);
+
     let head = ListHead {
         tools: None,
-        notes: Some(share_bar(data.view.select(ApplicationList::clone))),
+        notes: Some(share_bar(shares, largest)),
     };
     list_page(list, data, head)
 }
@@ -126,7 +150,7 @@ pub(super) fn application_section() -> AnyView {
         view! {
             <tr data-testid="overview-application">
                 <td class="o-path"><a class="row-link" href=href>{application_name(application)}</a></td>
-                <td class="cut" data-label="Leader">{text_of(application, leader_name)}</td>
+                <td class="cut" data-label="Leader">{leader(application)}</td>
                 <td class="right num" data-label="Members">{text_of(application, member_count)}</td>
                 <td class="right num" data-label="Znodes">{text_of(application, znode_count)}</td>
                 <td class="right num" data-label="Changes/s">{text_of(application, change_rate)}</td>
@@ -177,24 +201,17 @@ fn find(list: &ApplicationList, key: &str) -> Option<Application> {
 }
 
 fn application_name(application: Row<Application>) -> AnyView {
-    let name = application
+    let is_known = application
         .read_untracked()
         .as_ref()
-        .and_then(|application| application.name.clone());
-    let (class, tile) = match name {
-        Some(name) => (
-            "application-name known",
-            name.chars().take(2).collect::<String>().into_any(),
-        ),
-        None => ("application-name", icon(Icon::FOLDER).into_any()),
-    };
+        .is_some_and(|application| application.name.is_some());
     let subtitle = text_of(application, |application| {
         visible_name(&text::application_subtitle(application))
     });
 
     view! {
-        <span class=class>
-            <span class="application-tile" aria-hidden="true">{tile}</span>
+        <span class="application-name" class:known=is_known>
+            {application_tile(application)}
             <span class="application-title cut">{text_of(application, |application| visible_name(application.title()))}</span>
             <span class="application-subtitle cut" title=subtitle>{subtitle}</span>
         </span>
@@ -202,8 +219,17 @@ fn application_name(application: Row<Application>) -> AnyView {
     .into_any()
 }
 
-fn leader_name(application: &Application) -> String {
-    or_unknown(application.leader.as_ref().map(text::process_name))
+fn leader(application: Row<Application>) -> AnyView {
+    let name = Memo::new(move |_| {
+        Some(text::process_name(
+            application.read().as_ref()?.leader.as_ref()?,
+        ))
+    });
+    dynamic(move || {
+        name.get()
+            .map_or_else(|| UNKNOWN.into_any(), |name| process_label(&name))
+    })
+    .into_any()
 }
 
 fn member_count(application: &Application) -> String {
@@ -231,20 +257,23 @@ fn problem_count(application: Row<Application>) -> AnyView {
             let class = format!("pill {}", level_class(level));
             view! { <span class=class data-testid="application-problems">{level_mark(level)} {count}</span> }.into_any()
         }
-        None if has_evidence.get() => view! { <span class="quiet">"None found"</span> }.into_any(),
+        None if has_evidence.get() => {
+            view! { <span class="quiet"><span class="mark ok">{icon(Icon::CHECK)}</span> " None found"</span> }.into_any()
+        }
         None => UNKNOWN.into_any(),
     })
     .into_any()
 }
 
 /// The largest applications by the chosen measure, and the rest.
-fn share_bar(list: Memo<ApplicationList>) -> AnyView {
-    let router = expect_context::<Router>();
-    let shares = Memo::new(move |_| shares(&list.read(), router.option("share", &MEASURES)));
-
-    let segment = |(title, percent): (String, u32)| {
+fn share_bar(shares: Memo<Vec<Share>>, largest: LargestApplications) -> AnyView {
+    let segment = move |Share {
+                            key,
+                            title,
+                            percent,
+                        }| {
         view! {
-            <li style:flex-grow=percent.to_string()>
+            <li class=key.map_or("", |key: String| largest.class(&key)) style:flex-grow=percent.to_string()>
                 <span class="cut" title=title.clone()>{title.clone()}</span>
                 <span class="quiet num">{format!("{percent}%")}</span>
             </li>
@@ -261,8 +290,8 @@ fn share_bar(list: Memo<ApplicationList>) -> AnyView {
     .into_any()
 }
 
-/// Titles with their percentages. Empty if the total is zero.
-fn shares(list: &ApplicationList, measure: Measure) -> Vec<(String, u32)> {
+/// Empty if the total is zero.
+fn shares(list: &ApplicationList, measure: Measure) -> Vec<Share> {
     const MAX_NAMED: usize = 4;
 
     let amount = |usage: &Usage| match measure {
@@ -277,15 +306,23 @@ fn shares(list: &ApplicationList, measure: Measure) -> Vec<(String, u32)> {
 
     let share = |application: &Application| {
         let percent = (amount(&application.usage) / total * 100.0).round() as u32;
-        (visible_name(application.title()), percent)
+        Share {
+            key: Some(application.key.clone()),
+            title: visible_name(application.title()),
+            percent,
+        }
     };
-    let mut shares: Vec<(String, u32)> = list.items.iter().map(share).collect();
-    shares.sort_by_key(|(_, percent)| Reverse(*percent));
+    let mut shares: Vec<Share> = list.items.iter().map(share).collect();
+    shares.sort_by_key(|share| Reverse(share.percent));
     shares.truncate(MAX_NAMED);
 
     // Less may be an error of rounding.
-    let rest = 100_u32.saturating_sub(shares.iter().map(|(_, percent)| percent).sum());
-    shares.extend((rest > 1).then(|| ("Other".to_owned(), rest)));
-    shares.retain(|(_, percent)| *percent > 0);
+    let rest = 100_u32.saturating_sub(shares.iter().map(|share| share.percent).sum());
+    shares.extend((rest > 1).then(|| Share {
+        key: None,
+        title: "Other".to_owned(),
+        percent: rest,
+    }));
+    shares.retain(|share| share.percent > 0);
     shares
 }

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::view::{Application, Process};
 
-use crate::format::{identity_name, short_session};
+use crate::format::{identity_name, short_session, split_address, visible_name};
 use crate::text::many;
 
 pub const NO_APPLICATIONS_BODY: &str = "This ZooKeeper has no znodes besides its own.";
@@ -28,6 +28,35 @@ pub fn application_subtitle(application: &Application) -> String {
         .map(|(count, one, several)| many(count.into(), one, several))
         .collect();
     parts.join(", ")
+}
+
+/// Its members and its leader, as far as they are known. Such as `3 members, led by broker 1.`
+pub fn application_summary(application: &Application) -> String {
+    let members = many(application.members.into(), "member", "members");
+    let leader = application.leader.as_ref().map(process_name);
+
+    match (
+        application.members,
+        leader.as_deref().map(|name| split_address(name).0),
+    ) {
+        (0, None) => String::new(),
+        (0, Some(leader)) => format!("Led by {leader}."),
+        (_, None) => format!("{members}."),
+        (_, Some(leader)) => format!("{members}, led by {leader}."),
+    }
+}
+
+/// The subject of an election whose path is mostly boilerplate, as Solr's are. `names` are the segments below the application's root.
+pub fn election_title(names: &[&str]) -> Option<String> {
+    match names {
+        ["overseer_elect", "election"] => Some("Overseer".to_owned()),
+        ["collections", collection, "leader_elect", shard, "election"] => Some(format!(
+            "{} {}",
+            visible_name(collection),
+            visible_name(shard)
+        )),
+        _ => None,
+    }
 }
 
 /// Its own name, its address or its session.
