@@ -8,7 +8,6 @@ use harness::{Console, Fixture, eventually};
 use zookeeper_client::Client;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedContender};
 
-/// The contention map is saved every ten seconds.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(40);
 const WAITS: usize = 5;
 

@@ -219,7 +219,10 @@ async fn assert_history_bodies(console: &Console) {
     );
 
     let contention = get("/clusters/test/history/contention").await;
-    assert_has(&contention, "from to column_ms total rows left_out gaps");
+    assert_has(
+        &contention,
+        "from to column_ms recorded_ms total acquisitions items rows families left_out gaps",
+    );
     assert!(
         contention["total"].as_array().unwrap().len() >= 60,
         "one hour in minutes"

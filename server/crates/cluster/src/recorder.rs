@@ -3,7 +3,7 @@
 //! One thread for each cluster writes the differences between successive revisions to SQLite files in `history/CLUSTER`. Each file
 //! describes its whole period, because it begins with a copy of everything that existed. So the oldest files can be deleted.
 
-mod blocked_time;
+pub(crate) mod blocked_time;
 mod changes;
 pub(crate) mod contention;
 mod ends;
@@ -49,7 +49,7 @@ use crate::mirror::Mirror;
 use crate::options::{HistoryLimits, Options};
 
 pub use changes::ChangesQuery;
-pub use contention::ContentionQuery;
+pub use contention::{ContentionQuery, PathFilter};
 pub(crate) use ends::EndedHold;
 pub(crate) use periods::is_period_file;
 pub use timeline::LockRecords;

@@ -15,6 +15,7 @@ use crate::files::{Ends, FilesReader, OpenFilesError, ReplayClock, ReplayEvent};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::problems::Monitor;
+use crate::recorder::blocked_time::BlockedTime;
 use crate::recorder::summary::KEEP_MS;
 use crate::recorder::{Recorder, RecordingThread};
 
@@ -55,6 +56,7 @@ impl ReplayRecorder {
         let mut writer =
             RecordingThread::new(recorder.clone(), mirror.clone(), Demand::default(), masks);
         writer.writes_journal = false;
+        *recorder.blocked.lock() = BlockedTime::for_replay(files.end());
 
         Self {
             writer,
@@ -87,7 +89,7 @@ impl ReplayRecorder {
         if self.newest.at < oldest {
             blocked.advance(at.min(oldest));
         }
-        blocked.advance_by_columns(at, self.end);
+        blocked.advance_by_columns(at);
     }
 
     fn instant(&self, at: Timestamp) -> Instant {
@@ -197,8 +199,7 @@ impl ReplayRecorder {
     /// Saves what is still in memory.
     fn finish(mut self) -> Result<(), OpenFilesError> {
         self.clock.set(self.end);
-        self.monitor
-            .save_waits(&self.newest, self.recorder.retention_time());
+        self.monitor.save_waits(&self.newest, Duration::ZERO);
         self.commit()
     }
 }

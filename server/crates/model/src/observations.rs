@@ -532,7 +532,7 @@ fn stalled_waiter(
 
 impl QueueFlow {
     const RATE_WINDOW_MS: u64 = 60_000;
-    const TICKS_PER_TREND_POINT: u64 = 5;
+    const MAX_TICKS_PER_TREND_POINT: u64 = 4;
     const MAX_TREND_POINTS: usize = 60;
 
     /// When the first item reached the head, if others have left since then.
@@ -612,11 +612,26 @@ impl QueueFlow {
             self.out_rate = Some(rate(sample.deleted, first.deleted));
         }
 
-        if self.ticks.is_multiple_of(Self::TICKS_PER_TREND_POINT) {
-            self.trend.push(queue.depth);
+        self.extend_trend(queue.depth);
+        self.ticks += 1;
+    }
+
+    /// At first each tick adds a point. Whenever the trend is full, the interval doubles, up to its limit.
+    fn extend_trend(&mut self, depth: u32) {
+        let interval_at = |tick: u64| {
+            let interval = (tick / Self::MAX_TREND_POINTS as u64 + 1).next_power_of_two();
+            interval.min(Self::MAX_TICKS_PER_TREND_POINT)
+        };
+
+        let interval = interval_at(self.ticks);
+        if interval > interval_at(self.ticks.saturating_sub(1)) {
+            self.trend = self.trend.iter().copied().step_by(2).collect();
+        }
+
+        if self.ticks.is_multiple_of(interval) {
+            self.trend.push(depth);
             let surplus = self.trend.len().saturating_sub(Self::MAX_TREND_POINTS);
             self.trend.drain(..surplus);
         }
-        self.ticks += 1;
     }
 }

@@ -86,7 +86,8 @@ pub struct LockChange {
 /// A queue in at most 120 columns of time.
 ///
 /// Each list has one value for each column. A value is `null` if nothing was recorded, the queue did not exist, or its recipe does not
-/// show it. Changed queues are sampled every ten seconds, at most 50 at a time, so a shorter peak may be missing.
+/// show it. Changed queues are sampled every second in the console's first five minutes and then every ten, at most 50 at a time, so a
+/// shorter peak may be missing.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QueueHistory {
@@ -203,10 +204,11 @@ pub enum ContentionBy {
     Session,
 }
 
-/// How long clients were blocked, by time.
+/// How long clients were blocked and how often they acquired locks, by time.
 ///
-/// It adds up the waits of the timelines, up to ten seconds late. Each column has the 100 locks with the longest waits.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// Columns are between a second and an hour wide. Each names up to 100 locks with the longest waits, and at most 20 of one family.
+/// The others count only for their family and the totals.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContentionMap {
     /// The start of the first column.
@@ -215,11 +217,19 @@ pub struct ContentionMap {
     pub to: Timestamp,
     /// The width of a column.
     pub column_ms: u64,
+    /// For how long the console was counting in each column. Divide by it for a mean or a rate. If it is 0, the column is unknown.
+    pub recorded_ms: Vec<u64>,
     /// The sum of all waits in each column, in milliseconds, also of rows that are left out.
     pub total: Vec<u64>,
-    /// The rows with the most blocked time, the highest first.
+    /// The acquisitions in each column, counted like the `rate` of a lock.
+    pub acquisitions: Vec<u64>,
+    /// The number of items in all queues at the end of each column. `null` if it is unknown, or if the caller may not see all znodes.
+    pub items: Vec<Option<u64>>,
+    /// The rows with the most blocked time and then the most acquisitions, the highest first.
     pub rows: Vec<ContentionRow>,
-    /// The number of rows beyond the limit.
+    /// The sums of locks whose names differ only in numbers or ids, in the same order. The name is a pattern, such as `/locks/order-*`.
+    pub families: Vec<ContentionRow>,
+    /// The number of rows and families with waits that are beyond the limit.
     pub left_out: u32,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
@@ -227,16 +237,35 @@ pub struct ContentionMap {
     pub marks: Vec<EnsembleMark>,
 }
 
-/// One lock, client or session of a [`ContentionMap`].
+impl ContentionMap {
+    /// The index of the column that contains a time.
+    pub fn column_at(&self, at: Timestamp) -> Option<usize> {
+        let column = self.from.millis_until(at).checked_div(self.column_ms)?;
+        let column = usize::try_from(column).ok()?;
+        (at >= self.from && column < self.total.len()).then_some(column)
+    }
+
+    /// The row or the family with this name.
+    pub fn row(&self, name: &str) -> Option<&ContentionRow> {
+        let mut rows = self.rows.iter().chain(&self.families);
+        rows.find(|row| row.name == name)
+    }
+}
+
+/// One lock, family, client or session of a [`ContentionMap`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContentionRow {
-    /// The path of the lock, the address of the client, or the id of the session.
+    /// The path of the lock, the pattern of the family, the address of the client, or the id of the session.
     pub name: String,
+    /// For a lock: the pattern of its family, if that is large enough to be shown in its place.
+    pub family: Option<ZnodePath>,
     /// The sum of all waits in the range.
     pub blocked_ms: u64,
     /// The sum of all waits in each column.
     pub columns: Vec<u64>,
+    /// The acquisitions in each column. They are not counted for clients and sessions, and those of a large family only for the family.
+    pub acquisitions: Vec<u64>,
 }
 
 /// One occurrence of a problem that lasted longer than its threshold.

@@ -40,7 +40,7 @@ pub struct Queue {
     pub stalled_since: Option<Timestamp>,
     /// The number of sessions that have taken items. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
-    /// The last 60 depths, one for every five seconds, the newest last.
+    /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to four.
     pub trend: Vec<u32>,
     /// Why actions on it are disabled.
     pub protection: Option<Box<Statement<Protection>>>,

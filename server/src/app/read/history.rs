@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_cluster::{ChangesQuery, ContentionQuery};
+use zooscope_cluster::{ChangesQuery, ContentionQuery, PathFilter};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::ensemble::{LoadHistory, Metric};
 use zooscope_protocol::fact::Verbatim;
@@ -18,7 +18,7 @@ use zooscope_protocol::view::{IsLockQuery, MemberQuery};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};
-use crate::access::visibility::VisibleRevisions;
+use crate::access::visibility::{Visibility, VisibleRevisions};
 
 const DEFAULT_RANGE_MS: i64 = 60 * 60 * 1_000;
 
@@ -143,13 +143,14 @@ impl Read for ContentionRequest {
             from,
             to,
             by: self.by,
+            family: self.family,
             limit,
         };
 
         in_background(move || {
             let monitor = source.unredacted.monitor();
             let mut map = monitor
-                .contention(&query, source.path_filter())
+                .contention(&query, &LockFilter(&source.visible.visibility))
                 .map_err(|error| internal_error("cannot read the contention map", &error))?;
 
             let gaps = source.unredacted.recorder().gaps(map.from, map.to);
@@ -158,6 +159,18 @@ impl Read for ContentionRequest {
             Ok(map)
         })
         .await
+    }
+}
+
+struct LockFilter<'a>(&'a Visibility);
+
+impl PathFilter for LockFilter<'_> {
+    fn can_see(&self, path: &ZnodePath) -> bool {
+        self.0.can_see(path)
+    }
+
+    fn can_see_subtree(&self, path: &ZnodePath) -> bool {
+        self.0.can_see_children(path)
     }
 }
 

@@ -25,13 +25,15 @@ use crate::demand::Demand;
 use crate::ensemble::{EnsembleWatcher, has_no_evidence};
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::recorder::contention::{self, ContentionQuery, contention_map};
+use crate::recorder::contention::{self, ContentionQuery, PathFilter, contention_map};
 use crate::recorder::summary::SummaryDatabase;
 use crate::recorder::{Recorder, marks};
 use crate::recorder::{released_holders, servers, usual_holds};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// A reader of the contention map saves the newest waits first, but not more often than this.
+const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often session details are requested while clients are blocked.
 const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
 /// How long after a release the sessions are requested all the time, so that the note ends soon after the old holder. Later the recorder's
@@ -74,6 +76,8 @@ pub struct Monitor {
     requested_addresses: Mutex<HashSet<SessionId>>,
     /// Locked while the states of the ensemble are saved, which keeps them in order.
     servers_saved_at: Mutex<Option<Instant>>,
+    /// The same for the waits.
+    waits_saved_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug, Default)]
@@ -123,6 +127,7 @@ impl Monitor {
             }),
             requested_addresses: Mutex::default(),
             servers_saved_at: Mutex::default(),
+            waits_saved_at: Mutex::default(),
         })
     }
 
@@ -140,6 +145,8 @@ impl Monitor {
             self.save_servers(Duration::ZERO);
 
             let revision = self.mirror.current();
+            self.save_waits(&revision, Duration::ZERO);
+
             let mut sampling = self.sampling.lock();
             self.save_holds(&revision, &mut sampling);
             self.save_released_holders(&revision, &mut sampling);
@@ -171,7 +178,7 @@ impl Monitor {
 
         if is_due(&mut sampling.saved_at, SAVE_INTERVAL, now.instant) {
             let retention_time = self.recorder.retention_time();
-            self.save_waits(revision, retention_time);
+            self.save_waits(revision, Duration::ZERO);
             self.save_holds(revision, &mut sampling);
             self.incidents.lock().remove_old(retention_time);
         }
@@ -214,20 +221,21 @@ impl Monitor {
         }
     }
 
-    pub(crate) fn save_waits(&self, revision: &Revision, retention_time: Timestamp) {
-        let minutes = self.recorder.blocked.lock().take();
-        if minutes.is_empty() {
+    /// Does nothing if they were saved less than `interval` ago.
+    pub(crate) fn save_waits(&self, revision: &Revision, interval: Duration) {
+        let mut saved_at = self.waits_saved_at.lock();
+        if !is_due(&mut saved_at, interval, Instant::now()) {
             return;
         }
 
-        let with_clients = |(minute, waits)| (minute, contention::with_clients(waits, revision));
-        let minutes: Vec<_> = minutes.into_iter().map(with_clients).collect();
-        self.database.write(|transaction| {
-            let mut minutes = minutes.iter();
-            minutes.try_for_each(|(minute, waits)| {
-                contention::save(transaction, waits, *minute, retention_time)
-            })
-        });
+        let columns = self.recorder.blocked.lock().take();
+        if !columns.is_empty() {
+            let sessions = &revision.session_report;
+            let retention_time = self.recorder.retention_time();
+            self.database.write(|transaction| {
+                contention::save(transaction, &columns, sessions, retention_time)
+            });
+        }
     }
 
     fn save_holds(&self, revision: &Revision, sampling: &mut Sampling) {
@@ -453,11 +461,13 @@ impl Monitor {
     pub fn contention(
         &self,
         query: &ContentionQuery,
-        is_visible: impl Fn(&ZnodePath) -> bool,
+        filter: &dyn PathFilter,
     ) -> rusqlite::Result<ContentionMap> {
+        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
+
         let now = self.mirror.clock().now();
         self.database
-            .read(|connection| contention_map(connection, query, now, &is_visible))
+            .read(|connection| contention_map(connection, query, now, filter))
     }
 }
 

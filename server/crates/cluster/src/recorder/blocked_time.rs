@@ -1,27 +1,32 @@
-//! Adds up the waits of all contenders by minute, from the same changes and times as the timelines of locks.
+//! Adds up waits and acquisitions by second, from the same changes and times as the timelines of locks.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use zooscope_model::{RecordedChanges, Revision, views};
 use zooscope_protocol::{Member, MemberState, Timestamp, ZnodePath};
 
-use super::contention::{MINUTE_MS, OTHER_SESSIONS, WaitSums, narrowest_column};
+use super::contention::{Column, OTHER_LOCKS, OTHER_SESSIONS, SECOND_MS, narrowest_column};
 
-/// Limits the memory between two saves.
+/// Limits the memory of a column.
 const MAX_SUMS: usize = 100_000;
 /// After a longer step, the clock was set or the console was suspended.
 const MAX_STEP_MS: i64 = 5_000;
+/// How often all waiters are listed again. An election can turn out to be a lock without any change of its znodes.
+const LIST_INTERVAL_MS: u64 = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct BlockedTime {
     /// `None` while the mirror is not live.
     revision: Option<Arc<Revision>>,
     now: Timestamp,
-    /// By the waiter's znode. Each is counted from a time in the minute of `now`.
+    /// The end of the files, if they are replayed. Older times then get wider columns.
+    replay_end: Option<Timestamp>,
+    /// By the waiter's znode. Each is counted from a time in the running column.
     open: HashMap<ZnodePath, OpenWait>,
-    /// By the start of the minute.
-    minutes: BTreeMap<Timestamp, WaitSums>,
+    listed_at: Timestamp,
+    running: Column,
+    finished: Vec<Column>,
 }
 
 #[derive(Debug)]
@@ -32,40 +37,45 @@ struct OpenWait {
 }
 
 impl BlockedTime {
-    /// The waiters have not changed until this time.
-    pub(crate) fn advance(&mut self, to: Timestamp) {
-        let next_minute = Timestamp(minute_of(self.now).0 + MINUTE_MS);
-        if !(0..=MAX_STEP_MS).contains(&to.0.saturating_sub(self.now.0)) {
-            self.end_all(self.now);
-            self.begin_all(to);
-        } else if to >= next_minute {
-            self.end_all(next_minute);
-            self.begin_all(next_minute);
+    pub(crate) fn for_replay(end: Timestamp) -> Self {
+        Self {
+            replay_end: Some(end),
+            ..Self::default()
         }
-
-        self.now = to;
     }
 
-    /// Like [`Self::advance`], for a clock that may take long steps. If clients wait, it is linear in the number of columns that a map can
-    /// show at the time `end`.
-    pub(crate) fn advance_by_columns(&mut self, to: Timestamp, end: Timestamp) {
-        while !self.open.is_empty() && minute_of(self.now) < minute_of(to) {
-            let width = narrowest_column(self.now, end);
-            self.now =
-                Timestamp(self.now.0 - self.now.0.rem_euclid(width) + width).min(minute_of(to));
-            self.end_all(self.now);
-            self.begin_all(self.now);
+    /// The waiters have not changed until this time.
+    pub(crate) fn advance(&mut self, to: Timestamp) {
+        if (0..=MAX_STEP_MS).contains(&to.0.saturating_sub(self.now.0)) {
+            self.advance_by_columns(to);
+        } else {
+            self.begin_column(to);
+        }
+    }
+
+    /// Like [`Self::advance`], for a clock that may take long steps. Linear in the number of columns that it crosses.
+    pub(crate) fn advance_by_columns(&mut self, to: Timestamp) {
+        if self.revision.is_none() || to < self.now {
+            return self.begin_column(to);
         }
 
+        while self.running.end() <= to {
+            let end = self.running.end();
+            self.running.recorded_ms += self.now.millis_until(end);
+            self.now = end;
+            self.begin_column(end);
+        }
+
+        self.running.recorded_ms += self.now.millis_until(to);
         self.now = to;
     }
 
     /// Continues with a revision that does not follow from the previous one. `None` stops the counting.
     pub(super) fn restart(&mut self, revision: Option<Arc<Revision>>, at: Timestamp) {
         self.advance(at);
-        self.end_all(at);
+        self.begin_column(at);
         self.revision = revision;
-        self.begin_all(at);
+        self.list_waiters();
     }
 
     /// Continues with the next revision.
@@ -76,76 +86,105 @@ impl BlockedTime {
         at: Timestamp,
     ) {
         self.advance(at);
-        self.revision = Some(revision.clone());
+        if let Some(before) = self.revision.replace(revision.clone()) {
+            self.add_acquisitions(&before, revision);
+        }
 
         let changed = changes.znodes.iter().map(|change| &change.path);
         for path in changed.chain(&changes.acquired) {
             let ended = self.open.remove(path);
-            let was_open = ended.is_some();
-            if let Some(wait) = ended {
-                self.add(wait, at);
+            if let Some(wait) = &ended {
+                add_wait(&mut self.running, wait, at);
             }
 
             // The owner of a new pending lease already waits with another znode.
             let waiter = views::blocked_waiter(revision, path);
-            let waiter =
-                waiter.filter(|(_, waiter)| was_open || waiter.state == MemberState::Waiting);
+            let waiter = waiter
+                .filter(|(_, waiter)| ended.is_some() || waiter.state == MemberState::Waiting);
             if let Some((lock, waiter)) = waiter {
-                self.begin(lock, waiter, at);
+                self.begin_wait(lock, waiter);
             }
         }
     }
 
-    /// The sums since the last call, including the waits that continue.
-    pub(crate) fn take(&mut self) -> BTreeMap<Timestamp, WaitSums> {
-        self.end_all(self.now);
-        self.begin_all(self.now);
-        std::mem::take(&mut self.minutes)
+    /// The columns since the last call, the oldest first. The rest of the running one follows with the next call.
+    pub(crate) fn take(&mut self) -> Vec<Column> {
+        self.begin_column(self.now);
+        std::mem::take(&mut self.finished)
     }
 
-    fn begin_all(&mut self, at: Timestamp) {
-        let Some(revision) = self.revision.clone() else {
-            return;
+    /// Ends the running column now, and continues at the time `at`. The time in between is not counted.
+    fn begin_column(&mut self, at: Timestamp) {
+        let width = self
+            .replay_end
+            .map_or(SECOND_MS, |end| narrowest_column(at, end));
+        let mut ended = std::mem::replace(&mut self.running, Column::containing(at, width));
+
+        for wait in self.open.values_mut() {
+            add_wait(&mut ended, wait, self.now);
+            wait.since = at;
+        }
+
+        if ended.recorded_ms > 0 || !ended.sums.is_empty() {
+            ended.items = self.revision.as_deref().map(views::item_count);
+            self.finished.push(ended);
+        }
+
+        self.now = at;
+        if self.listed_at.0.abs_diff(at.0) >= LIST_INTERVAL_MS {
+            self.list_waiters();
+        }
+    }
+
+    /// Replaces the open waits, which must be counted until now.
+    fn list_waiters(&mut self) {
+        self.open.clear();
+        self.listed_at = self.now;
+
+        let revision = self.revision.clone();
+        for (lock, waiter) in revision
+            .as_deref()
+            .into_iter()
+            .flat_map(views::blocked_waiters)
+        {
+            self.begin_wait(lock.clone(), waiter);
+        }
+    }
+
+    fn begin_wait(&mut self, lock: ZnodePath, waiter: Member) {
+        let wait = OpenWait {
+            lock,
+            session: waiter.session.map_or(OTHER_SESSIONS, |session| session.0),
+            since: self.now,
         };
-
-        for (lock, waiter) in views::blocked_waiters(&revision) {
-            self.begin(lock.clone(), waiter, at);
-        }
+        self.open.insert(waiter.path, wait);
     }
 
-    fn begin(&mut self, lock: ZnodePath, waiter: Member, since: Timestamp) {
-        let session = waiter.session.map_or(OTHER_SESSIONS, |session| session.0);
-        self.open.insert(
-            waiter.path,
-            OpenWait {
-                lock,
-                session,
-                since,
-            },
-        );
-    }
+    fn add_acquisitions(&mut self, before: &Revision, after: &Revision) {
+        for (path, count) in after.acquisitions_since(before) {
+            // A real lock with such a name would only be hidden from more readers than necessary.
+            let is_family = path.name().contains('*');
+            let session = if is_family {
+                OTHER_LOCKS
+            } else {
+                OTHER_SESSIONS
+            };
 
-    fn end_all(&mut self, at: Timestamp) {
-        for wait in std::mem::take(&mut self.open).into_values() {
-            self.add(wait, at);
+            let sum = self.running.sums.entry((path, session)).or_default();
+            sum.acquisitions += u64::from(count);
         }
-    }
-
-    fn add(&mut self, wait: OpenWait, until: Timestamp) {
-        let blocked_ms = wait.since.millis_until(until);
-        if blocked_ms == 0 {
-            return;
-        }
-
-        let sums = self.minutes.entry(minute_of(wait.since)).or_default();
-        let mut key = (wait.lock, wait.session);
-        if sums.len() >= MAX_SUMS && !sums.contains_key(&key) {
-            key.1 = OTHER_SESSIONS;
-        }
-        *sums.entry(key).or_default() += blocked_ms;
     }
 }
 
-fn minute_of(at: Timestamp) -> Timestamp {
-    Timestamp(at.0 - at.0.rem_euclid(MINUTE_MS))
+fn add_wait(column: &mut Column, wait: &OpenWait, until: Timestamp) {
+    let blocked_ms = wait.since.millis_until(until);
+    if blocked_ms == 0 {
+        return;
+    }
+
+    let mut key = (wait.lock.clone(), wait.session);
+    if column.sums.len() >= MAX_SUMS && !column.sums.contains_key(&key) {
+        key.1 = OTHER_SESSIONS;
+    }
+    column.sums.entry(key).or_default().blocked_ms += blocked_ms;
 }

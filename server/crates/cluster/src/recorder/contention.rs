@@ -1,13 +1,14 @@
-//! How long clients were blocked at each lock, by time.
+//! How long clients were blocked at each lock, and how often it was acquired, by time.
 //!
-//! Only the locks and sessions with the longest waits are stored.
+//! Only the locks and sessions with the longest waits are stored by name. The others are summed up.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::AddAssign;
 
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
-use zooscope_model::Revision;
+use zooscope_model::{SessionReport, family_pattern};
 use zooscope_protocol::address::host_of;
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow, RecordingGap};
@@ -15,11 +16,15 @@ use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use super::summary::KEEP_MS;
 
-pub(super) const MINUTE_MS: i64 = 60_000;
+pub(super) const SECOND_MS: i64 = 1_000;
+const MINUTE_MS: i64 = 60 * SECOND_MS;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
-/// The widths of the columns, and how long they are kept.
-const COLUMNS: [(i64, i64); 3] = [
+/// The widths of the columns, and how long they are kept. Each width is a multiple of the one before.
+const COLUMNS: [(i64, i64); 6] = [
+    (SECOND_MS, 10 * MINUTE_MS),
+    (5 * SECOND_MS, 30 * MINUTE_MS),
+    (15 * SECOND_MS, 2 * HOUR_MS),
     (MINUTE_MS, 24 * HOUR_MS),
     (10 * MINUTE_MS, KEEP_MS),
     (HOUR_MS, KEEP_MS),
@@ -29,194 +34,437 @@ const MAX_MAP_COLUMNS: i64 = 200;
 
 /// The limits for the rows that are stored for one column.
 const MAX_LOCKS: usize = 100;
+const MAX_LOCKS_PER_FAMILY: usize = 20;
+const MAX_FAMILIES: usize = 100;
 const MAX_SESSIONS_PER_LOCK: usize = 5;
-/// The session ID of the row that sums up all other sessions of a lock.
+/// The session ID of the row that sums up all other sessions of a lock. It also has the lock's acquisitions.
 pub(super) const OTHER_SESSIONS: i64 = 0;
+/// The session ID of a row that sums up several locks. Its path is the pattern of their family, or the root for all other locks.
+pub(super) const OTHER_LOCKS: i64 = i64::MIN;
 
-/// Milliseconds by lock and session.
-pub(crate) type WaitSums = HashMap<(ZnodePath, i64), u64>;
+/// Ordered by the waits first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Sum {
+    pub(super) blocked_ms: u64,
+    pub(super) acquisitions: u64,
+}
 
-/// How long a session waited for a lock.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wait {
-    lock: ZnodePath,
-    session: i64,
-    /// The host of the client.
-    client: Option<String>,
-    blocked_ms: u64,
+impl AddAssign for Sum {
+    fn add_assign(&mut self, other: Self) {
+        self.blocked_ms += other.blocked_ms;
+        self.acquisitions += other.acquisitions;
+    }
+}
+
+/// By lock and session.
+type Sums = HashMap<(ZnodePath, i64), Sum>;
+
+/// The counts in a column of time, or in a part of it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Column {
+    pub(super) start: Timestamp,
+    width: i64,
+    /// For how long the console was counting.
+    pub(super) recorded_ms: u64,
+    /// The number of items in all queues at its end.
+    pub(super) items: Option<u64>,
+    pub(super) sums: Sums,
+}
+
+impl Column {
+    pub(super) fn containing(at: Timestamp, width: i64) -> Self {
+        Self {
+            start: Timestamp(at.0 - at.0.rem_euclid(width)),
+            width,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn end(&self) -> Timestamp {
+        Timestamp(self.start.0 + self.width)
+    }
+
+    fn add(&mut self, part: &Self) {
+        self.recorded_ms += part.recorded_ms;
+        self.items = part.items.or(self.items);
+        for (key, sum) in &part.sums {
+            *self.sums.entry(key.clone()).or_default() += *sum;
+        }
+    }
 }
 
 /// A part of the contention map.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct ContentionQuery {
     pub from: Timestamp,
     pub to: Timestamp,
     pub by: ContentionBy,
+    /// The pattern of a family. `None` for all locks.
+    pub family: Option<ZnodePath>,
     pub limit: usize,
+}
+
+/// The znodes that the reader of a contention map may know about.
+pub trait PathFilter {
+    fn can_see(&self, path: &ZnodePath) -> bool;
+
+    /// Whether nothing is hidden at or below the path.
+    fn can_see_subtree(&self, path: &ZnodePath) -> bool;
 }
 
 /// The width of the narrowest columns in which a map at the time `now` can show the time `at`.
 pub(super) fn narrowest_column(at: Timestamp, now: Timestamp) -> i64 {
-    // A map begins at the start of a column.
-    let is_shown = |(_, keep): &&(i64, i64)| at.0 >= now.0 - keep - HOUR_MS;
+    // A map begins at the start of a column, and the wider column before it must have ended.
+    let is_shown = |(_, keep): &&(i64, i64)| at.0 >= now.0 - keep - HOUR_MS.min(*keep);
     COLUMNS
         .iter()
         .find(is_shown)
         .map_or(HOUR_MS, |(width, _)| *width)
 }
 
-/// The longest waits, with the addresses that the revision knows.
-pub(crate) fn with_clients(sums: WaitSums, revision: &Revision) -> Vec<Wait> {
-    let wait = |((lock, session), blocked_ms)| Wait {
-        lock,
-        session,
-        client: None,
-        blocked_ms,
-    };
-
-    let mut waits = longest(sums.into_iter().map(wait).collect());
-    for wait in &mut waits {
-        let address = revision
-            .session_report
-            .client_address(SessionId(wait.session));
-        wait.client = address.map(|address| host_of(address).to_owned());
+/// Keeps the locks and sessions with the longest waits, and sums up the others. The totals stay the same.
+fn limited(sums: Sums) -> Sums {
+    let mut kept = Sums::new();
+    let mut others: HashMap<ZnodePath, Sum> = HashMap::new();
+    let mut locks: HashMap<ZnodePath, Vec<(i64, Sum)>> = HashMap::new();
+    for ((path, session), sum) in sums {
+        match session {
+            OTHER_LOCKS => *others.entry(path).or_default() += sum,
+            _ => locks.entry(path).or_default().push((session, sum)),
+        }
     }
 
-    waits
-}
+    let mut locks = Vec::from_iter(locks);
+    locks.sort_by_cached_key(|(lock, sessions)| (Reverse(total(sessions)), lock.clone()));
 
-/// The locks with the longest waits, and for each the sessions with the longest waits and the sum of the others.
-fn longest(waits: Vec<Wait>) -> Vec<Wait> {
-    let sum = |waits: &[Wait]| waits.iter().map(|wait| wait.blocked_ms).sum::<u64>();
-    let mut by_lock: HashMap<ZnodePath, Vec<Wait>> = HashMap::new();
-    for wait in waits {
-        by_lock.entry(wait.lock.clone()).or_default().push(wait);
-    }
-
-    let mut locks: Vec<(ZnodePath, Vec<Wait>)> = by_lock.into_iter().collect();
-    locks.sort_by_cached_key(|(lock, waits)| (Reverse(sum(waits)), lock.clone()));
-    locks.truncate(MAX_LOCKS);
-
-    let limit_sessions = |(lock, mut waits): (ZnodePath, Vec<Wait>)| {
-        waits.sort_by_key(|wait| {
-            (
-                wait.session == OTHER_SESSIONS,
-                Reverse(wait.blocked_ms),
-                wait.session,
-            )
+    let mut lock_count = 0;
+    let mut member_counts: HashMap<ZnodePath, usize> = HashMap::new();
+    for (lock, mut sessions) in locks {
+        let pattern = family_of(&lock);
+        let member_count = pattern.clone().map(|pattern| {
+            let count = member_counts.entry(pattern).or_default();
+            *count += 1;
+            *count
         });
 
-        let others = waits.split_off(waits.len().min(MAX_SESSIONS_PER_LOCK));
-        if !others.is_empty() {
-            waits.push(Wait {
-                lock,
-                session: OTHER_SESSIONS,
-                client: None,
-                blocked_ms: sum(&others),
-            });
+        if lock_count >= MAX_LOCKS || member_count > Some(MAX_LOCKS_PER_FAMILY) {
+            *others.entry(pattern.unwrap_or_default()).or_default() += total(&sessions);
+            continue;
         }
 
-        waits
-    };
-    locks.into_iter().flat_map(limit_sessions).collect()
+        lock_count += 1;
+        sessions.sort_by_key(|&(session, sum)| (session == OTHER_SESSIONS, Reverse(sum), session));
+        for (rank, (session, sum)) in sessions.into_iter().enumerate() {
+            let session = match rank < MAX_SESSIONS_PER_LOCK {
+                true => session,
+                false => OTHER_SESSIONS,
+            };
+            *kept.entry((lock.clone(), session)).or_default() += sum;
+        }
+    }
+
+    let mut others = Vec::from_iter(others);
+    others.sort_by_cached_key(|(pattern, sum)| (Reverse(*sum), pattern.clone()));
+    for (rank, (pattern, sum)) in others.into_iter().enumerate() {
+        let path = match rank < MAX_FAMILIES {
+            true => pattern,
+            false => ZnodePath::root(),
+        };
+        *kept.entry((path, OTHER_LOCKS)).or_default() += sum;
+    }
+
+    kept
 }
 
-/// Adds waits to the columns that contain a time. Old columns expire by `retention_time`.
+fn total<K>(parts: &[(K, Sum)]) -> Sum {
+    let mut total = Sum::default();
+    for (_, sum) in parts {
+        total += *sum;
+    }
+    total
+}
+
+fn family_of(lock: &ZnodePath) -> Option<ZnodePath> {
+    Some(family_pattern(lock)).filter(|pattern| pattern != lock)
+}
+
+/// Adds the parts to the columns of each width. Old columns expire by `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,
-    waits: &[Wait],
-    at: Timestamp,
+    parts: &[Column],
+    sessions: &SessionReport,
     retention_time: Timestamp,
 ) -> rusqlite::Result<()> {
+    let host = |session| {
+        let address = sessions.client_address(SessionId(session))?;
+        Some(host_of(address).to_owned())
+    };
+
+    let mut has_expired = false;
     for (width, keep) in COLUMNS {
-        let start = at.0 - at.0.rem_euclid(width);
-        // Later columns are from a clock that was ahead.
-        let newest = "SELECT max(start) FROM wait WHERE width = ? AND start <= ?";
-        let newest: Option<i64> =
-            transaction.query_row(newest, [width, start], |row| row.get(0))?;
-        if let Some(ended) = newest.filter(|newest| *newest < start) {
-            trim_column(transaction, width, ended)?;
-            let old = "DELETE FROM wait WHERE width = ? AND start < ?";
-            if transaction.execute(old, [width, retention_time.0 - keep])? > 0 && width == HOUR_MS {
-                transaction.execute(
-                    "DELETE FROM place WHERE id NOT IN (SELECT place FROM wait)",
-                    [],
-                )?;
-            }
+        let mut columns: BTreeMap<Timestamp, Column> = BTreeMap::new();
+        for part in parts.iter().filter(|part| part.width <= width) {
+            let empty = Column::containing(part.start, width);
+            columns.entry(empty.start).or_insert(empty).add(part);
         }
 
-        insert(transaction, width, start, waits)?;
+        for column in columns.into_values() {
+            if let Some(ended) = ended_column(transaction, &column)? {
+                trim_column(transaction, width, ended)?;
+                has_expired |= delete_columns(transaction, width, retention_time.0 - keep)?;
+
+                if has_expired && width == HOUR_MS {
+                    let unused = "DELETE FROM place WHERE id NOT IN (SELECT place FROM wait)";
+                    transaction.execute(unused, [])?;
+                }
+            }
+
+            insert_coverage(transaction, &column)?;
+            insert_sums(
+                transaction,
+                width,
+                column.start.0,
+                limited(column.sums),
+                host,
+            )?;
+        }
     }
 
     Ok(())
 }
 
-fn insert(
+/// The start of the stored column that is complete because this one begins.
+fn ended_column(transaction: &Transaction<'_>, next: &Column) -> rusqlite::Result<Option<i64>> {
+    // Later columns are from a clock that was ahead.
+    let sql = "SELECT max(start) FROM coverage WHERE width = ? AND start <= ?";
+    let mut statement = transaction.prepare_cached(sql)?;
+    let newest: Option<i64> = statement.query_row([next.width, next.start.0], |row| row.get(0))?;
+
+    Ok(newest.filter(|newest| *newest < next.start.0))
+}
+
+/// Returns whether a wait was deleted.
+fn delete_columns(
+    transaction: &Transaction<'_>,
+    width: i64,
+    before: i64,
+) -> rusqlite::Result<bool> {
+    let delete = |sql| transaction.prepare_cached(sql)?.execute([width, before]);
+
+    delete("DELETE FROM coverage WHERE width = ? AND start < ?")?;
+    Ok(delete("DELETE FROM wait WHERE width = ? AND start < ?")? > 0)
+}
+
+fn insert_coverage(transaction: &Transaction<'_>, column: &Column) -> rusqlite::Result<()> {
+    let sql = "INSERT INTO coverage (width, start, recorded_ms, items) VALUES (?, ?, ?, ?)
+               ON CONFLICT DO UPDATE SET recorded_ms = recorded_ms + excluded.recorded_ms, items = coalesce(excluded.items, items)";
+
+    transaction.prepare_cached(sql)?.execute(params![
+        column.width,
+        column.start.0,
+        column.recorded_ms.cast_signed(),
+        column.items.map(u64::cast_signed)
+    ])?;
+    Ok(())
+}
+
+fn insert_sums(
     transaction: &Transaction<'_>,
     width: i64,
     start: i64,
-    waits: &[Wait],
+    sums: Sums,
+    host: impl Fn(i64) -> Option<String>,
 ) -> rusqlite::Result<()> {
     let place = "INSERT INTO place (path) VALUES (?) ON CONFLICT (path) DO UPDATE SET path = excluded.path RETURNING id";
     let mut place = transaction.prepare_cached(place)?;
-    let add = "INSERT INTO wait (width, start, place, session, client, blocked_ms) VALUES (?, ?, ?, ?, ?, ?)
-               ON CONFLICT DO UPDATE SET client = coalesce(excluded.client, client), blocked_ms = blocked_ms + excluded.blocked_ms";
+    let add = "INSERT INTO wait (width, start, place, session, client, blocked_ms, acquisitions) VALUES (?, ?, ?, ?, ?, ?, ?)
+               ON CONFLICT DO UPDATE SET client = coalesce(excluded.client, client), blocked_ms = blocked_ms + excluded.blocked_ms,
+               acquisitions = acquisitions + excluded.acquisitions";
     let mut add = transaction.prepare_cached(add)?;
-    for Wait {
-        lock,
-        session,
-        client,
-        blocked_ms,
-    } in waits
-    {
+
+    for ((lock, session), sum) in sums {
         let place: i64 = place.query_row([lock.as_str()], |row| row.get(0))?;
         add.execute(params![
             width,
             start,
             place,
             session,
-            client,
-            blocked_ms.cast_signed()
+            host(session),
+            sum.blocked_ms.cast_signed(),
+            sum.acquisitions.cast_signed()
         ])?;
     }
 
     Ok(())
 }
 
+/// `blocked_ms` and `acquisitions` must be the fourth and fifth field.
+fn read_sum(row: &rusqlite::Row<'_>) -> rusqlite::Result<Sum> {
+    Ok(Sum {
+        blocked_ms: row.get::<_, i64>(3)?.cast_unsigned(),
+        acquisitions: row.get::<_, i64>(4)?.cast_unsigned(),
+    })
+}
+
 /// Applies the limits to a column that is complete. Each save may have added other locks and sessions.
 fn trim_column(transaction: &Transaction<'_>, width: i64, start: i64) -> rusqlite::Result<()> {
-    let sql = "SELECT path, session, client, blocked_ms FROM wait JOIN place ON place.id = wait.place WHERE width = ? AND start = ?";
+    let sql = "SELECT path, session, client, blocked_ms, acquisitions FROM wait JOIN place ON place.id = wait.place
+               WHERE width = ? AND start = ?";
     let mut statement = transaction.prepare_cached(sql)?;
-    let waits = statement.query_map([width, start], |row| {
-        let path: String = row.get(0)?;
-        Ok(Wait {
-            lock: ZnodePath::parse(&path).unwrap_or_default(),
-            session: row.get(1)?,
-            client: row.get(2)?,
-            blocked_ms: row.get::<_, i64>(3)?.cast_unsigned(),
-        })
-    })?;
+    let mut rows = statement.query([width, start])?;
 
-    let waits: Vec<Wait> = waits.collect::<Result<_, _>>()?;
-    let kept = longest(waits.clone());
-    if kept.len() < waits.len() {
-        transaction.execute(
-            "DELETE FROM wait WHERE width = ? AND start = ?",
-            [width, start],
-        )?;
-        insert(transaction, width, start, &kept)?;
+    let mut sums = Sums::new();
+    let mut hosts: HashMap<i64, String> = HashMap::new();
+    while let Some(row) = rows.next()? {
+        let lock = ZnodePath::parse(&row.get::<_, String>(0)?).unwrap_or_default();
+        let session = row.get(1)?;
+        let host: Option<String> = row.get(2)?;
+
+        hosts.extend(host.map(|host| (session, host)));
+        sums.insert((lock, session), read_sum(row)?);
+    }
+
+    let count = sums.len();
+    let kept = limited(sums);
+    if kept.len() < count {
+        let delete = "DELETE FROM wait WHERE width = ? AND start = ?";
+        transaction.execute(delete, [width, start])?;
+        insert_sums(transaction, width, start, kept, |session| {
+            hosts.get(&session).cloned()
+        })?;
     }
 
     Ok(())
 }
+
+/// A visible lock, or the sum of several.
+struct Place {
+    lock: Option<ZnodePath>,
+    family: Option<ZnodePath>,
+}
+
+impl Place {
+    /// `None` if it may include a hidden lock.
+    fn visible(path: ZnodePath, is_sum: bool, filter: &dyn PathFilter) -> Option<Self> {
+        if !is_sum {
+            return filter.can_see(&path).then(|| Self {
+                family: family_of(&path),
+                lock: Some(path),
+            });
+        }
+
+        let parent = path.parent();
+        let family = parent.is_some().then_some(path);
+        filter
+            .can_see_subtree(&parent.unwrap_or_default())
+            .then_some(Self { lock: None, family })
+    }
+}
+
+/// The cells of the rows by name, each with the index of its column.
+type Cells = HashMap<String, Vec<(usize, Sum)>>;
 
 /// The map without hidden locks.
 pub(crate) fn contention_map(
     connection: &Connection,
     query: &ContentionQuery,
     now: Timestamp,
-    is_visible: impl Fn(&ZnodePath) -> bool,
+    filter: &dyn PathFilter,
 ) -> rusqlite::Result<ContentionMap> {
+    let mut map = empty_map(query, now);
+    read_coverage(connection, &mut map)?;
+    map.gaps.extend(lost_period(connection, map.from)?);
+    if !filter.can_see_subtree(&ZnodePath::root()) {
+        map.items.fill(None);
+    }
+
+    let mut rows = Cells::new();
+    let mut families = Cells::new();
+    let mut places: HashMap<(i64, bool), Option<Place>> = HashMap::new();
+
+    let sql = "SELECT start, place, session, blocked_ms, acquisitions, client FROM wait WHERE width = ? AND start >= ? AND start < ?";
+    let mut statement = connection.prepare_cached(sql)?;
+    let mut found = statement.query([map.column_ms.cast_signed(), map.from.0, map.to.0])?;
+    while let Some(row) = found.next()? {
+        let session: i64 = row.get(2)?;
+        let place = match places.entry((row.get(1)?, session == OTHER_LOCKS)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => {
+                let (id, is_sum) = *unknown.key();
+                let path = lock_path(connection, id)?;
+                let place = path.and_then(|path| Place::visible(path, is_sum, filter));
+                let is_wanted =
+                    |place: &Place| query.family.is_none() || place.family == query.family;
+                unknown.insert(place.filter(is_wanted))
+            }
+        };
+
+        let Some((place, column)) = place.as_ref().zip(map.column_at(Timestamp(row.get(0)?)))
+        else {
+            continue;
+        };
+
+        let sum = read_sum(row)?;
+        map.total[column] += sum.blocked_ms;
+        map.acquisitions[column] += sum.acquisitions;
+
+        let name = match query.by {
+            ContentionBy::Lock => place.lock.as_ref().map(ZnodePath::to_string),
+            ContentionBy::Client => row.get(5)?,
+            ContentionBy::Session => (![OTHER_SESSIONS, OTHER_LOCKS].contains(&session))
+                .then(|| SessionId(session).to_string()),
+        };
+        if let Some(name) = name {
+            rows.entry(name).or_default().push((column, sum));
+        }
+        if let Some(pattern) = &place.family {
+            let cells = families.entry(pattern.to_string()).or_default();
+            cells.push((column, sum));
+        }
+    }
+
+    let count = map.total.len();
+    let (families, families_left_out) = top_rows(families, count, query.limit);
+    let (mut rows, rows_left_out) = top_rows(rows, count, query.limit);
+
+    let folded = folded_families(places.values().flatten());
+    for row in &mut rows {
+        let lock = ZnodePath::parse(&row.name).ok();
+        row.family = lock
+            .as_ref()
+            .and_then(family_of)
+            .filter(|pattern| folded.contains(pattern));
+    }
+
+    Ok(ContentionMap {
+        rows,
+        families,
+        left_out: rows_left_out.saturating_add(families_left_out),
+        ..map
+    })
+}
+
+/// The families that have many locks in the range, or a sum of their own.
+fn folded_families<'a>(places: impl Iterator<Item = &'a Place>) -> HashSet<&'a ZnodePath> {
+    let mut folded = HashSet::new();
+    let mut lock_counts: HashMap<&ZnodePath, usize> = HashMap::new();
+
+    for place in places {
+        let Some(pattern) = &place.family else {
+            continue;
+        };
+        let count = lock_counts.entry(pattern).or_default();
+        *count += 1;
+
+        if place.lock.is_none() || *count > MAX_LOCKS_PER_FAMILY {
+            folded.insert(pattern);
+        }
+    }
+    folded
+}
+
+/// Has the narrowest columns that fit the range.
+fn empty_map(query: &ContentionQuery, now: Timestamp) -> ContentionMap {
     // Earlier times could overflow when they are rounded.
     let to = query.to.min(now).0.max(0);
     let from = query.from.0.max(now.0 - KEEP_MS).min(to);
@@ -227,78 +475,63 @@ pub(crate) fn contention_map(
         .iter()
         .find(fits)
         .map_or(HOUR_MS, |(width, _)| *width);
+
     let from = from - from.rem_euclid(width);
     let to = to + (-to).rem_euclid(width);
     let count = usize::try_from((to - from) / width).unwrap_or_default();
 
-    let mut total = vec![0; count];
-    let mut rows: HashMap<String, Vec<(usize, u64)>> = HashMap::new();
-
-    // Hidden locks are `None`.
-    let mut locks: HashMap<i64, Option<String>> = HashMap::new();
-    let sql = "SELECT start, place, session, client, blocked_ms FROM wait WHERE width = ? AND start >= ? AND start < ?";
-    let mut statement = connection.prepare_cached(sql)?;
-    let mut found = statement.query([width, from, to])?;
-    while let Some(row) = found.next()? {
-        let lock = match locks.entry(row.get(1)?) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(unknown) => {
-                let path = lock_path(connection, *unknown.key())?;
-                unknown.insert(path.filter(&is_visible).map(|path| path.to_string()))
-            }
-        };
-
-        let column = usize::try_from((row.get::<_, i64>(0)? - from) / width).unwrap_or(usize::MAX);
-        let Some(lock) = lock else { continue };
-        let Some(sum) = total.get_mut(column) else {
-            continue;
-        };
-
-        let blocked_ms = row.get::<_, i64>(4)?.cast_unsigned();
-        *sum += blocked_ms;
-        let session: i64 = row.get(2)?;
-        let name = match query.by {
-            ContentionBy::Lock => Some(lock.clone()),
-            ContentionBy::Client => row.get(3)?,
-            ContentionBy::Session => {
-                (session != OTHER_SESSIONS).then(|| SessionId(session).to_string())
-            }
-        };
-        if let Some(name) = name {
-            rows.entry(name).or_default().push((column, blocked_ms));
-        }
-    }
-
-    let sum = |waits: &[(usize, u64)]| waits.iter().map(|(_, blocked_ms)| blocked_ms).sum::<u64>();
-    let mut rows: Vec<(String, Vec<(usize, u64)>)> = rows.into_iter().collect();
-    rows.sort_by_cached_key(|(name, waits)| (Reverse(sum(waits)), name.clone()));
-
-    let left_out = u32::try_from(rows.len().saturating_sub(query.limit)).unwrap_or(u32::MAX);
-    rows.truncate(query.limit);
-
-    let rows = rows.into_iter().map(|(name, waits)| {
-        let mut columns = vec![0; count];
-        waits
-            .iter()
-            .for_each(|(column, blocked_ms)| columns[*column] += blocked_ms);
-
-        ContentionRow {
-            name,
-            blocked_ms: sum(&waits),
-            columns,
-        }
-    });
-
-    Ok(ContentionMap {
+    ContentionMap {
         from: Timestamp(from),
         to: Timestamp(to),
         column_ms: width.cast_unsigned(),
-        total,
-        rows: rows.collect(),
-        left_out,
-        gaps: Vec::from_iter(lost_period(connection, Timestamp(from))?),
-        marks: Vec::new(),
-    })
+        recorded_ms: vec![0; count],
+        total: vec![0; count],
+        acquisitions: vec![0; count],
+        items: vec![None; count],
+        ..ContentionMap::default()
+    }
+}
+
+fn read_coverage(connection: &Connection, map: &mut ContentionMap) -> rusqlite::Result<()> {
+    let sql = "SELECT start, recorded_ms, items FROM coverage WHERE width = ? AND start >= ? AND start < ?";
+    let mut statement = connection.prepare_cached(sql)?;
+    let mut rows = statement.query([map.column_ms.cast_signed(), map.from.0, map.to.0])?;
+
+    while let Some(row) = rows.next()? {
+        if let Some(column) = map.column_at(Timestamp(row.get(0)?)) {
+            map.recorded_ms[column] = row.get::<_, i64>(1)?.cast_unsigned();
+            map.items[column] = row.get::<_, Option<i64>>(2)?.map(i64::cast_unsigned);
+        }
+    }
+    Ok(())
+}
+
+/// The first rows, and the number of the other ones that have waits.
+fn top_rows(cells: Cells, column_count: usize, limit: usize) -> (Vec<ContentionRow>, u32) {
+    let mut rows = Vec::from_iter(cells);
+    rows.sort_by_cached_key(|(name, cells)| (Reverse(total(cells)), name.clone()));
+
+    let others = rows.split_off(limit.min(rows.len()));
+    let left_out = others.partition_point(|(_, cells)| total(cells).blocked_ms > 0);
+
+    let row = |(name, cells): (String, Vec<(usize, Sum)>)| {
+        let mut row = ContentionRow {
+            name,
+            family: None,
+            blocked_ms: total(&cells).blocked_ms,
+            columns: vec![0; column_count],
+            acquisitions: vec![0; column_count],
+        };
+
+        for (column, sum) in cells {
+            row.columns[column] += sum.blocked_ms;
+            row.acquisitions[column] += sum.acquisitions;
+        }
+        row
+    };
+
+    let rows = rows.into_iter().map(row).collect();
+    (rows, u32::try_from(left_out).unwrap_or(u32::MAX))
 }
 
 /// The time after `from` whose waits were in a damaged file.
@@ -322,47 +555,106 @@ fn lock_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<Zno
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::ClientInfo;
+
     use super::super::summary::SummaryDatabase;
     use super::*;
 
     /// A multiple of all widths.
     const START: i64 = 500_000 * HOUR_MS;
 
-    fn wait(lock: &str, session: i64, blocked_ms: u64) -> Wait {
-        let client = (session % 2 == 1).then(|| "10.0.0.1".to_owned());
-        Wait {
-            lock: ZnodePath::parse(lock).unwrap(),
-            session,
-            client,
-            blocked_ms,
+    /// Hides one lock, unless it is empty.
+    struct Hidden(&'static str);
+
+    impl PathFilter for Hidden {
+        fn can_see(&self, path: &ZnodePath) -> bool {
+            path.as_str() != self.0
+        }
+
+        fn can_see_subtree(&self, path: &ZnodePath) -> bool {
+            !self.0.starts_with(path.as_str())
         }
     }
 
-    fn database() -> (tempfile::TempDir, SummaryDatabase) {
-        let folder = tempfile::tempdir().unwrap();
-        let database = SummaryDatabase::for_tests(folder.path());
-        (folder, database)
+    type Cell = ((ZnodePath, i64), Sum);
+
+    fn cell(lock: &str, session: i64, blocked_ms: u64, acquisitions: u64) -> Cell {
+        let sum = Sum {
+            blocked_ms,
+            acquisitions,
+        };
+        ((ZnodePath::parse(lock).unwrap(), session), sum)
     }
 
-    fn map(
-        database: &SummaryDatabase,
-        hours: i64,
-        by: ContentionBy,
-        hidden: &str,
-    ) -> ContentionMap {
-        let from = Timestamp(START);
-        let to = Timestamp(START + hours * HOUR_MS);
-        let query = ContentionQuery {
-            from,
-            to,
-            by,
-            limit: 2,
-        };
+    fn wait(lock: &str, session: i64, blocked_ms: u64) -> Cell {
+        cell(lock, session, blocked_ms, 0)
+    }
 
-        let is_visible = |path: &ZnodePath| path.as_str() != hidden;
-        database
-            .read(|connection| contention_map(connection, &query, to, is_visible))
-            .unwrap()
+    struct Store {
+        database: SummaryDatabase,
+        _folder: tempfile::TempDir,
+    }
+
+    impl Store {
+        fn new() -> Self {
+            let folder = tempfile::tempdir().unwrap();
+            Self {
+                database: SummaryDatabase::for_tests(folder.path()),
+                _folder: folder,
+            }
+        }
+
+        /// Saves one second. Times count from `START`. Only the odd sessions have an address.
+        fn save(&self, at: i64, retention_time: i64, cells: &[Cell]) {
+            let second = Column {
+                recorded_ms: 1_000,
+                items: Some(7),
+                sums: cells.iter().cloned().collect(),
+                ..Column::containing(Timestamp(START + at), SECOND_MS)
+            };
+
+            let client = ClientInfo {
+                client: Some("10.0.0.1:5".to_owned()),
+                ..ClientInfo::default()
+            };
+            let report = SessionReport {
+                clients: [1, 3]
+                    .map(|id| (SessionId(id), client.clone()))
+                    .into_iter()
+                    .collect(),
+                ..SessionReport::default()
+            };
+
+            let parts = [second];
+            let retention_time = Timestamp(START + retention_time);
+            assert!(self.database.write(|transaction| save(
+                transaction,
+                &parts,
+                &report,
+                retention_time
+            )));
+        }
+
+        fn map(&self, span_ms: i64, by: ContentionBy, hidden: &'static str) -> ContentionMap {
+            self.read(&query(span_ms, by), hidden)
+        }
+
+        fn read(&self, query: &ContentionQuery, hidden: &'static str) -> ContentionMap {
+            let read = |connection: &Connection| {
+                contention_map(connection, query, query.to, &Hidden(hidden))
+            };
+            self.database.read(read).unwrap()
+        }
+    }
+
+    fn query(span_ms: i64, by: ContentionBy) -> ContentionQuery {
+        ContentionQuery {
+            from: Timestamp(START),
+            to: Timestamp(START + span_ms),
+            by,
+            family: None,
+            limit: 2,
+        }
     }
 
     fn rows(map: &ContentionMap) -> Vec<(&str, u64)> {
@@ -374,7 +666,7 @@ mod tests {
 
     #[test]
     fn hidden_locks_are_left_out_before_totals() {
-        let (_folder, database) = database();
+        let store = Store::new();
         let waits = [
             wait("/a", 1, 10),
             wait("/a", 2, 20),
@@ -383,11 +675,11 @@ mod tests {
         ];
 
         for minute in [0, 1, 70] {
-            let at = Timestamp(START + minute * MINUTE_MS + 30_000);
-            assert!(database.write(|transaction| save(transaction, &waits, at, at)));
+            let at = minute * MINUTE_MS + 30_000;
+            store.save(at, at, &waits);
         }
 
-        let all = map(&database, 1, ContentionBy::Lock, "");
+        let all = store.map(HOUR_MS, ContentionBy::Lock, "");
         assert_eq!(
             (all.column_ms, all.total.len(), &all.total[..3]),
             (60_000, 60, &[36, 36, 0][..])
@@ -397,15 +689,17 @@ mod tests {
             (vec![("/a", 60), ("/b", 10)], 1)
         );
         assert_eq!(all.rows[0].columns[..3], [30, 30, 0]);
+        assert_eq!(all.items[..3], [Some(7), Some(7), None]);
 
-        let visible = map(&database, 1, ContentionBy::Lock, "/a");
+        let visible = store.map(HOUR_MS, ContentionBy::Lock, "/a");
         assert_eq!(
             (rows(&visible), visible.left_out),
             (vec![("/b", 10), ("/c", 2)], 0)
         );
         assert_eq!(visible.total[..3], [6, 6, 0]);
+        assert_eq!(visible.items[0], None);
 
-        let day = map(&database, 24, ContentionBy::Session, "/c");
+        let day = store.map(24 * HOUR_MS, ContentionBy::Session, "/c");
         assert_eq!(
             (day.column_ms, day.total[0], day.total[7]),
             (600_000, 70, 35)
@@ -415,7 +709,7 @@ mod tests {
             [("0x0000000000000002", 60), ("0x0000000000000001", 45)]
         );
 
-        let week = map(&database, 7 * 24, ContentionBy::Client, "");
+        let week = store.map(7 * 24 * HOUR_MS, ContentionBy::Client, "");
         assert_eq!(
             (week.column_ms, week.total[..2].to_vec()),
             (3_600_000, vec![72, 36])
@@ -429,20 +723,61 @@ mod tests {
     }
 
     #[test]
+    fn columns_start_as_seconds_and_know_the_recorded_time() {
+        let store = Store::new();
+        store.save(1_000, 0, &[wait("/a", 1, 900)]);
+        store.save(2_000, 0, &[]);
+
+        let young = store.map(4_000, ContentionBy::Lock, "");
+        assert_eq!(young.total, [0, 900, 0, 0]);
+        assert_eq!(young.recorded_ms, [0, 1_000, 1_000, 0]);
+
+        let older = store.map(300_000, ContentionBy::Lock, "");
+        assert_eq!(older.column_ms, 5_000);
+        assert_eq!(older.recorded_ms[..2], [2_000, 0]);
+    }
+
+    #[test]
+    fn family_counts_all_members_unless_one_may_be_hidden() {
+        let store = Store::new();
+        let order = |number| cell(&format!("/locks/order-{number}"), OTHER_SESSIONS, 0, 1);
+        let mut cells: Vec<Cell> = (100..250).map(order).collect();
+        cells.extend([wait("/locks/order-249", 1, 40), cell("/mail", 0, 0, 3)]);
+        store.save(0, 0, &cells);
+
+        let all = store.map(1_000, ContentionBy::Lock, "");
+        let family = &all.families[0];
+        assert_eq!(
+            (family.name.as_str(), family.blocked_ms),
+            ("/locks/order-*", 40)
+        );
+        assert_eq!((family.acquisitions[0], all.acquisitions[0]), (150, 153));
+        assert_eq!(rows(&all), [("/locks/order-249", 40), ("/mail", 0)]);
+        assert_eq!(
+            (all.rows[0].family.is_some(), &all.rows[1].family),
+            (true, &None)
+        );
+        assert_eq!(all.left_out, 0, "no other lock has waits");
+
+        let only_family = ContentionQuery {
+            family: ZnodePath::parse("/locks/order-*").ok(),
+            ..query(1_000, ContentionBy::Lock)
+        };
+        assert_eq!(store.read(&only_family, "").acquisitions, [150]);
+        assert_eq!(store.read(&only_family, "/mail").acquisitions, [150]);
+        assert_eq!(
+            store.read(&only_family, "/locks/order-249").acquisitions,
+            [MAX_LOCKS_PER_FAMILY as u64 - 1]
+        );
+    }
+
+    #[test]
     fn column_keeps_the_longest_waits_when_it_ends() {
-        let (_folder, database) = database();
+        let store = Store::new();
         for chunk in 0..4 {
             let sessions = (1..4).map(|session| wait("/a", chunk * 10 + session, 10));
-            let locks = (0..60).map(|lock| wait(&format!("/l/{chunk}-{lock}"), 1, 1));
-            let waits: Vec<Wait> = sessions.chain(locks).collect();
-            let at = Timestamp(START + chunk * 10_000);
-
-            assert!(database.write(|transaction| save(
-                transaction,
-                &longest(waits.clone()),
-                at,
-                at
-            )));
+            let locks = (0..60).map(|lock| wait(&format!("/l/{chunk}-{lock}/lock"), 1, 1));
+            store.save(chunk * 10_000, 0, &Vec::from_iter(sessions.chain(locks)));
         }
 
         let count = |connection: &Connection| {
@@ -452,58 +787,45 @@ mod tests {
             })
         };
 
-        let before: (i64, i64, i64) = database.read(count).unwrap();
+        let before: (i64, i64, i64) = store.database.read(count).unwrap();
         assert_eq!(before, (252, 241, 360));
-        let next = Timestamp(START + MINUTE_MS);
-        assert!(database.write(|transaction| save(transaction, &[wait("/a", 1, 1)], next, next)));
+        store.save(MINUTE_MS, 0, &[wait("/a", 1, 1)]);
 
-        let after: (i64, i64, i64) = database.read(count).unwrap();
+        let after: (i64, i64, i64) = store.database.read(count).unwrap();
         assert_eq!(
             after,
-            (105, 100, 219),
-            "100 locks; one has five sessions and a row for the others"
+            (106, 101, 360),
+            "100 locks and a row for the others; one has five sessions and a row for the others"
         );
     }
 
     #[test]
     fn columns_expire_by_the_retention_clock() {
-        let (_folder, database) = database();
-        let save_at = |at: i64, retention_time: i64| {
-            let at = Timestamp(START + at);
-            let retention_time = Timestamp(START + retention_time);
-            assert!(database.write(|transaction| save(
-                transaction,
-                &[wait("/a", 1, 7)],
-                at,
-                retention_time
-            )));
-        };
+        let store = Store::new();
+        let save_at = |at, retention_time| store.save(at, retention_time, &[wait("/a", 1, 7)]);
+        let hour = || store.map(HOUR_MS, ContentionBy::Lock, "");
 
         save_at(0, 0);
 
         save_at(30 * KEEP_MS, MINUTE_MS);
-        assert_eq!(
-            rows(&map(&database, 1, ContentionBy::Lock, "")),
-            [("/a", 7)]
-        );
+        assert_eq!(rows(&hour()), [("/a", 7)]);
 
         save_at(2 * KEEP_MS, 2 * KEEP_MS);
-        assert_eq!(rows(&map(&database, 1, ContentionBy::Lock, "")), []);
+        assert_eq!(rows(&hour()), []);
+        assert_eq!(hour().recorded_ms[0], 0);
     }
 
     #[test]
     fn map_of_the_earliest_times_is_empty() {
-        let (_folder, database) = database();
-        let from = Timestamp(i64::MIN);
-        let to = Timestamp(i64::MIN + 1);
-        let query = ContentionQuery {
-            from,
-            to,
-            by: ContentionBy::default(),
-            limit: 1,
+        let earliest = ContentionQuery {
+            from: Timestamp(i64::MIN),
+            to: Timestamp(i64::MIN + 1),
+            ..query(0, ContentionBy::Lock)
         };
-        let map = database
-            .read(|connection| contention_map(connection, &query, Timestamp(START), |_| true));
-        assert_eq!(rows(&map.unwrap()), []);
+        let read = |connection: &Connection| {
+            contention_map(connection, &earliest, Timestamp(START), &Hidden(""))
+        };
+
+        assert_eq!(rows(&Store::new().database.read(read).unwrap()), []);
     }
 }

@@ -10,7 +10,11 @@ use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
 use super::{Recorder, unless_damaged};
 
 const MAX_COLUMNS: u64 = 120;
+const MIN_COLUMN_MS: u64 = 1_000;
+/// The longest time between two rounds of samples.
 const SAMPLE_INTERVAL_MS: u64 = 10_000;
+/// The newest file is committed once a second. Its last samples are valid until the next commit.
+const MAX_COMMIT_DELAY_MS: i64 = 2_000;
 
 /// The fields of a recorded `Queue` that charts show.
 #[derive(Debug, Deserialize)]
@@ -64,7 +68,12 @@ impl Recorder {
             return Ok(columns.finish());
         };
 
-        let mut files = self.periods.lock().readable_files(self.clock.now());
+        let now = self.clock.now();
+        let mut files = self.periods.lock().readable_files(now);
+        if let Some(newest) = files.last_mut() {
+            let next_commit = Timestamp(newest.until.0 + MAX_COMMIT_DELAY_MS);
+            newest.until = next_commit.min(now).max(newest.until);
+        }
         files.retain(|file| file.since < to && file.until > from);
 
         self.read(move |periods| {
@@ -82,7 +91,7 @@ impl QueueColumns {
         // Earlier times could overflow.
         let from = from.max(Timestamp(0));
         let span_ms = from.millis_until(to);
-        let column_ms = span_ms.div_ceil(MAX_COLUMNS).max(SAMPLE_INTERVAL_MS);
+        let column_ms = span_ms.div_ceil(MAX_COLUMNS).max(MIN_COLUMN_MS);
         let count = usize::try_from(span_ms.div_ceil(column_ms)).unwrap_or_default();
 
         Self {

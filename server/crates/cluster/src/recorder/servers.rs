@@ -13,9 +13,18 @@ use zooscope_protocol::ensemble::{
 
 use super::summary::KEEP_MS;
 
+/// The interval at which the servers are sampled.
+const ROUND_MS: i64 = 2_000;
+const KEEP_ROUNDS_MS: i64 = 60 * 60 * 1_000;
 const FINE_MS: i64 = 10_000;
 const KEEP_FINE_MS: i64 = 2 * 24 * 60 * 60 * 1_000;
 const COARSE_MS: i64 = 5 * 60 * 1_000;
+/// The widths of the columns, and how long they are kept.
+const COLUMNS: [(i64, i64); 3] = [
+    (ROUND_MS, KEEP_ROUNDS_MS),
+    (FINE_MS, KEEP_FINE_MS),
+    (COARSE_MS, KEEP_MS),
+];
 const MAX_COLUMNS: u64 = 360;
 /// How long a state is valid without another round.
 const MAX_AGE_MS: i64 = 10_000;
@@ -44,7 +53,7 @@ pub(crate) fn save(
         "DELETE FROM ensemble WHERE since < ?1 AND until < ?1",
         [oldest(KEEP_MS)],
     )?;
-    for (width, keep_ms) in [(FINE_MS, KEEP_FINE_MS), (COARSE_MS, KEEP_MS)] {
+    for (width, keep_ms) in COLUMNS {
         transaction.execute(
             "DELETE FROM load WHERE width = ? AND start < ?",
             [width, oldest(keep_ms)],
@@ -77,7 +86,7 @@ fn move_figures(
     );
     let mut insert = transaction.prepare_cached(&sql)?;
 
-    for width in [FINE_MS, COARSE_MS] {
+    for (width, _) in COLUMNS {
         let key = [
             Value::from(width),
             column_start(at.0, width).into(),
@@ -141,7 +150,8 @@ pub(crate) fn state_at(
     };
 
     let seen = state.at.unwrap_or(at);
-    for series in history(connection, seen, Timestamp(seen.0 + 1))?.series {
+    let moment = (seen.0, seen.0 + 1);
+    for series in read_columns(connection, moment, FINE_MS.unsigned_abs())?.series {
         let mut answering = state
             .servers
             .iter_mut()
@@ -164,9 +174,46 @@ pub(crate) fn history(
     let to = to.0.clamp(from, MAX_TIME);
     let min_column_ms = to.abs_diff(from).div_ceil(MAX_COLUMNS).max(1);
 
-    let is_fine =
-        min_column_ms < COARSE_MS.unsigned_abs() / 2 && has_fine_columns(connection, from)?;
-    let width = if is_fine { FINE_MS } else { COARSE_MS };
+    let mut history = read_columns(connection, (from, to), min_column_ms)?;
+    if history.column_ms == ROUND_MS.unsigned_abs() {
+        fill_late_rounds(&mut history);
+    }
+    Ok(history)
+}
+
+/// A round that takes longer leaves a column empty. The figures of the round before it are still the newest then.
+fn fill_late_rounds(history: &mut LoadHistory) {
+    const MAX_FILLED: usize = 2;
+
+    let has_round = history.is_recorded.clone();
+    for column in (0..has_round.len()).filter(|column| !has_round[*column]) {
+        let mut earlier = column.saturating_sub(MAX_FILLED)..column;
+        let Some(previous) = earlier.rfind(|earlier| has_round[*earlier]) else {
+            continue;
+        };
+
+        history.is_recorded[column] = true;
+        for series in &mut history.series {
+            series.values[column] = series.values[previous];
+        }
+    }
+}
+
+fn read_columns(
+    connection: &Connection,
+    (from, to): (i64, i64),
+    min_column_ms: u64,
+) -> rusqlite::Result<LoadHistory> {
+    let width =
+        if min_column_ms <= ROUND_MS.unsigned_abs() && has_columns(connection, ROUND_MS, from)? {
+            ROUND_MS
+        } else if min_column_ms < COARSE_MS.unsigned_abs() / 2
+            && has_columns(connection, FINE_MS, from)?
+        {
+            FINE_MS
+        } else {
+            COARSE_MS
+        };
     let column_ms = min_column_ms.next_multiple_of(width.unsigned_abs());
     let from = column_start(from, column_ms.cast_signed());
     let count = to.abs_diff(from).div_ceil(column_ms) as usize;
@@ -214,8 +261,8 @@ pub(crate) fn history(
     })
 }
 
-/// Whether no narrow column since this time has expired.
-fn has_fine_columns(connection: &Connection, from: i64) -> rusqlite::Result<bool> {
+/// Whether no column of this width since this time has expired.
+fn has_columns(connection: &Connection, width: i64, from: i64) -> rusqlite::Result<bool> {
     let oldest = |width: i64| {
         connection.query_row(
             "SELECT min(start) FROM load WHERE width = ?",
@@ -224,7 +271,7 @@ fn has_fine_columns(connection: &Connection, from: i64) -> rusqlite::Result<bool
         )
     };
 
-    Ok(match (oldest(FINE_MS)?, oldest(COARSE_MS)?) {
+    Ok(match (oldest(width)?, oldest(COARSE_MS)?) {
         (Some(fine), Some(coarse)) => fine <= from || column_start(fine, COARSE_MS) == coarse,
         (_, coarse) => coarse.is_none(),
     })
@@ -269,11 +316,19 @@ mod tests {
         };
 
         add(&[state(1_000, 9), state(3_000, 2), state(31_000, 4)], 0);
+        let hour = read(0, 3_600_000);
         assert_eq!(
-            read(0, 40_000).series[0].values,
+            hour.series[0].values[..4],
             [Some(9.0), None, None, Some(4.0)]
         );
-        assert_eq!(read(0, 40_000).is_recorded, [true, false, false, true]);
+        assert_eq!(hour.is_recorded[..4], [true, false, false, true]);
+
+        let rounds = read(0, 10_000);
+        assert_eq!(
+            rounds.series[0].values,
+            [Some(9.0), Some(2.0), Some(2.0), Some(2.0), None]
+        );
+        assert_eq!(rounds.is_recorded, [true, true, true, true, false]);
         assert_eq!(
             [0, 2_000, 20_000, 32_000].map(connections),
             [None, Some(9), None, Some(4)]

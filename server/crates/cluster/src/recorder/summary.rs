@@ -19,7 +19,7 @@ pub(super) const FILE: &str = "summary.db";
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES, SERVER_TABLES],
+    steps: &[TABLES, SERVER_TABLES, COVERAGE],
 };
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
@@ -49,6 +49,16 @@ CREATE TABLE IF NOT EXISTS load (
     requests_per_second INTEGER, connections INTEGER, watches INTEGER, znodes INTEGER, disk_bytes INTEGER, lag_ms INTEGER, outstanding INTEGER,
     PRIMARY KEY (width, start, server)
 ) STRICT, WITHOUT ROWID;
+";
+
+/// `coverage` has one row for each column of the contention map in which the console was counting. Earlier versions did not store
+/// that, so their columns with waits count as complete.
+const COVERAGE: &str = "
+ALTER TABLE wait ADD COLUMN acquisitions INTEGER NOT NULL DEFAULT 0;
+CREATE TABLE coverage (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, recorded_ms INTEGER NOT NULL, items INTEGER, PRIMARY KEY (width, start)
+) STRICT, WITHOUT ROWID;
+INSERT INTO coverage (width, start, recorded_ms) SELECT DISTINCT width, start, width FROM wait;
 ";
 
 #[derive(Debug)]

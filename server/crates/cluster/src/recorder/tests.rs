@@ -234,23 +234,29 @@ fn queue_columns_keep_peaks_and_leave_gaps_empty() {
         until: Some(Timestamp(30_000)),
         cause: GapCause::Disconnected.into(),
     };
-    let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(60_000), vec![gap]);
+    let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(1_210_000), vec![gap]);
     columns.read(&db, &path("/q"), Timestamp(60_000)).unwrap();
     let history = columns.finish();
 
-    assert_eq!(history.depth, [Some(9.0), None, Some(2.0), Some(0.0), None]);
     assert_eq!(
-        history.oldest_ms,
+        history.depth[..5],
+        [Some(9.0), None, Some(2.0), Some(0.0), None]
+    );
+    assert_eq!(
+        history.oldest_ms[..5],
         [Some(19_000.0), None, Some(29_000.0), Some(0.0), None]
     );
     assert_eq!(
-        history.in_rate,
+        history.in_rate[..5],
         [Some(3.0), None, Some(2.0), Some(0.0), None]
     );
-    assert_eq!(history.out_rate, [None; 5]);
+    assert_eq!(history.out_rate[..5], [None; 5]);
 
     let widest = QueueColumns::new(Timestamp(i64::MIN), Timestamp(i64::MAX), Vec::new());
     assert_eq!(widest.finish().depth.len(), 120);
+
+    let young = QueueColumns::new(Timestamp(0), Timestamp(10_000), Vec::new());
+    assert_eq!(young.finish().column_ms, 1_000);
 }
 
 #[test]
@@ -271,11 +277,11 @@ fn item_that_has_left_stops_ageing() {
     }
     file.commit(Timestamp(60_000)).unwrap();
 
-    let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(60_000), Vec::new());
+    let mut columns = QueueColumns::new(Timestamp(10_000), Timestamp(1_210_000), Vec::new());
     columns.read(&db, &path("/q"), Timestamp(60_000)).unwrap();
 
     assert_eq!(
-        columns.finish().oldest_ms,
+        columns.finish().oldest_ms[..5],
         [2_000.0, 4_000.0, 4_000.0, 4_000.0, 1_000.0].map(Some)
     );
 }
@@ -288,21 +294,22 @@ fn missed(at: i64, count: u32) -> MissedCount {
     }
 }
 
-/// The minutes and milliseconds for which the second contender was blocked.
-fn take_waits(blocked: &mut BlockedTime) -> Vec<(i64, u64)> {
-    let minutes = blocked.take().into_iter();
-    let waits = minutes.map(|(minute, sums)| {
-        assert_eq!(sums.len(), 1, "{sums:?}");
-        (minute.0, sums[&(path("/l"), 12)])
+/// The start of each column, its recorded time, and how long the second contender was blocked in it.
+fn take_waits(blocked: &mut BlockedTime) -> Vec<(i64, u64, u64)> {
+    let columns = blocked.take().into_iter();
+    let waits = columns.map(|column| {
+        let sum = column.sums.get(&(path("/l"), 12));
+        let blocked_ms = sum.map_or(0, |sum| sum.blocked_ms);
+        (column.start.0, column.recorded_ms, blocked_ms)
     });
     waits.collect()
 }
 
 #[test]
-fn blocked_time_is_exact_and_split_by_minute() {
+fn blocked_time_is_exact_and_split_by_second() {
     let [empty, both, second] = revisions().map(Arc::new);
     let mut blocked = BlockedTime::default();
-    blocked.restart(Some(empty.clone()), Timestamp(59_000));
+    blocked.restart(Some(empty.clone()), Timestamp(59_200));
 
     blocked.update(
         &both,
@@ -310,7 +317,10 @@ fn blocked_time_is_exact_and_split_by_minute() {
         Timestamp(59_930),
     );
     blocked.advance(Timestamp(60_010));
-    assert_eq!(take_waits(&mut blocked), [(0, 70), (60_000, 10)]);
+    assert_eq!(
+        take_waits(&mut blocked),
+        [(59_000, 800, 70), (60_000, 10, 10)]
+    );
 
     blocked.update(
         &second,
@@ -318,12 +328,15 @@ fn blocked_time_is_exact_and_split_by_minute() {
         Timestamp(60_133),
     );
     blocked.advance(Timestamp(62_000));
-    assert_eq!(take_waits(&mut blocked), [(60_000, 123)]);
+    assert_eq!(
+        take_waits(&mut blocked),
+        [(60_000, 990, 123), (61_000, 1_000, 0)]
+    );
     assert_eq!(take_waits(&mut blocked), []);
 }
 
 #[test]
-fn outages_and_clock_jumps_are_not_blocked_time() {
+fn outages_and_clock_jumps_are_not_recorded_time() {
     let [_, both, _] = revisions().map(Arc::new);
     let mut blocked = BlockedTime::default();
     blocked.restart(Some(both.clone()), Timestamp(1_000));
@@ -333,7 +346,10 @@ fn outages_and_clock_jumps_are_not_blocked_time() {
     for at in [3_020, 50_000, 50_003, 10_000] {
         blocked.advance(Timestamp(at));
     }
-    assert_eq!(take_waits(&mut blocked), [(0, 123)]);
+    assert_eq!(
+        take_waits(&mut blocked),
+        [(1_000, 100, 100), (3_000, 20, 20), (50_000, 3, 3)]
+    );
 }
 
 #[test]

@@ -38,6 +38,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const TICKS_PER_MINUTE: u64 = 60;
 const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
+/// At first the charts have narrow columns, so queues are sampled with each tick.
+const TICKS_WITH_ALL_SAMPLES: u64 = 5 * TICKS_PER_MINUTE;
 /// How many samples of queues are written in each interval.
 const MAX_SAMPLES: usize = 50;
 /// The limits for a file's growth after its snapshot, and for its age.
@@ -385,7 +387,8 @@ impl RecordingThread {
             return Err(Error::DiskFull);
         }
 
-        if self.ticks.is_multiple_of(TICKS_PER_QUEUE_SAMPLE) {
+        if self.ticks < TICKS_WITH_ALL_SAMPLES || self.ticks.is_multiple_of(TICKS_PER_QUEUE_SAMPLE)
+        {
             recording.sample_queues(self.seen_until, self.ticks, MAX_SAMPLES)?;
         }
 

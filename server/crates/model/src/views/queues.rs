@@ -109,7 +109,7 @@ pub(super) fn all_queues(revision: &Revision) -> impl Iterator<Item = &ZnodePath
 }
 
 /// The number of items in all queues.
-pub(super) fn item_count(revision: &Revision) -> u64 {
+pub fn item_count(revision: &Revision) -> u64 {
     let depths = revision
         .catalog
         .queues

@@ -30,7 +30,8 @@ pub enum Metric {
     Outstanding,
 }
 
-/// The servers in about 360 columns of time. Columns are multiples of ten seconds wide, and after two days of five minutes.
+/// The servers in about 360 columns of time. Columns are two seconds wide in short ranges of the last hour, otherwise multiples of ten
+/// seconds, and after two days of five minutes.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LoadHistory {

@@ -108,7 +108,7 @@ impl Request for LoadHistoryRequest {
     type Answer = LoadHistory;
 }
 
-/// How long clients were blocked in a time range.
+/// How long clients were blocked, and how often they acquired locks, in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -119,6 +119,8 @@ pub struct ContentionRequest {
     pub to: Option<Timestamp>,
     #[serde(default)]
     pub by: ContentionBy,
+    /// Counts only the locks of this family, such as `/locks/order-*`.
+    pub family: Option<ZnodePath>,
     /// The maximum number of rows, 1 to 10,000. By default 50.
     pub limit: Option<u32>,
 }
