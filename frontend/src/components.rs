@@ -20,6 +20,7 @@ mod plan;
 mod plot;
 mod reactive;
 mod review;
+mod tile;
 mod toast;
 mod virtual_rows;
 
@@ -43,5 +44,6 @@ pub(crate) use self::plan::*;
 pub(crate) use self::plot::*;
 pub(crate) use self::reactive::*;
 pub(crate) use self::review::*;
+pub(crate) use self::tile::*;
 pub(crate) use self::toast::*;
 pub(crate) use self::virtual_rows::*;

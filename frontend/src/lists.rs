@@ -1,11 +1,13 @@
 //! Filtering, ordering and scrolling of lists, independent of the browser.
 
+mod contention_rows;
 mod event_filter;
 mod highlight;
 mod stable_order;
 mod tree_rows;
 mod viewport;
 
+pub use self::contention_rows::*;
 pub use self::event_filter::*;
 pub use self::highlight::*;
 pub use self::stable_order::*;

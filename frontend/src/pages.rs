@@ -16,6 +16,7 @@ pub(crate) mod events;
 mod files;
 mod first_steps;
 mod graph;
+mod heat;
 mod list;
 mod lock;
 pub(crate) mod locks;

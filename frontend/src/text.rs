@@ -236,6 +236,14 @@ pub fn shown_of(shown: usize, total: u32) -> String {
     )
 }
 
+/// The link to a list: `All 14 locks`.
+pub fn all_of(count: u32, plural: &str) -> String {
+    match count {
+        0 | 1 => format!("All {plural}"),
+        _ => format!("All {} {plural}", format_number(count.into())),
+    }
+}
+
 pub fn trend(first: Option<u32>, last: Option<u32>) -> String {
     match (first, last) {
         (Some(first), Some(last)) => format!("from {first} to {last}"),

@@ -6,7 +6,7 @@ use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::console::CLUSTER;
 use harness::zookeeper::{self, Options, silent_session};
-use harness::{Console, Fixture, TIMEOUT, eventually};
+use harness::{Console, Fixture};
 
 use crate::helpers::open_screen;
 
@@ -34,18 +34,30 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
         .await;
     kazoo.queue_for_lock(&client, "/calm", &["e", "f"]).await;
 
-    // The map is loaded every ten seconds.
     open_screen(&browser, &fixture.console, "overview").await;
     let [busy, calm] = ["/busy", "/calm"].map(map_row);
-    let shapes = format!("{calm} path");
-    eventually("the map has both locks", TIMEOUT * 2, async || {
-        let count = browser.count(&shapes).await;
-        if count > 0 { Ok(()) } else { Err(count) }
-    })
-    .await;
+    browser.find(&format!("{calm} path")).await;
+
+    // The newest column is not complete, but its missing part does not count.
+    browser
+        .script(&format!("document.querySelector({busy:?}).focus()"))
+        .await;
+    let shown_value = format!("{busy} [data-testid=plot-value]");
+    browser
+        .wait_for("the strip ends with all waiters", async || {
+            browser.press_key(Key::End).await;
+            let value = browser.text(&shown_value).await;
+            if value == "3 waiting" {
+                Ok(())
+            } else {
+                Err(value)
+            }
+        })
+        .await;
+    browser.script("document.activeElement.blur()").await;
 
     let other_cursor = format!("{calm} .plot-line");
-    assert_eq!(browser.count(&other_cursor).await, 0);
+    browser.wait_until_gone(&other_cursor).await;
     browser.move_mouse(&busy, [0.4, 0.5], false).await;
     browser.find(&other_cursor).await;
 

@@ -88,7 +88,27 @@ async fn demo_has_no_clipped_text() {
     }
 
     assert!(clipped.is_empty(), "{clipped:#?}");
+    assert_overview_is_above_the_fold(&browser, &console).await;
     browser.close().await;
+}
+
+/// With the hints and the problems above them, the queues and the servers are still on the screen.
+async fn assert_overview_is_above_the_fold(browser: &Browser, console: &Console) {
+    browser.set_width(1440).await;
+    browser.open(&console.url("/c/demo/overview")).await;
+    for part in [
+        "[data-testid=problem-banner]",
+        "[data-testid=contention-row][data-path='/locks/order-*']",
+        "[data-testid=map-row] path",
+        "[data-testid=overview-queue]",
+        ".overview-pair [data-testid=health]",
+    ] {
+        browser.find(part).await;
+    }
+
+    let bottom = "return document.querySelector('.overview-pair').getBoundingClientRect().bottom";
+    let bottom: f64 = browser.script_as(bottom).await;
+    assert!(bottom <= 900.0, "the panels end at {bottom} px");
 }
 
 #[tokio::test]

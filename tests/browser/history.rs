@@ -194,7 +194,6 @@ async fn timeline_and_map_show_who_blocked() {
     let (fixture, kazoo, browser) = start().await;
     let moment = hand_over(&kazoo, &browser).await;
 
-    // Waits are saved every ten seconds.
     let from = Timestamp(moment.0 - 60_000);
     let to = Timestamp(moment.0 + 60_000);
     let map = format!("/clusters/{CLUSTER}/history/contention?from={from}&to={to}&by=lock&limit=9");
@@ -240,12 +239,11 @@ async fn timeline_and_map_show_who_blocked() {
         .await;
     wait_for_focus(&browser, &chart).await;
 
-    // The columns are minutes of the clock, so the wait may be in any of the last few, or in two.
     let shown_value = format!("{row} [data-testid=plot-value]");
     browser
         .wait_for("the arrow keys lead to the waits", async || {
             let mut values = Vec::new();
-            for key in [Key::End, Key::Left, Key::Left, Key::Left, Key::Left] {
+            for key in std::iter::once(Key::Home).chain(std::iter::repeat_n(Key::Right, 100)) {
                 browser.press_key(key).await;
                 let value = browser.text(&shown_value).await;
                 if value.ends_with(" waiting") && value != "0 waiting" {

@@ -8,6 +8,7 @@ use crate::helpers::open_screen;
 
 const SUMMARY: &str = "[data-testid=strip]";
 const HEALTH: &str = "[data-testid=health]";
+const TILES: &str = "[data-testid=tiles]";
 const BANNER: &str = "[data-testid=problem-banner]";
 
 #[tokio::test]
@@ -42,10 +43,12 @@ async fn overview_shows_problems_first() {
     kazoo.hold("bob/app/mail").await;
     kazoo.start_acquiring("ann/app/mail").await;
     zookeeper::wait_for_children(&observer, "/app/mail", 2).await;
-    let totals =
-        "return [...document.querySelectorAll('.total-value')].map(total => total.textContent)";
     browser
-        .wait_for_script(totals, json!(["1", "2", "0"]))
+        .wait_for_texts(TILES, &["of 1 waiting", "in 0 queues"])
+        .await;
+    browser.wait_for_exact_text(".tile-figure", "0").await;
+    browser
+        .wait_for_exact_text("[data-testid=all-locks]", "All 2 locks")
         .await;
     assert_eq!(
         browser.count(BANNER).await,
@@ -56,6 +59,12 @@ async fn overview_shows_problems_first() {
     kazoo.start_acquiring("bob/app/index").await;
     browser
         .wait_for_texts(BANNER, &["Deadlock", "ann", "bob"])
+        .await;
+    browser.wait_for_exact_text(".tile-figure", "2").await;
+    let trend = format!("{TILES} [data-testid=trend]");
+    let description = "Clients waiting, on average: up to 2 waiting";
+    browser
+        .wait_for_attribute(&trend, "aria-label", description)
         .await;
     assert_eq!(browser.count(&format!("{SUMMARY} .pill")).await, 0);
     browser.wait_for_texts(".rail", &["Locks", "2"]).await;
@@ -110,7 +119,7 @@ async fn assert_numbers_are_labelled(browser: &Browser) {
     let headings = "return [...document.querySelectorAll('.o-locks th:not(.o-map)')].map(head => head.textContent)";
     assert_eq!(
         browser.script(headings).await,
-        json!(["Lock", "Blocked time", "Held by", "Held for", "Waiting"])
+        json!(["Lock", "Held by", "Held for", "Waiting"])
     );
 
     browser.set_width(390).await;

@@ -17,7 +17,7 @@ use crate::format::escape_invisible;
 use crate::router::{Page, Router};
 use crate::state::{Clock, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes};
 use crate::text;
-use crate::timeline::{Shape, Steps, TimeRange, frame, gap_sides, scale_top};
+use crate::timeline::{Shape, TimeRange, average_waiters, frame, gap_sides, scale_top};
 
 /// The debounce delay of the scrubber.
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
@@ -231,9 +231,7 @@ fn scrubber(
     let position = move || rewind.axis().position(shown.get().unwrap_or_default());
     let shapes = move || {
         let axis = rewind.axis();
-        let waiters = rewind.with_map(|map| {
-            Steps::of_columns(map.from, map.column_ms, &rewind.waiters(&map.total))
-        });
+        let waiters = rewind.with_map(|map| average_waiters(map, &map.total));
         let waiters = waiters.unwrap_or_default();
         let paths = waiters.paths(axis, scale_top(waiters.highest().unwrap_or_default()));
         let incidents = rewind.with_incidents(|incidents| incident_frames(axis, incidents));

@@ -5,21 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
+use serde::de::DeserializeOwned;
 use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
 use zooscope_protocol::history::{LockTimeline, QueueHistory};
-use zooscope_protocol::request::{LockTimelineRequest, QueueHistoryRequest};
+use zooscope_protocol::request::{LockTimelineRequest, QueueHistoryRequest, Request};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::sleep;
 use crate::components::{
-    BarLane, ChartData, ChartMark, Panel, Plot, Series, Unit, chart, dynamic, prose, sparkline,
-    time_shapes,
+    BarLane, ChartData, ChartMark, Panel, Plot, Quantity, Series, Trend, Unit, chart, dynamic,
+    prose, trend_chart, trend_shapes,
 };
 use crate::format::{format_number, or_unknown};
+use crate::pages::heat::waiter_trend;
 use crate::router::Router;
-use crate::state::{ClusterState, Fetch, Rewind, Stream, use_fetch, use_request};
+use crate::state::{ClusterState, Fetch, Rewind, Stream, use_fetch};
 use crate::timeline::{
-    Steps, TimeRange, bars, gap_sides, hold_names, holds, scale_top, waiter_steps, worst_hold,
+    Steps, TimeRange, bars, gap_sides, hold_names, holds, waiter_steps, worst_hold,
 };
 use crate::{api, text};
 
@@ -154,13 +156,32 @@ pub(super) fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView
     view! { <p class="chart-note quiet">{dynamic(move || prose(&note()))}</p> }.into_any()
 }
 
-fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<QueueHistory> {
-    use_request(move || {
-        let TimeRange { from, to } = range.get();
+/// Keeps each answer with its range, so that a chart moves only when it has the values to fill its width.
+pub(super) fn use_history<R>(
+    range: Memo<TimeRange>,
+    request: impl Fn(TimeRange) -> Option<R> + Send + Sync + 'static,
+) -> Fetch<(TimeRange, R::Answer)>
+where
+    R: Request + Clone + PartialEq + Send + Sync + 'static,
+    R::Answer: DeserializeOwned + Send + Sync,
+{
+    let router = expect_context::<Router>();
+    let key = move || {
+        let range = Some(range.get()).filter(|range| range.from < range.to)?;
+        Some((router.cluster(), range, request(range)?))
+    };
+
+    use_fetch(key, |(cluster, range, request)| async move {
+        Ok((range, api::read(&cluster, &request).await?))
+    })
+}
+
+fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<(TimeRange, QueueHistory)> {
+    use_history(range, move |range| {
         Some(QueueHistoryRequest {
             path: ZnodePath::parse(&path).ok()?,
-            from: Some(from),
-            to: Some(to),
+            from: Some(range.from),
+            to: Some(range.to),
         })
     })
 }
@@ -224,77 +245,74 @@ pub(super) fn queue_chart(
     range: Signal<TimeRange>,
     marks: Signal<Vec<ChartMark>>,
 ) -> AnyView {
-    let range = zoomed(range);
     let label = format!("History of {path}");
-    let history = use_queue_history(path, range);
+    let history = use_queue_history(path, zoomed(range));
+    let range = zoomed(Signal::derive(move || {
+        let loaded = history.last_value(|(range, _)| *range);
+        loaded.unwrap_or_else(|| range.get())
+    }));
 
     let data = Memo::new(move |_| {
         let data = |history: &QueueHistory| ChartData {
-            lane: None,
             panels: queue_panels(history),
             gaps: gap_sides(range.get(), &history.gaps),
             marks: marks.get(),
+            ..ChartData::default()
         };
 
         // Empty panels keep their place while the history loads.
         history
-            .last_value(data)
+            .last_value(|(_, history)| data(history))
             .unwrap_or_else(|| data(&QueueHistory::default()))
     });
 
     view! { {chart(label, range, data)} {chart_note(history)} }.into_any()
 }
 
-/// The depth of a queue in a row of a table, on the axis of the contention map.
+/// In the span of the page. It has no values until they are loaded.
+fn depth_trend(path: String) -> Signal<Trend> {
+    let rewind = expect_context::<Rewind>();
+    let history = use_queue_history(path, Memo::new(move |_| rewind.axis()));
+
+    let trend = Memo::new(move |_| {
+        let loaded = history.last_value(|(range, history)| {
+            (
+                *range,
+                Steps::of_columns(history.from, history.column_ms, &history.depth),
+            )
+        });
+        let (range, steps) = loaded.unwrap_or_else(|| (rewind.axis(), Steps::default()));
+
+        Trend {
+            quantity: Quantity::Items,
+            range,
+            steps,
+        }
+    });
+    trend.into()
+}
+
+/// The depth of a queue in a row of a table.
 pub(super) fn depth_strip(path: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let range = Memo::new(move |_| rewind.axis());
     let label = format!("Depth of {path}");
-
-    // The axis moves only once in each column of the map.
-    let requested = Memo::new(move |_| {
-        let axis = range.get();
-        TimeRange::between(axis.from, axis.to.min(rewind.recent.get()))
-    });
-    let history = use_queue_history(path, requested);
-
-    let depth = Memo::new(move |_| {
-        let steps = |history: &QueueHistory| {
-            Steps::of_columns(history.from, history.column_ms, &history.depth)
-        };
-        history.last_value(steps).unwrap_or_default()
-    });
-
-    let gaps = move || {
-        history
-            .last_value(|history| gap_sides(range.get(), &history.gaps))
-            .unwrap_or_default()
-    };
-    let shapes = move || {
-        let depth = depth.read();
-        let paths = depth.paths(range.get(), scale_top(depth.highest().unwrap_or_default()));
-        vec![("area", paths.area), ("line", paths.line)]
-    };
+    let trend = depth_trend(path);
 
     let value = move |at| {
-        or_unknown(
-            depth
-                .read()
-                .value_at(at)
-                .map(|depth| format_number(depth as u64)),
-        )
+        let depth = trend.read().steps.value_at(at);
+        or_unknown(depth.map(|depth| format_number(depth as u64)))
     };
     let plot = Plot {
         testid: "depth-row",
         label,
-        range,
+        range: Memo::new(move |_| trend.read().range),
         key_steps: Signal::stored(ROW_KEY_STEPS),
         describe: Arc::new(value),
         open: Callback::new(move |at| rewind.open(at)),
     };
 
     let content = view! {
-        {time_shapes(gaps, shapes, Vec::new)}
+        {trend_shapes(trend)}
         <span class="plot-value num">{dynamic(move || rewind.pointed.get().map(value))}</span>
     };
     plot.view(content.into_any())
@@ -302,28 +320,10 @@ pub(super) fn depth_strip(path: String) -> AnyView {
 
 /// The waiters of a lock in the span of the page, on the Overview and on Problems.
 pub(super) fn waiter_sparkline(path: String) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-
-    let values = move || {
-        let trend = rewind
-            .row(&path)
-            .map(|row| rewind.waiter_trend(&row.columns));
-        trend.unwrap_or_default()
-    };
-    sparkline(values).into_any()
+    trend_chart(waiter_trend(Some(path)))
 }
 
 /// The depth of a queue in the same span.
 pub(super) fn depth_sparkline(path: String) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-    let history = use_queue_history(path, Memo::new(move |_| rewind.axis()));
-
-    let values = move || {
-        let depths = |history: &QueueHistory| {
-            let known = history.depth.iter().flatten();
-            known.map(|depth| *depth as u32).collect()
-        };
-        history.last_value(depths).unwrap_or_default()
-    };
-    sparkline(values).into_any()
+    trend_chart(depth_trend(path))
 }

@@ -1,124 +1,56 @@
 //! The contention map of the overview: when clients were blocked, and the state of each lock now.
 
-use std::sync::Arc;
-
 use leptos::prelude::*;
-use zooscope_protocol::history::{ContentionBy, ContentionRow};
-use zooscope_protocol::request::LockTimelineRequest;
+use zooscope_protocol::history::{ContentionBy, ContentionMap};
 use zooscope_protocol::view::Overview as Summary;
-use zooscope_protocol::{Lock, Timestamp, ZnodePath};
+use zooscope_protocol::{Lock, LockFamily};
 
 use crate::components::{
-    Dynamic, Plot, absence_note, dynamic, footnote, gap_legend, keyed_rows, latest, legend_entry,
-    level_mark, lock_level, mark_legend, option_control, path_text, prose, time_axis, time_shapes,
+    absence_note, dynamic, harm_level, keyed_rows, level_mark, lock_level, mark_legend,
+    option_control, path_text, prose, time_axis, when,
 };
-use crate::format::{
-    Level, UNKNOWN, format_average, format_duration_seconds, format_number, or_unknown,
-};
+use crate::format::{Level, format_average, format_duration_seconds, format_number, or_unknown};
+use crate::lists::{ContentionEntry, contention_entries};
+use crate::pages::heat::{heat_legend, heat_strip};
 use crate::pages::list::Row;
 use crate::pages::locks::{blocked_waiters, holder_names};
 use crate::pages::time_held;
 use crate::router::{Page, Route, Router};
-use crate::state::{CONTENTION_ROWS, Rewind, Stream, Toasts};
-use crate::timeline::{HEAT_LEVELS, busiest_moment, gap_sides, heat_shapes, mark_shapes};
-use crate::{api, text};
+use crate::state::{CONTENTION_ROWS, OpenProblems, Rewind, Stream};
+use crate::text;
 
+/// With these limits, the queues and the servers fit on a screen that is 900 pixels high.
 const MAX_ROWS: usize = 10;
-/// The number of contenders to load for finding the busiest moment of a cell.
-const MAX_CONTENDERS: u32 = 1_000;
-/// A wait is counted when it is saved, up to this much later.
-const MAX_SAVE_DELAY_MS: i64 = 15_000;
-
-#[derive(Clone, Copy)]
-struct MapState {
-    rewind: Rewind,
-    router: Router,
-    toasts: Toasts,
-    /// The most waiters of any row and column.
-    highest: Memo<f64>,
-}
-
-impl MapState {
-    /// Reactive.
-    fn column_at(self, at: Timestamp) -> Option<usize> {
-        self.rewind.with_map(|map| {
-            let column = map.from.millis_until(at).checked_div(map.column_ms)?;
-            Some((column as usize).min(map.total.len().checked_sub(1)?))
-        })?
-    }
-
-    /// Opens the moment of a cell in which the most clients waited.
-    fn open(self, name: &str, at: Timestamp) {
-        let Some(range) = untrack(|| self.rewind.column(self.column_at(at)?)) else {
-            return;
-        };
-
-        let is_lock = self.rewind.by.get_untracked() == ContentionBy::Lock;
-        let lock = if is_lock {
-            ZnodePath::parse(name).ok()
-        } else {
-            None
-        };
-        let cluster = untrack(|| self.router.cluster());
-
-        self.toasts.run(async move {
-            let request = lock.map(|path| LockTimelineRequest {
-                path,
-                from: Some(Timestamp(range.from.0 - MAX_SAVE_DELAY_MS)),
-                to: Some(range.to),
-                limit: Some(MAX_CONTENDERS),
-            });
-            let timeline = match request {
-                Some(request) => api::read(&cluster, &request).await.ok(),
-                None => None,
-            };
-
-            let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
-            self.rewind.open(busiest.unwrap_or(at));
-            Ok(())
-        });
-    }
-}
+const MAX_ROWS_BELOW_PROBLEMS: usize = 6;
 
 pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
+    let problems = expect_context::<OpenProblems>();
 
-    let highest = Memo::new(move |_| {
-        let recorded = rewind.with_map(|map| {
-            let waiters = map.rows.iter().flat_map(|row| rewind.waiters(&row.columns));
-            waiters.flatten().fold(0.0, f64::max)
-        });
-        let current = summary.read().top_locks.iter().map(blocked_waiters).max();
-        recorded
-            .unwrap_or_default()
-            .max(current.unwrap_or_default() as f64)
+    let rows = Memo::new(move |_| {
+        let limit = match problems.current(|list| list.open > 0) {
+            Some(true) => MAX_ROWS_BELOW_PROBLEMS,
+            _ => MAX_ROWS,
+        };
+        // The legend of the marks takes the place of a row.
+        let has_marks = rewind.with_map(|map| !map.marks.is_empty()) == Some(true);
+        let limit = limit - usize::from(has_marks);
+
+        let summary = summary.read();
+        let entries =
+            |map: Option<&ContentionMap>| contention_entries(rewind.by.get(), &summary, map, limit);
+
+        rewind
+            .with_map(|map| entries(Some(map)))
+            .unwrap_or_else(|| entries(None))
     });
-
-    let map = MapState {
-        rewind,
-        router,
-        toasts: expect_context(),
-        highest,
-    };
-
-    let rows = Memo::new(move |_| row_names(summary, rewind));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
 
-    let class = move || {
-        if is_empty.get() {
-            "summary o-locks none"
-        } else {
-            "summary o-locks"
-        }
-    };
-
     let empty_text = move || {
-        let is_lock = rewind.by.get() == ContentionBy::Lock;
-        let text = if is_lock {
-            "No lock is held."
-        } else {
-            "No client was blocked."
+        let text = match rewind.by.get() {
+            ContentionBy::Lock => "No lock is held.",
+            ContentionBy::Client | ContentionBy::Session => "No client was blocked.",
         };
         is_empty.get().then(|| absence_note(text))
     };
@@ -129,100 +61,33 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         })
     };
 
+    // Says why the time axis is shorter than the chosen span.
+    let clock = expect_context::<Stream>().clock;
+    let start_note =
+        Memo::new(move |_| Some(text::history_start(rewind.start()?, clock.present())));
+    let all_locks = Memo::new(move |_| text::all_of(summary.read().locks, "locks"));
+
     view! {
         <section class="panel contention" aria-label="Contention" data-testid="contention">
             <header class="panel-head">
                 <h2>"Contention"</h2>
+                <span class="quiet o-start">{start_note}</span>
                 <span class="spacer"></span>
-                {dynamic(move || (!is_empty.get()).then(|| legend(rewind)))}
+                {when(move || !is_empty.get(), heat_legend)}
                 {option_control("Rows", "by", &CONTENTION_ROWS)}
-                <a class="link" href=router.live_href(Page::Locks)>"All locks"</a>
+                <a class="link" href=router.live_href(Page::Locks) data-testid="all-locks">{all_locks}</a>
             </header>
-            <table class=class aria-label="Contention">
+            <table class="summary o-locks" class:none=is_empty aria-label="Contention">
                 <thead>{dynamic(move || table_head(rewind))}</thead>
-                <tbody>{keyed_rows(move || rows.get(), move |(by, name), _| map_row(map, summary, by, name))}</tbody>
+                <tbody>{keyed_rows(move || rows.get(), move |entry, _| map_row(summary, entry))}</tbody>
             </table>
             {dynamic(empty_text)}
             {dynamic(move || rewind.with_map(|map| mark_legend(&map.marks))?)}
-            {start_note(rewind)}
             {dynamic(error)}
         </section>
     }
     .into_any()
 }
-
-/// The current top locks come first, then those that were contended earlier.
-fn row_names(summary: Memo<Summary>, rewind: Rewind) -> Vec<(ContentionBy, String)> {
-    let by = rewind.by.get();
-    let mut names: Vec<String> = match by {
-        ContentionBy::Lock => summary
-            .read()
-            .top_locks
-            .iter()
-            .map(|lock| lock.path.to_string())
-            .collect(),
-        ContentionBy::Client | ContentionBy::Session => Vec::new(),
-    };
-
-    rewind.with_map(|map| {
-        for row in map.rows.iter().filter(|row| row.blocked_ms > 0) {
-            if names.len() < MAX_ROWS && !names.contains(&row.name) {
-                names.push(row.name.clone());
-            }
-        }
-    });
-
-    names.into_iter().map(|name| (by, name)).collect()
-}
-
-fn legend(rewind: Rewind) -> Option<AnyView> {
-    let column_ms = rewind.with_map(|map| map.column_ms)?;
-    let title = format!("Waiters, averaged over {}", text::round_duration(column_ms));
-
-    let levels = HEAT_LEVELS
-        .iter()
-        .map(|level| legend_entry(level.class, level.label));
-    let levels = levels.collect_view();
-    let gaps = gap_legend(&gap_sides(rewind.axis(), &rewind.gaps()));
-
-    Some(view! { <p class="legend quiet"><span>{title}</span> {levels} {gaps}</p> }.into_any())
-}
-
-/// Says why the time axis is shorter than the chosen span.
-fn start_note(rewind: Rewind) -> Dynamic {
-    let clock = expect_context::<Stream>().clock;
-    dynamic(move || {
-        let note = text::history_start(rewind.start()?, clock.present());
-        Some(footnote(note))
-    })
-}
-
-/// The title of a column in a table of the overview.
-pub(super) struct Heading {
-    pub(super) class: &'static str,
-    pub(super) title: &'static str,
-}
-
-impl Heading {
-    pub(super) fn view(self) -> impl IntoView {
-        view! { <th scope="col" class=self.class>{self.title}</th> }
-    }
-}
-
-const LOCK_HEADINGS: [Heading; 3] = [
-    Heading {
-        class: "o-who",
-        title: "Held by",
-    },
-    Heading {
-        class: "o-time right",
-        title: "Held for",
-    },
-    Heading {
-        class: "o-count right",
-        title: "Waiting",
-    },
-];
 
 fn table_head(rewind: Rewind) -> AnyView {
     let by = rewind.by.get();
@@ -231,8 +96,18 @@ fn table_head(rewind: Rewind) -> AnyView {
         ContentionBy::Client => "Client",
         ContentionBy::Session => "Session",
     };
-    let lock_headings = (by == ContentionBy::Lock)
-        .then(|| LOCK_HEADINGS.into_iter().map(Heading::view).collect_view());
+
+    let figures = match by {
+        ContentionBy::Lock => view! {
+            <th scope="col" class="o-who">"Held by"</th>
+            <th scope="col" class="o-time right">"Held for"</th>
+            <th scope="col" class="o-count right">"Waiting"</th>
+        }
+        .into_any(),
+        ContentionBy::Client | ContentionBy::Session => {
+            view! { <th scope="col" class="o-blocked right">"Blocked time"</th> }.into_any()
+        }
+    };
 
     view! {
         <tr>
@@ -241,156 +116,120 @@ fn table_head(rewind: Rewind) -> AnyView {
                 <span class="hidden-label">"Contention over time"</span>
                 {time_axis(move || rewind.axis())}
             </th>
-            <th scope="col" class="o-blocked right">"Blocked time"</th>
-            {lock_headings}
+            {figures}
         </tr>
     }
     .into_any()
 }
 
-fn map_row(map: MapState, summary: Memo<Summary>, by: ContentionBy, name: String) -> AnyView {
-    let rewind = map.rewind;
-    let row_name = name.clone();
-    let recorded = Memo::new(move |_| rewind.row(&row_name));
+fn map_row(summary: Memo<Summary>, entry: ContentionEntry) -> AnyView {
+    let router = expect_context::<Router>();
+    let name = entry.name().to_owned();
 
-    let blocked = move || {
-        let is_complete = rewind.with_map(|map| map.left_out) == Some(0);
-        match recorded.read().as_ref() {
-            Some(row) => format_duration_seconds(row.blocked_ms),
-            None if is_complete => format_duration_seconds(0),
-            None => UNKNOWN.to_owned(),
+    let (level, cells) = match &entry {
+        ContentionEntry::Lock(path) => lock_cells(summary, path.clone()),
+        ContentionEntry::Family(pattern) => family_cells(summary, pattern.clone()),
+        ContentionEntry::Client(_) | ContentionEntry::Session(_) => {
+            (Memo::new(|_| Level::Ok), blocked_cell(name.clone()))
         }
     };
-
-    let target = name.clone();
-    let href = move || row_route(map.router, by, &target).href();
-
-    let lock = (by == ContentionBy::Lock).then(|| top_lock(summary, name.clone()));
-    let mark = lock.map(lock_mark);
-    let lock_cells = lock.map(lock_cells);
-    let chart = row_chart(map, name.clone(), recorded, lock);
 
     view! {
         <tr data-testid="contention-row" data-path=name.clone()>
             <td class="o-path mono">
-                <span class="o-mark">{mark}</span>
-                <a class="row-link" href=href>{path_text(&name)}</a>
+                <span class="o-mark">{dynamic(move || level_mark(level.get()))}</span>
+                <a class="row-link" href=move || row_route(router, &entry).href()>{path_text(&name)}</a>
             </td>
-            <td class="o-map">{chart}</td>
-            <td class="o-blocked right num" data-label="Blocked time">{blocked}</td>
-            {lock_cells}
+            <td class="o-map">{heat_strip(name.clone())}</td>
+            {cells}
         </tr>
     }
     .into_any()
 }
 
-fn row_route(router: Router, by: ContentionBy, name: &str) -> Route {
-    match by {
-        ContentionBy::Lock => router.link(Page::Lock(name.to_owned())),
-        ContentionBy::Client => router.link(Page::Sessions).with("q", name),
-        ContentionBy::Session => router.link(Page::Session(name.to_owned())),
+fn row_route(router: Router, entry: &ContentionEntry) -> Route {
+    match entry.clone() {
+        ContentionEntry::Lock(path) => router.link(Page::Lock(path)),
+        ContentionEntry::Family(pattern) => router.link(Page::Family(pattern)),
+        ContentionEntry::Client(host) => router.link(Page::Sessions).with("q", &host),
+        ContentionEntry::Session(id) => router.link(Page::Session(id)),
     }
 }
 
-fn top_lock(summary: Memo<Summary>, path: String) -> Row<Lock> {
-    latest(move || {
+fn blocked_cell(name: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let blocked = move || {
+        let blocked_ms = rewind.with_map(|map| Some(map.row(&name)?.blocked_ms));
+        or_unknown(blocked_ms.flatten().map(format_duration_seconds))
+    };
+
+    view! { <td class="o-blocked right num" data-label="Blocked time">{blocked}</td> }.into_any()
+}
+
+/// The level of the lock's worst problem, and its present state. That is unknown for a lock that is only in the map.
+fn lock_cells(summary: Memo<Summary>, path: String) -> (Memo<Level>, AnyView) {
+    let lock: Row<Lock> = Memo::new(move |_| {
         let summary = summary.read();
         let mut locks = summary.top_locks.iter();
         locks.find(|lock| lock.path.as_str() == path).cloned()
-    })
-}
-
-/// The level of the lock's worst problem.
-fn lock_mark(lock: Row<Lock>) -> AnyView {
+    });
     let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
-    dynamic(move || level_mark(level.get())).into_any()
-}
 
-/// The cells below [`LOCK_HEADINGS`].
-fn lock_cells(lock: Row<Lock>) -> AnyView {
-    let is_idle = Memo::new(move |_| {
-        lock.read()
-            .as_ref()
-            .is_none_or(|lock| blocked_waiters(lock) == 0)
-    });
-
-    // A lock without contenders may not exist any more.
-    let text = move |text: fn(&Lock) -> String| move || or_unknown(lock.read().as_ref().map(text));
-    let waiter_count = |lock: &Lock| format_number(blocked_waiters(lock));
-
-    view! {
-        <td class="o-who cut" data-label="Held by">{text(holder_names)}</td>
-        <td class="right" data-label="Held for">{time_held(lock)}</td>
-        <td class="right num" class:idle=is_idle data-label="Waiting">{text(waiter_count)}</td>
-    }
-    .into_any()
-}
-
-fn row_chart(
-    map: MapState,
-    name: String,
-    recorded: Memo<Option<ContentionRow>>,
-    lock: Option<Row<Lock>>,
-) -> AnyView {
-    let rewind = map.rewind;
-
-    // The recording is some seconds behind, so the running column has the waiters of now.
-    let current = Memo::new(move |_| {
-        let is_present = rewind.moment().is_none() && rewind.zoom.read().is_none();
-        if !is_present {
-            return None;
-        }
-
-        lock?
-            .read()
-            .as_ref()
-            .map(blocked_waiters)
-            .filter(|waiters| *waiters > 0)
-    });
-
+    let holders = move || or_unknown(lock.read().as_ref().map(holder_names));
     let waiters = Memo::new(move |_| {
-        // A row that the map has left out is unknown.
-        let idle = rewind.with_map(|map| (vec![0; map.total.len()], map.left_out == 0));
-        let (idle, is_complete) = idle.unwrap_or_default();
-
-        let mut waiters = match recorded.read().as_ref() {
-            Some(row) => rewind.waiters(&row.columns),
-            None if is_complete => rewind.waiters(&idle),
-            None => vec![None; idle.len()],
-        };
-        if let Some((last, current)) = waiters.last_mut().zip(current.get()) {
-            *last = Some(current as f64);
-        }
-        waiters
+        let lock = lock.read();
+        let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
+        known.map(blocked_waiters)
     });
 
-    let value = move |at: Timestamp| {
-        let waiters = map
-            .column_at(at)
-            .and_then(|column| *waiters.read().get(column)?);
-        or_unknown(waiters.map(|waiters| format!("{} waiting", format_average(waiters))))
+    let cells = view! {
+        <td class="o-who cut" data-label="Held by">{holders}</td>
+        <td class="right" data-label="Held for">{time_held(lock)}</td>
+        {waiter_cell(waiters)}
     };
+    (level, cells.into_any())
+}
 
-    let plot = Plot {
-        testid: "map-row",
-        label: format!("Waiters of {name}"),
-        range: Memo::new(move |_| rewind.axis()),
-        key_steps: Signal::derive(move || waiters.read().len()),
-        describe: Arc::new(value),
-        open: Callback::new(move |at| map.open(&name, at)),
-    };
+fn family_cells(summary: Memo<Summary>, pattern: String) -> (Memo<Level>, AnyView) {
+    let family: Row<LockFamily> = Memo::new(move |_| {
+        let summary = summary.read();
+        let mut families = summary.top_families.iter();
+        families
+            .find(|family| family.pattern.as_str() == pattern)
+            .cloned()
+    });
 
-    let gaps = move || gap_sides(rewind.axis(), &rewind.gaps());
-    let shapes = move || heat_shapes(&waiters.read(), map.highest.get());
-    let marks = move || {
-        rewind
-            .with_map(|map| mark_shapes(rewind.axis(), &map.marks))
-            .unwrap_or_default()
-    };
+    let activity = move || or_unknown(family.read().as_ref().map(family_activity));
+    let waiters = Memo::new(move |_| {
+        let family = family.read();
+        let known = family.as_ref().filter(|family| family.waiters_are_known);
+        known.map(|family| u64::from(family.waiter_count))
+    });
+    let level = Memo::new(move |_| {
+        let family = family.read();
+        family
+            .as_ref()
+            .map_or(Level::Ok, |family| harm_level(family.harm_level))
+    });
 
-    let content = view! {
-        {time_shapes(gaps, shapes, marks)}
-        <span class="plot-value num" data-testid="plot-value">{dynamic(move || rewind.pointed.get().map(value))}</span>
+    let cells = view! {
+        <td class="o-family num" colspan="2" data-label="Locks">{activity}</td>
+        {waiter_cell(waiters)}
     };
-    plot.view(content.into_any())
+    (level, cells.into_any())
+}
+
+fn family_activity(family: &LockFamily) -> String {
+    let held = format!("{} held", format_number(family.held.into()));
+    match family.rate {
+        Some(rate) => format!("{held}, {} taken a second", format_average(rate)),
+        None => held,
+    }
+}
+
+fn waiter_cell(waiters: Memo<Option<u64>>) -> AnyView {
+    let is_idle = move || waiters.get().is_none_or(|waiters| waiters == 0);
+    let text = move || or_unknown(waiters.get().map(format_number));
+
+    view! { <td class="right num" class:idle=is_idle data-label="Waiting">{text}</td> }.into_any()
 }

@@ -1,17 +1,20 @@
 //! The overview: problems first, then the most important locks and queues.
 
+mod figures;
+
 use leptos::prelude::*;
 use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{View, ZnodePath};
 
+use self::figures::key_figures;
 use crate::components::{
     Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark,
-    loading_state, path_text, span_control, sparkline, text_of, time_axis, when, worst_level,
+    loading_state, path_text, span_control, text_of, when, worst_level,
 };
-use crate::format::{Level, format_number, or_unknown};
+use crate::format::{Level, format_number};
 use crate::pages::applications::application_section;
 use crate::pages::charts::depth_strip;
-use crate::pages::contention::{Heading, contention_section};
+use crate::pages::contention::contention_section;
 use crate::pages::demo_hints::demo_hints;
 use crate::pages::ensemble::health_panel;
 use crate::pages::files::activity::activity_panels;
@@ -20,8 +23,10 @@ use crate::pages::first_steps::first_steps;
 use crate::pages::problem::problem_banner;
 use crate::pages::{events, oldest_item_age};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, OpenProblems, Rewind, capabilities, shows_files, use_view};
+use crate::state::{ClusterState, OpenProblems, capabilities, shows_files, use_view};
 use crate::text;
+
+const MAX_QUEUES: usize = 4;
 
 #[component]
 pub(crate) fn Overview() -> impl IntoView {
@@ -35,7 +40,7 @@ pub(crate) fn Overview() -> impl IntoView {
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
     // The applications of the past are not recorded.
     let router = expect_context::<Router>();
-    let leads_with_applications = move || !summary.read().has_own_locks && !router.is_rewound();
+    let shows_applications = move || !summary.read().has_own_locks && !router.is_rewound();
 
     let body = move || {
         if !ready.get() {
@@ -44,11 +49,12 @@ pub(crate) fn Overview() -> impl IntoView {
 
         view! {
             {blind_spots()}
-            {when(leads_with_applications, application_section)}
+            {when(move || shows_applications() && !is_used(), application_section)}
             {first_steps(summary)}
-            {when(is_used, move || totals(summary))}
+            {when(is_used, move || key_figures(summary))}
             {contention_section(summary)}
             <div class="overview-pair">{queue_section(summary)} {has_servers.then(health_panel)}</div>
+            {when(move || shows_applications() && is_used(), application_section)}
         }
         .into_any()
     };
@@ -95,78 +101,12 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
     verdict.map(|(class, symbol, label)| view! { <span class=class>{icon(symbol)} {label}</span> })
 }
 
-/// The waiters, locks and items of the whole cluster.
-fn totals(summary: Memo<Summary>) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-    let has_evidence = expect_context::<ClusterState>().has_evidence;
-
-    let total = move |name: &'static str,
-                      value: fn(&Summary) -> u64,
-                      note: fn(&Summary) -> String,
-                      trend| {
-        let value = Memo::new(move |_| {
-            or_unknown(
-                has_evidence
-                    .get()
-                    .then(|| format_number(value(&summary.read()))),
-            )
-        });
-        let note = Memo::new(move |_| has_evidence.get().then(|| note(&summary.read())));
-
-        view! {
-            <div class="total">
-                <dt>{name}</dt>
-                <dd><span class="num total-value">{value}</span> " " <span class="quiet">{note}</span> {trend}</dd>
-            </div>
-        }
-    };
-
-    let waiters = sparkline(move || {
-        let trend = rewind.with_map(|map| rewind.waiter_trend(&map.total));
-        trend.unwrap_or_default()
-    });
-
-    view! {
-        <dl class="panel totals" data-testid="totals">
-            {total("Clients waiting", |summary| summary.waiter_count.into(), |_| String::new(), waiters.into_any())}
-            {total(
-                "Locks",
-                |summary| summary.locks.into(),
-                |summary| format!("({} with waiters)", format_number(summary.contended.into())),
-                ().into_any(),
-            )}
-            {total(
-                "Items queued",
-                |summary| summary.items,
-                |summary| format!("in {}", text::many(summary.queues.into(), "queue", "queues")),
-                ().into_any(),
-            )}
-        </dl>
-    }
-    .into_any()
-}
-
-const QUEUE_HEADINGS: [Heading; 3] = [
-    Heading {
-        class: "o-who",
-        title: "State",
-    },
-    Heading {
-        class: "o-count right",
-        title: "Items",
-    },
-    Heading {
-        class: "o-time right",
-        title: "Oldest",
-    },
-];
-
 fn queue_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
-    let rewind = expect_context::<Rewind>();
+    let all_queues = Memo::new(move |_| text::all_of(summary.read().queues, "queues"));
     let paths = Memo::new(move |_| {
         let summary = summary.read();
-        let queues = summary.top_queues.iter();
+        let queues = summary.top_queues.iter().take(MAX_QUEUES);
         queues
             .map(|queue| queue.path.to_string())
             .collect::<Vec<_>>()
@@ -174,30 +114,21 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
 
     let is_empty = Memo::new(move |_| paths.with(Vec::is_empty));
 
-    let class = move || {
-        if is_empty.get() {
-            "summary o-queues none"
-        } else {
-            "summary o-queues"
-        }
-    };
-
     view! {
-        <section class="panel">
+        <section class="panel" data-testid="overview-queues">
             <header class="panel-head">
                 <h2>"Queues"</h2>
                 <span class="spacer"></span>
-                <a class="link" href=router.live_href(Page::Queues)>"All queues"</a>
+                <a class="link" href=router.live_href(Page::Queues)>{all_queues}</a>
             </header>
-            <table class=class aria-label="Queues">
+            <table class="summary o-queues" class:none=is_empty aria-label="Queues">
                 <thead>
                     <tr>
                         <th scope="col" class="o-path">"Queue"</th>
-                        <th scope="col" class="o-map">
-                            <span class="hidden-label">"Depth over time"</span>
-                            {time_axis(move || rewind.axis())}
-                        </th>
-                        {QUEUE_HEADINGS.into_iter().map(Heading::view).collect_view()}
+                        <th scope="col" class="o-map">"Depth"</th>
+                        <th scope="col" class="o-who">"State"</th>
+                        <th scope="col" class="o-count right">"Items"</th>
+                        <th scope="col" class="o-time right">"Oldest"</th>
                     </tr>
                 </thead>
                 <tbody>{keyed_rows(move || paths.get(), move |path, _| queue_row(summary, path))}</tbody>

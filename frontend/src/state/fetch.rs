@@ -1,5 +1,6 @@
 //! Loads data over HTTP. Each response is kept with the key that it was requested for.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Poll, Waker};
@@ -13,6 +14,31 @@ use crate::api::{self, ApiError};
 use crate::browser::scoped_interval;
 use crate::router::Router;
 use crate::state::Stream;
+
+thread_local! {
+    static RUNNING_REQUESTS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Whether any [`Fetch`] waits for a response. Not reactive.
+pub(super) fn is_loading() -> bool {
+    RUNNING_REQUESTS.get() > 0
+}
+
+/// Counts a request until it ends or is abandoned.
+struct RunningRequest;
+
+impl RunningRequest {
+    fn start() -> Self {
+        RUNNING_REQUESTS.set(RUNNING_REQUESTS.get() + 1);
+        Self
+    }
+}
+
+impl Drop for RunningRequest {
+    fn drop(&mut self) {
+        RUNNING_REQUESTS.set(RUNNING_REQUESTS.get().saturating_sub(1));
+    }
+}
 
 /// The state of a [`Fetch`] for its current key.
 pub(crate) enum Load<'a, T> {
@@ -193,6 +219,7 @@ impl Requests {
             async move {
                 let Some(request) = request else { return };
 
+                let _running = RunningRequest::start();
                 is_running.try_set(true);
                 let is_wanted = move || key_number.try_get() == Some(number);
                 if let Some(outcome) = run_while(request, is_wanted, waker).await {

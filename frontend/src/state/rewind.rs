@@ -3,9 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::gap::GapCauseCode;
-use zooscope_protocol::history::{
-    ContentionBy, ContentionMap, ContentionRow, Direction, Incident, RecordingGap,
-};
+use zooscope_protocol::history::{ContentionBy, ContentionMap, Direction, Incident, RecordingGap};
 use zooscope_protocol::request::{
     ContentionRequest, HistoryStepRequest, IncidentsRequest, RecordedPeriodRequest,
 };
@@ -13,12 +11,15 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api::ApiError;
 use crate::router::{MOMENT, Page, Router, SPAN, UrlOption, ZOOM};
+use crate::state::fetch::is_loading;
 use crate::state::{Clock, Fetch, Toasts, use_fetch};
-use crate::timeline::{DAY_MS, HOUR_MS, TimeRange, average_waiters};
+use crate::timeline::{DAY_MS, HOUR_MS, TimeRange, average_waiters, gap_sides, map_axis};
 use crate::{api, text};
 
-/// How often the newest part of the chart is loaded.
-const REFRESH_INTERVAL_MS: i64 = 10_000;
+/// How often the newest part of the charts is loaded. Short charts move faster, because each second is a large part of them.
+const MIN_REFRESH_INTERVAL_MS: i64 = 2_000;
+const MAX_REFRESH_INTERVAL_MS: i64 = 10_000;
+const REFRESHES_PER_SPAN: i64 = 60;
 const MAX_ROWS: u32 = 50;
 const MAX_INCIDENTS: u32 = 200;
 
@@ -57,17 +58,18 @@ struct ChartRequest {
 struct Chart {
     request: ChartRequest,
     map: ContentionMap,
+    axis: TimeRange,
+    /// The time before the recording, if the map includes it.
+    before_start: Option<RecordingGap>,
     /// The gaps of the recording. The map may have more, because it is saved separately.
     recording_gaps: Vec<RecordingGap>,
     incidents: Vec<Incident>,
     /// The start of the recording, if the map is shorter than requested because of it.
     start: Option<Timestamp>,
-    /// The map counts the waits until this time.
-    loaded_at: Timestamp,
 }
 
 impl Chart {
-    async fn load(request: ChartRequest, clock: Clock) -> Result<Self, ApiError> {
+    async fn load(request: ChartRequest) -> Result<Self, ApiError> {
         let ChartRequest { cluster, range, by } = &request;
         let period = api::read(cluster, &RecordedPeriodRequest {}).await;
         let fitted = range.fitted(period.as_ref().ok().and_then(|period| period.since));
@@ -77,10 +79,10 @@ impl Chart {
             from: Some(fitted.from),
             to: Some(fitted.to),
             by: *by,
+            family: None,
             limit: Some(MAX_ROWS),
         };
-        let mut map = api::read(cluster, &contention).await?;
-        let loaded_at = untrack(|| clock.present());
+        let map = api::read(cluster, &contention).await?;
 
         let newest_incidents = IncidentsRequest {
             limit: Some(MAX_INCIDENTS),
@@ -93,32 +95,61 @@ impl Chart {
             Err(_) => (Some(map.from), map.gaps.clone()),
         };
 
-        // Without a recording, an empty column does not mean that no client waited.
-        if is_fitted || start.is_none_or(|start| start > map.from) {
-            let before_start = RecordingGap {
-                since: map.from.min(range.from),
-                until: start,
-                cause: Statement::without_fact(
-                    GapCauseCode::BeforeRecording,
-                    text::NOTHING_RECORDED.to_owned(),
-                ),
-            };
-            recording_gaps.insert(0, before_start.clone());
-
-            if !is_fitted {
-                map.gaps.insert(0, before_start);
-            }
-        }
+        let begins_later = is_fitted || start.is_none_or(|start| start > map.from);
+        let before_start = begins_later.then(|| RecordingGap {
+            since: map.from.min(range.from),
+            until: start,
+            cause: Statement::without_fact(
+                GapCauseCode::BeforeRecording,
+                text::NOTHING_RECORDED.to_owned(),
+            ),
+        });
+        recording_gaps.splice(0..0, before_start.clone());
 
         Ok(Self {
             request,
+            axis: map_axis(&map, fitted),
             map,
+            before_start: before_start.filter(|_| !is_fitted),
             recording_gaps,
             incidents: incidents.map(|page| page.items).unwrap_or_default(),
             start: if is_fitted { start } else { None },
-            loaded_at,
         })
     }
+
+    /// The highest average of any row and column.
+    fn most_waiters(&self) -> f64 {
+        let rows = self.map.rows.iter().chain(&self.map.families);
+        rows.filter_map(|row| average_waiters(&self.map, &row.columns).highest())
+            .fold(0.0, f64::max)
+    }
+}
+
+/// The present, in steps that depend on the `start` of the recording. It stands still in a hidden tab, so that nothing is loaded there.
+fn recent_time(clock: Clock, start: StoredValue<Option<Timestamp>>) -> Memo<Timestamp> {
+    /// The clock of the page does not tick exactly.
+    const TOLERANCE_MS: i64 = 200;
+
+    Memo::new(move |before: Option<&Timestamp>| {
+        let now = clock.present();
+        let Some(before) = before.copied().filter(|_| clock.files().is_none()) else {
+            return now;
+        };
+
+        // A step abandons the running requests, so a slow server gets the longest interval.
+        let interval = match start.get_value().filter(|_| !is_loading()) {
+            Some(start) => (now.0 - start.0) / REFRESHES_PER_SPAN,
+            None => MAX_REFRESH_INTERVAL_MS,
+        };
+        let interval = interval.clamp(MIN_REFRESH_INTERVAL_MS, MAX_REFRESH_INTERVAL_MS);
+
+        let is_due = (now.0 - before.0).abs() + TOLERANCE_MS >= interval;
+        if is_due && !document().hidden() {
+            now
+        } else {
+            before
+        }
+    })
 }
 
 #[derive(Clone, Copy)]
@@ -135,6 +166,8 @@ pub(crate) struct Rewind {
     pub(crate) pointed: RwSignal<Option<Timestamp>>,
     /// The grouping of the map's rows.
     pub(crate) by: Memo<ContentionBy>,
+    /// The top of the scale that all heat strips share.
+    pub(crate) most_waiters: Memo<f64>,
     chart: Fetch<Chart>,
     /// Whether the loaded map has the rows that the page shows. Its range may be that of an earlier request.
     has_map: Memo<bool>,
@@ -145,21 +178,8 @@ impl Rewind {
         let span = Memo::new(move |_| router.option(SPAN, &CHART_SPANS));
         let by = Memo::new(move |_| router.option("by", &CONTENTION_ROWS));
 
-        // Stands still in a hidden tab, so that nothing is loaded there.
-        let tick = Memo::new(move |before: Option<&i64>| {
-            let tick = clock.present().0 / REFRESH_INTERVAL_MS;
-            match before {
-                Some(before) if document().hidden() => *before,
-                _ => tick,
-            }
-        });
-
-        let recent = Memo::new(move |_| {
-            // A memo that is only tracked is not computed again. The present also jumps when the period of the files arrives.
-            tick.get();
-            clock.files();
-            untrack(|| clock.present())
-        });
+        let start = StoredValue::new(None);
+        let recent = recent_time(clock, start);
 
         let zoom = Memo::new(move |_| TimeRange::from_url(&router.query(ZOOM)));
         let range = Memo::new(move |before: Option<&TimeRange>| {
@@ -174,7 +194,14 @@ impl Rewind {
             let route = router.route()?;
             let has_charts = matches!(
                 route.page,
-                Page::Overview | Page::Queue(_) | Page::Problems | Page::Ensemble
+                Page::Overview
+                    | Page::Locks
+                    | Page::Lock(_)
+                    | Page::Family(_)
+                    | Page::Problem(_)
+                    | Page::Queue(_)
+                    | Page::Problems
+                    | Page::Ensemble
             );
             let is_shown = has_charts || clock.moment.get().is_some();
             is_shown.then(|| ChartRequest {
@@ -184,10 +211,9 @@ impl Rewind {
             })
         });
 
-        let chart = use_fetch(
-            move || request.get(),
-            move |request| Chart::load(request, clock),
-        );
+        let chart = use_fetch(move || request.get(), Chart::load);
+        Effect::new(move || start.set_value(chart.last_value(|chart| chart.start).flatten()));
+
         let has_map = Memo::new(move |_| {
             let rows = |request: &ChartRequest| (request.cluster.clone(), request.by);
             let wanted = request.read().as_ref().map(rows);
@@ -205,6 +231,9 @@ impl Rewind {
             zoom,
             pointed: RwSignal::new(None),
             by,
+            most_waiters: Memo::new(move |_| {
+                chart.last_value(Chart::most_waiters).unwrap_or_default()
+            }),
             chart,
             has_map,
         }
@@ -248,33 +277,15 @@ impl Rewind {
 
     /// The range of the chart. Reactive.
     pub(crate) fn axis(self) -> TimeRange {
-        let loaded = self.with_map(|map| TimeRange {
-            from: map.from,
-            to: map.to,
-        });
+        let loaded = self
+            .with_map(|_| ())
+            .and(self.with_chart(|chart| chart.axis));
         loaded.unwrap_or_else(|| self.range.get())
     }
 
-    /// The chosen span without the time before the recording. Unlike [`Self::axis`], it is not rounded to columns. Reactive.
+    /// The chosen span without the time before the recording. Unlike [`Self::axis`], it does not wait for the map. Reactive.
     pub(crate) fn recorded_range(self) -> TimeRange {
         self.range.get().fitted(self.start())
-    }
-
-    /// The average number of waiters in each column of a row of the map. Reactive.
-    pub(crate) fn waiters(self, blocked: &[u64]) -> Vec<Option<f64>> {
-        let waiters =
-            |chart: &Chart| average_waiters(&chart.map, blocked, chart.start, chart.loaded_at);
-        self.with_chart(waiters).unwrap_or_default()
-    }
-
-    /// The rounded averages for a sparkline. Reactive.
-    pub(crate) fn waiter_trend(self, blocked: &[u64]) -> Vec<u32> {
-        let known = self.waiters(blocked).into_iter().flatten();
-        let mut trend: Vec<u32> = known.map(|waiters| waiters.round() as u32).collect();
-
-        // The newest column lacks the seconds that are not saved yet, which would look like a recovery.
-        trend.pop();
-        trend
     }
 
     /// Zooms all charts of the page. The range never ends in the future. `None` returns to the whole span.
@@ -296,7 +307,27 @@ impl Rewind {
 
     /// The gaps in the range of the chart. Reactive.
     pub(crate) fn gaps(self) -> Vec<RecordingGap> {
-        self.with_map(|map| map.gaps.clone()).unwrap_or_default()
+        let before_start = self.with_chart(|chart| chart.before_start.clone());
+        let gaps = |map: &ContentionMap| {
+            before_start
+                .iter()
+                .flatten()
+                .chain(&map.gaps)
+                .cloned()
+                .collect()
+        };
+        self.with_map(gaps).unwrap_or_default()
+    }
+
+    /// The parts of the axis in which waits were not counted. Reactive.
+    pub(crate) fn unrecorded_sides(self) -> Vec<(f64, f64)> {
+        let axis = self.axis();
+        let sides = self.with_map(|map| {
+            let mut sides = average_waiters(map, &map.total).unknown_sides(axis);
+            sides.extend(gap_sides(axis, &map.gaps));
+            sides
+        });
+        sides.unwrap_or_default()
     }
 
     /// Reactive.
@@ -307,22 +338,17 @@ impl Rewind {
         })?
     }
 
-    /// One row of the map. Reactive.
-    pub(crate) fn row(self, name: &str) -> Option<ContentionRow> {
-        self.with_map(|map| map.rows.iter().find(|row| row.name == name).cloned())?
-    }
-
-    /// The time range of a column, clipped to the present. Reactive.
-    pub(crate) fn column(self, index: usize) -> Option<TimeRange> {
+    /// The time range of the column that contains a time, clipped to the present. Reactive.
+    pub(crate) fn column_at(self, at: Timestamp) -> Option<TimeRange> {
         let now = untrack(|| self.clock.present());
 
         self.with_map(|map| {
-            let from = Timestamp(map.from.0 + index as i64 * map.column_ms as i64);
-            TimeRange {
+            let from = Timestamp(map.from.0 + map.column_at(at)? as i64 * map.column_ms as i64);
+            Some(TimeRange {
                 from,
                 to: Timestamp(from.0 + map.column_ms as i64).min(now),
-            }
-        })
+            })
+        })?
     }
 
     /// Shows a moment in the past. The browser's history gets one entry, not one for each moment.

@@ -56,6 +56,16 @@ pub fn time_range(range: TimeRange, offset_minutes: i64) -> String {
     format!("{} – {}", time(range.from), time(range.to))
 }
 
+/// The length of a chart, rounded to one unit.
+pub fn chart_span(millis: i64) -> String {
+    match (millis + 500) / 1_000 {
+        seconds @ ..120 => format!("{seconds}\u{a0}s"),
+        seconds @ ..3_570 => format!("{}\u{a0}min", (seconds + 30) / 60),
+        seconds @ ..172_800 => format!("{}\u{a0}h", (seconds + 1_800) / 3_600),
+        seconds => format!("{}\u{a0}d", (seconds + 43_200) / 86_400),
+    }
+}
+
 /// `40 s`, `5 min` or `2 h`, for round values.
 pub fn round_duration(millis: u64) -> String {
     match millis / 1_000 {

@@ -1,16 +1,16 @@
-//! The levels of the contention map.
+//! The means and rates of the contention map, and its levels.
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::ContentionMap;
 
-use crate::timeline::{Shape, columns};
+use crate::timeline::{Shape, Steps, TimeRange, columns};
 
-/// Waits are saved up to ten seconds late, so the average of a shorter time would be much too low.
-const MIN_AVERAGED_MS: u64 = 30_000;
 /// The lowest scale, so that a single waiter does not fill a row.
 const MIN_TOP: f64 = 8.0;
 /// The share of a row that keeps short waits visible.
 const MIN_HEIGHT: f64 = 0.1;
+/// The newest waits reach the map within this time.
+const MAX_DELAY_MS: u64 = 2_000;
 
 /// A colour of the map.
 #[derive(Debug)]
@@ -23,47 +23,80 @@ pub struct HeatLevel {
 
 #[rustfmt::skip]
 pub const HEAT_LEVELS: [HeatLevel; 4] = [
-    HeatLevel { class: "heat-1", label: "up to 2", from: 0.0 },
+    HeatLevel { class: "heat-1", label: "1–2", from: 0.0 },
     HeatLevel { class: "heat-2", label: "3–7", from: 2.5 },
     HeatLevel { class: "heat-3", label: "8–15", from: 7.5 },
     HeatLevel { class: "heat-4", label: "16+", from: 15.5 },
 ];
 
-/// The average number of waiters in each column of a row, within the time from `start` to `now` that was recorded.
-pub fn average_waiters(
-    map: &ContentionMap,
-    blocked: &[u64],
-    start: Option<Timestamp>,
-    now: Timestamp,
-) -> Vec<Option<f64>> {
-    let average = |(column, blocked_ms): (usize, &u64)| {
-        let from = Timestamp(map.from.0 + column as i64 * map.column_ms as i64);
-        let to = Timestamp(from.0 + map.column_ms as i64);
-        let recorded_ms = start.unwrap_or(from).max(from).millis_until(to.min(now));
+/// The part of the `requested` range that a map shows. It ends with the recorded columns, if only the last moment is missing.
+pub fn map_axis(map: &ContentionMap, requested: TimeRange) -> TimeRange {
+    let recorded = map.recorded_ms.iter().rposition(|millis| *millis > 0);
+    let end = recorded.map(|last| Timestamp(map.from.0 + (last as i64 + 1) * map.column_ms as i64));
+    let end = end.filter(|end| end.millis_until(requested.to) <= MAX_DELAY_MS);
 
-        let is_gap = map.gaps.iter().any(|gap| gap.contains(from));
-        let is_known = *blocked_ms > 0 || (recorded_ms >= MIN_AVERAGED_MS && !is_gap);
-        is_known.then(|| *blocked_ms as f64 / recorded_ms.max(MIN_AVERAGED_MS) as f64)
+    let to = end.unwrap_or(map.to).min(requested.to);
+    TimeRange {
+        from: requested.from.max(map.from).min(to),
+        to,
+    }
+}
+
+/// The average number of waiters in the recorded part of each column.
+pub fn average_waiters(map: &ContentionMap, blocked_ms: &[u64]) -> Steps {
+    per_recorded_time(map, blocked_ms, 1, 1.0)
+}
+
+/// Acquisitions per second. Each value covers some seconds, because the count in a short column is mostly chance.
+pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
+    const MIN_WINDOW_MS: u64 = 5_000;
+    const WINDOWS_PER_MAP: u64 = 40;
+
+    let window_ms = (map.from.millis_until(map.to) / WINDOWS_PER_MAP).max(MIN_WINDOW_MS);
+    per_recorded_time(map, acquisitions, window_ms, 1_000.0)
+}
+
+/// The sum for each `unit_ms` of recorded time. A column with less than `window_ms` of it takes in its neighbours, the earlier
+/// ones first, but never across an unrecorded column.
+fn per_recorded_time(map: &ContentionMap, sums: &[u64], window_ms: u64, unit_ms: f64) -> Steps {
+    let recorded = |column: usize| {
+        let millis = *map.recorded_ms.get(column).filter(|millis| **millis > 0)?;
+        Some((*sums.get(column)?, millis))
     };
 
-    blocked.iter().enumerate().map(average).collect()
+    let value = |column: usize| {
+        let (mut sum, mut millis) = recorded(column)?;
+        let earlier = (0..column).rev().map_while(recorded);
+        let later = (column + 1..).map_while(recorded);
+
+        for (other_sum, other_millis) in earlier.chain(later) {
+            if millis >= window_ms {
+                break;
+            }
+            sum += other_sum;
+            millis += other_millis;
+        }
+        Some(sum as f64 * unit_ms / millis as f64)
+    };
+
+    let values: Vec<Option<f64>> = (0..sums.len()).map(value).collect();
+    Steps::of_columns(map.from, map.column_ms, &values)
 }
 
 /// Height and colour both show the waiters. `highest` is that of all rows, which share one linear scale.
-pub fn heat_shapes(waiters: &[Option<f64>], highest: f64) -> Vec<Shape> {
+pub fn heat_shapes(waiters: &Steps, range: TimeRange, highest: f64) -> Vec<Shape> {
     let class_of = |waiters: f64| {
         let level = HEAT_LEVELS.iter().rfind(|level| waiters >= level.from);
         level.map(|level| level.class)
     };
 
     let shape = |level: &HeatLevel| {
-        let height = |waiters: &Option<f64>| match *waiters {
-            Some(waiters) if waiters > 0.0 && class_of(waiters) == Some(level.class) => {
-                (waiters / highest.max(MIN_TOP)).clamp(MIN_HEIGHT, 1.0)
-            }
-            _ => 0.0,
-        };
-        (level.class, columns(waiters.iter().map(height)))
+        let bars = waiters.sides(range).filter_map(|(sides, waiters)| {
+            let waiters = waiters.filter(|waiters| *waiters > 0.0)?;
+            let height = (waiters / highest.max(MIN_TOP)).clamp(MIN_HEIGHT, 1.0);
+            (class_of(waiters) == Some(level.class)).then_some((sides, height))
+        });
+        (level.class, columns(bars))
     };
 
     let shapes = HEAT_LEVELS.iter().map(shape);
@@ -74,38 +107,69 @@ pub fn heat_shapes(waiters: &[Option<f64>], highest: f64) -> Vec<Shape> {
 mod tests {
     use super::*;
 
+    fn map(recorded_ms: &[u64]) -> ContentionMap {
+        ContentionMap {
+            to: Timestamp(recorded_ms.len() as i64 * 1_000),
+            column_ms: 1_000,
+            recorded_ms: recorded_ms.to_vec(),
+            ..ContentionMap::default()
+        }
+    }
+
+    fn values(steps: &Steps) -> Vec<Option<f64>> {
+        let columns = &steps.0[..steps.0.len() - 1];
+        columns.iter().map(|(_, value)| *value).collect()
+    }
+
     #[test]
     fn nineteen_waiters_differ_from_three() {
+        let range = TimeRange::ending_at(Timestamp(1_000), 1_000);
+        let waiters = Steps::of_columns(range.from, 250, &[Some(3.0), Some(19.0), Some(0.0), None]);
+
         assert_eq!(
-            heat_shapes(&[Some(3.0), Some(19.0), Some(0.0), None], 19.0),
+            heat_shapes(&waiters, range, 19.0),
             [
-                ("heat-2", columns([3.0 / 19.0, 0.0, 0.0, 0.0].into_iter())),
-                ("heat-4", columns([0.0, 1.0, 0.0, 0.0].into_iter()))
+                ("heat-2", columns([((0.0, 250.0), 3.0 / 19.0)].into_iter())),
+                ("heat-4", columns([((250.0, 500.0), 1.0)].into_iter()))
             ]
         );
     }
 
     #[test]
-    fn average_counts_only_recorded_time() {
-        let map = ContentionMap {
-            from: Timestamp(0),
-            to: Timestamp(180_000),
-            column_ms: 60_000,
-            total: vec![80_000, 120_000, 0],
-            rows: Vec::new(),
-            left_out: 0,
-            gaps: Vec::new(),
-            marks: Vec::new(),
-        };
+    fn constant_waiters_stay_constant_in_partial_columns() {
+        let recorded_ms = [0, 120, 1_000, 400, 0, 30];
+        let blocked_ms = recorded_ms.map(|millis| 9 * millis);
 
         assert_eq!(
-            average_waiters(
-                &map,
-                &map.total,
-                Some(Timestamp(20_000)),
-                Timestamp(125_000)
-            ),
-            [Some(2.0), Some(2.0), None]
+            values(&average_waiters(&map(&recorded_ms), &blocked_ms)),
+            [None, Some(9.0), Some(9.0), Some(9.0), None, Some(9.0)]
         );
+    }
+
+    #[test]
+    fn recorded_time_without_waits_is_zero() {
+        let waiters = average_waiters(&map(&[1_000, 1_000, 30]), &[9_000, 4_500, 0]);
+        assert_eq!(values(&waiters), [Some(9.0), Some(4.5), Some(0.0)]);
+    }
+
+    #[test]
+    fn rate_is_smoothed_within_recorded_time() {
+        let rates = acquisition_rates(&map(&[980, 1_000, 20, 0, 1_000]), &[1, 2, 1, 0, 0]);
+        assert_eq!(
+            values(&rates),
+            [Some(2.0), Some(2.0), Some(2.0), None, Some(0.0)]
+        );
+    }
+
+    #[test]
+    fn axis_leaves_out_the_last_moment_but_no_outage() {
+        let end = |recorded_ms: &[u64]| {
+            let requested = TimeRange::ending_at(Timestamp(4_100), 4_000);
+            map_axis(&map(recorded_ms), requested).to.0
+        };
+
+        assert_eq!(end(&[900, 1_000, 1_000, 1_000, 50]), 4_100);
+        assert_eq!(end(&[900, 1_000, 1_000, 900, 0]), 4_000);
+        assert_eq!(end(&[900, 0, 0, 0, 0]), 4_100);
     }
 }

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use zooscope_protocol::Timestamp;
 
-use crate::timeline::TimeRange;
 use crate::timeline::shapes::HEIGHT;
+use crate::timeline::{CHART_WIDTH, TimeRange};
 
 /// Each value holds from its time until that of the next. `None` is unknown, as is the time before the first value.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -42,6 +42,33 @@ impl Steps {
     pub fn value_at(&self, at: Timestamp) -> Option<f64> {
         let later = self.0.partition_point(|(since, _)| *since <= at);
         self.0.get(later.checked_sub(1)?)?.1
+    }
+
+    /// The left and the right side of each value that is in the range.
+    pub fn sides(&self, range: TimeRange) -> impl Iterator<Item = ((f64, f64), Option<f64>)> {
+        let steps = self.0.iter().zip(self.0.iter().skip(1));
+        steps
+            .map(move |((since, value), (until, _))| {
+                ((range.position(*since), range.position(*until)), *value)
+            })
+            .filter(|((left, right), _)| left < right)
+    }
+
+    /// The sides of each part of the range that has no value.
+    pub fn unknown_sides(&self, range: TimeRange) -> Vec<(f64, f64)> {
+        let known = self
+            .sides(range)
+            .filter_map(|(sides, value)| value.map(|_| sides));
+
+        let mut unknown = Vec::new();
+        let mut known_until = 0.0;
+        for (left, right) in known.chain([(CHART_WIDTH, CHART_WIDTH)]) {
+            if known_until < left {
+                unknown.push((known_until, left));
+            }
+            known_until = right;
+        }
+        unknown
     }
 
     /// The scale is from 0 to `top`. Both paths break at unknown values.
@@ -110,6 +137,10 @@ mod tests {
             "M100.0 20.00H200.0V0.00H300.0M400.0 10.00H500.0"
         );
         assert_eq!(paths.area.matches('z').count(), 2);
+        assert_eq!(
+            depth.unknown_sides(range),
+            [(0.0, 100.0), (300.0, 400.0), (500.0, 1_000.0)]
+        );
 
         let values = [99, 200, 300, 500].map(|at| depth.value_at(Timestamp(at)));
         assert_eq!(values, [None, Some(4.0), None, None]);

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::RecordingGap;
 
-use crate::timeline::{CHART_WIDTH, TimeRange};
+use crate::timeline::TimeRange;
 
 pub(super) const HEIGHT: f64 = 20.0;
 const BAR_TOP: f64 = 4.0;
@@ -66,20 +66,12 @@ pub fn bars(range: TimeRange, spans: &[Span]) -> String {
     path
 }
 
-/// Columns of equal width. Heights are from 0 to 1.
-pub fn columns(heights: impl ExactSizeIterator<Item = f64>) -> String {
+/// Each column has its left and right side, and a height from 0 to 1.
+pub fn columns(columns: impl Iterator<Item = ((f64, f64), f64)>) -> String {
     let mut path = String::new();
-    let width = CHART_WIDTH / heights.len().max(1) as f64;
-
-    for (index, height) in heights.enumerate().filter(|(_, height)| *height > 0.0) {
-        let left = index as f64 * width;
-        add_rectangle(
-            &mut path,
-            (left, left + width),
-            (HEIGHT * (1.0 - height), HEIGHT),
-        );
+    for (sides, height) in columns {
+        add_rectangle(&mut path, sides, (HEIGHT * (1.0 - height), HEIGHT));
     }
-
     path
 }
 
@@ -159,12 +151,11 @@ mod tests {
     }
 
     #[test]
-    fn empty_columns_are_not_drawn() {
+    fn columns_stand_on_the_bottom() {
         assert_eq!(
-            columns([0.0, 0.5].into_iter()),
+            columns([((500.0, 1_000.0), 0.5)].into_iter()),
             "M500.0 10.0H1000.0V20.0H500.0z"
         );
-        assert_eq!(columns(std::iter::empty()), "");
     }
 
     #[test]

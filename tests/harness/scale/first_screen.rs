@@ -40,7 +40,7 @@ pub async fn measure(console: &Console, locks: usize) -> FirstScreen {
     browser.throttle_network(BITS_PER_SECOND, LATENCY).await;
 
     let shows_locks = format!(
-        "document.querySelectorAll('[data-testid=totals] .total-value')[1]?.textContent.replace(/\\D/g, '') === '{locks}'"
+        "document.querySelector('[data-testid=all-locks]')?.textContent.replace(/\\D/g, '') === '{locks}'"
     );
     browser
         .open(&console.url(&format!("/c/{CLUSTER}/overview")))

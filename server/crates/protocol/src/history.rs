@@ -225,12 +225,14 @@ pub struct ContentionMap {
     pub acquisitions: Vec<u64>,
     /// The number of items in all queues at the end of each column. `null` if it is unknown, or if the caller may not see all znodes.
     pub items: Vec<Option<u64>>,
-    /// The rows with the most blocked time and then the most acquisitions, the highest first.
+    /// The rows with the most blocked time, the highest first. The limit applies separately to the locks that have a `family`.
     pub rows: Vec<ContentionRow>,
     /// The sums of locks whose names differ only in numbers or ids, in the same order. The name is a pattern, such as `/locks/order-*`.
     pub families: Vec<ContentionRow>,
     /// The number of rows and families with waits that are beyond the limit.
     pub left_out: u32,
+    /// The same for the locks that have a `family`. They are not in `left_out`.
+    pub members_left_out: u32,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
     /// The elections and outages of ZooKeeper in the range, the oldest first.
@@ -243,6 +245,12 @@ impl ContentionMap {
         let column = self.from.millis_until(at).checked_div(self.column_ms)?;
         let column = usize::try_from(column).ok()?;
         (at >= self.from && column < self.total.len()).then_some(column)
+    }
+
+    /// Whether a row with this name may have waits although the map lacks it.
+    pub fn may_have_left_out(&self, name: &str) -> bool {
+        let may_be_member = name.contains(|character: char| character.is_ascii_digit());
+        self.left_out > 0 || (self.members_left_out > 0 && may_be_member)
     }
 
     /// The row or the family with this name.

@@ -423,25 +423,43 @@ pub(crate) fn contention_map(
         }
     }
 
-    let count = map.total.len();
-    let (families, families_left_out) = top_rows(families, count, query.limit);
-    let (mut rows, rows_left_out) = top_rows(rows, count, query.limit);
-
     let folded = folded_families(places.values().flatten());
-    for row in &mut rows {
-        let lock = ZnodePath::parse(&row.name).ok();
-        row.family = lock
-            .as_ref()
-            .and_then(family_of)
-            .filter(|pattern| folded.contains(pattern));
-    }
+    add_rows(&mut map, rows, families, &folded, query.limit);
+    Ok(map)
+}
 
-    Ok(ContentionMap {
-        rows,
-        families,
-        left_out: rows_left_out.saturating_add(families_left_out),
-        ..map
-    })
+/// The members of large families have a limit of their own, so that they do not crowd out the other locks.
+fn add_rows(
+    map: &mut ContentionMap,
+    rows: Cells,
+    families: Cells,
+    folded: &HashSet<&ZnodePath>,
+    limit: usize,
+) {
+    let folded_family = |name: &str| {
+        let lock = ZnodePath::parse(name).ok()?;
+        family_of(&lock).filter(|pattern| folded.contains(pattern))
+    };
+    let (members, others) = rows
+        .into_iter()
+        .partition(|(name, _)| folded_family(name).is_some());
+
+    let count = map.total.len();
+    let (families, families_left_out) = top_rows(families, count, limit);
+    let (others, others_left_out) = top_rows(others, count, limit);
+    let (members, members_left_out) = top_rows(members, count, limit);
+
+    map.families = families;
+    map.left_out = others_left_out.saturating_add(families_left_out);
+    map.members_left_out = members_left_out;
+
+    map.rows = others;
+    map.rows
+        .extend(members.into_iter().map(|row| ContentionRow {
+            family: folded_family(&row.name),
+            ..row
+        }));
+    map.rows.sort_by_key(|row| Reverse(row.blocked_ms));
 }
 
 /// The families that have many locks in the range, or a sum of their own.
@@ -752,7 +770,14 @@ mod tests {
             ("/locks/order-*", 40)
         );
         assert_eq!((family.acquisitions[0], all.acquisitions[0]), (150, 153));
-        assert_eq!(rows(&all), [("/locks/order-249", 40), ("/mail", 0)]);
+        assert_eq!(
+            rows(&all),
+            [
+                ("/locks/order-249", 40),
+                ("/mail", 0),
+                ("/locks/order-100", 0)
+            ]
+        );
         assert_eq!(
             (all.rows[0].family.is_some(), &all.rows[1].family),
             (true, &None)

@@ -1,0 +1,123 @@
+//! Key figures, and the small charts that show their trend.
+
+use leptos::prelude::*;
+
+use crate::components::{Unit, level_class, time_shapes};
+use crate::format::{Level, format_average};
+use crate::text;
+use crate::timeline::{Steps, TimeRange, scale_top};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Quantity {
+    Waiters,
+    Acquisitions,
+    Items,
+    LatencyUs,
+}
+
+impl Quantity {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Waiters => "Clients waiting, on average",
+            Self::Acquisitions => "Locks taken per second",
+            Self::Items => "Items queued",
+            Self::LatencyUs => "Mean latency of the slowest server",
+        }
+    }
+
+    fn format(self, value: f64) -> String {
+        match self {
+            Self::Waiters => format!("{} waiting", format_average(value)),
+            Self::Acquisitions => format!("{}/s", format_average(value)),
+            Self::Items => text::many(value as u64, "item", "items"),
+            Self::LatencyUs => Unit::Microseconds.format(value),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq)]
+pub(crate) struct Trend {
+    pub(crate) quantity: Quantity,
+    pub(crate) range: TimeRange,
+    pub(crate) steps: Steps,
+}
+
+impl Trend {
+    fn top(&self) -> f64 {
+        scale_top(self.steps.highest().unwrap_or_default())
+    }
+
+    /// Both axes. It names no peak, because the live figure beside the chart can exceed that of the columns.
+    fn scale(&self) -> String {
+        let top = self.quantity.format(self.top());
+        format!("0–{top} · {}", text::chart_span(self.range.span_ms()))
+    }
+
+    fn description(&self) -> String {
+        let name = self.quantity.name();
+        match self.steps.highest() {
+            Some(highest) => format!("{name}: up to {}", self.quantity.format(highest)),
+            None => format!("{name}: no data"),
+        }
+    }
+}
+
+/// An area that starts at zero. Unknown times are hatched.
+pub(crate) fn trend_shapes(trend: Signal<Trend>) -> AnyView {
+    let gaps = move || {
+        let trend = trend.read();
+        let is_loaded = !trend.steps.0.is_empty();
+        if is_loaded {
+            trend.steps.unknown_sides(trend.range)
+        } else {
+            Vec::new()
+        }
+    };
+    let shapes = move || {
+        let trend = trend.read();
+        let paths = trend.steps.paths(trend.range, trend.top());
+        vec![("area", paths.area), ("line", paths.line)]
+    };
+
+    time_shapes(gaps, shapes, Vec::new)
+}
+
+/// A small chart with its scale below it.
+pub(crate) fn trend_chart(trend: Signal<Trend>) -> AnyView {
+    let label = Memo::new(move |_| trend.read().description());
+    let is_empty = Memo::new(move |_| trend.read().steps.highest().is_none());
+
+    view! {
+        <span class="trend-chart" class:no-data=is_empty role="img" aria-label=label title=label data-testid="trend">
+            <span class="trend-shapes">{trend_shapes(trend)}</span>
+            <span class="trend-scale num">{move || trend.read().scale()}</span>
+        </span>
+    }
+    .into_any()
+}
+
+/// A key figure. Its level colours the figure and the chart.
+pub(crate) struct Tile {
+    pub(crate) label: &'static str,
+    pub(crate) figure: Signal<String>,
+    /// Follows the figure, so it must not begin with a digit.
+    pub(crate) note: Signal<String>,
+    pub(crate) level: Signal<Level>,
+    pub(crate) trend: Option<Signal<Trend>>,
+}
+
+pub(crate) fn tiles(tiles: Vec<Tile>) -> AnyView {
+    let tile = |tile: Tile| {
+        let level = tile.level;
+
+        view! {
+            <div class=move || format!("tile is-{}", level_class(level.get()))>
+                <dt>{tile.label}</dt>
+                <dd><span class="num tile-figure">{tile.figure}</span> " " <span class="quiet tile-note">{tile.note}</span></dd>
+                {tile.trend.map(|trend| view! { <dd class="tile-trend">{trend_chart(trend)}</dd> })}
+            </div>
+        }
+    };
+
+    view! { <dl class="panel tiles" data-testid="tiles">{tiles.into_iter().map(tile).collect_view()}</dl> }.into_any()
+}

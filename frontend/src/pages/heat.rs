@@ -1,0 +1,159 @@
+//! Strips and trends from the contention map that [`Rewind`] has loaded. A name is the path of a lock, the pattern of a family, a
+//! client or a session.
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+use zooscope_protocol::history::{ContentionBy, ContentionMap};
+use zooscope_protocol::request::LockTimelineRequest;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use crate::components::{Plot, Quantity, Trend, dynamic, gap_legend, legend_entry, time_shapes};
+use crate::format::{UNKNOWN, format_average, or_unknown};
+use crate::router::Router;
+use crate::state::{Rewind, Toasts};
+use crate::timeline::{
+    HEAT_LEVELS, Steps, acquisition_rates, average_waiters, busiest_moment, heat_shapes,
+    mark_shapes,
+};
+use crate::{api, text};
+
+/// The number of contenders to load for finding the busiest moment of a cell.
+const MAX_CONTENDERS: u32 = 1_000;
+
+/// `None` if the map may have left the row out, or has another kind of rows.
+fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps> {
+    let is_complete =
+        !map.may_have_left_out(name) && (by == ContentionBy::Lock) == name.starts_with('/');
+
+    match map.row(name) {
+        Some(row) => Some(average_waiters(map, &row.columns)),
+        None => is_complete.then(|| average_waiters(map, &vec![0; map.total.len()])),
+    }
+}
+
+/// On the axis of the map. It has no values until the map is loaded.
+pub(super) fn map_trend(
+    quantity: Quantity,
+    steps: impl Fn(&ContentionMap) -> Option<Steps> + Send + Sync + 'static,
+) -> Signal<Trend> {
+    let rewind = expect_context::<Rewind>();
+
+    let trend = Memo::new(move |_| Trend {
+        quantity,
+        range: rewind.axis(),
+        steps: rewind.with_map(&steps).flatten().unwrap_or_default(),
+    });
+    trend.into()
+}
+
+/// Without a name, of all locks.
+pub(super) fn waiter_trend(name: Option<String>) -> Signal<Trend> {
+    let by = expect_context::<Rewind>().by;
+
+    map_trend(Quantity::Waiters, move |map| match &name {
+        Some(name) => waiters_of(map, by.get(), name),
+        None => Some(average_waiters(map, &map.total)),
+    })
+}
+
+/// Without a name, of all locks.
+pub(super) fn rate_trend(name: Option<String>) -> Signal<Trend> {
+    map_trend(Quantity::Acquisitions, move |map| match &name {
+        Some(name) => Some(acquisition_rates(map, &map.row(name)?.acquisitions)),
+        None => Some(acquisition_rates(map, &map.acquisitions)),
+    })
+}
+
+pub(super) fn heat_legend() -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    let hint = move || {
+        rewind.with_map(|map| format!("Averaged over {}", text::round_duration(map.column_ms)))
+    };
+    let levels = HEAT_LEVELS
+        .iter()
+        .map(|level| legend_entry(level.class, level.label));
+
+    view! {
+        <p class="legend quiet" title=hint>
+            <span>"Waiters"</span> {levels.collect_view()} {dynamic(move || gap_legend(&rewind.unrecorded_sides()))}
+        </p>
+    }
+    .into_any()
+}
+
+/// The waiters over time. All strips of a page share their scale and their cursor.
+pub(super) fn heat_strip(name: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+
+    let trend = waiter_trend(Some(name.clone()));
+    let value = move |at: Timestamp| {
+        let waiters = trend.read().steps.value_at(at);
+        or_unknown(waiters.map(|waiters| format!("{} waiting", format_average(waiters))))
+    };
+
+    let plot = Plot {
+        testid: "map-row",
+        label: format!("Waiters of {name}"),
+        range: Memo::new(move |_| rewind.axis()),
+        key_steps: Signal::derive(move || trend.read().steps.0.len().saturating_sub(1)),
+        describe: Arc::new(value),
+        open: Callback::new(move |at| open_busiest(rewind, router, toasts, &name, at)),
+    };
+
+    let shapes = move || {
+        let trend = trend.read();
+        heat_shapes(&trend.steps, trend.range, rewind.most_waiters.get())
+    };
+    let marks = move || {
+        let marks = rewind.with_map(|map| mark_shapes(rewind.axis(), &map.marks));
+        marks.unwrap_or_default()
+    };
+
+    let shown_value = move || {
+        let is_left_out = trend.read().steps.0.is_empty() && rewind.with_map(|_| ()).is_some();
+        let pointed = rewind.pointed.get().map(value);
+        pointed.or_else(|| is_left_out.then(|| UNKNOWN.to_owned()))
+    };
+
+    let content = view! {
+        {time_shapes(move || rewind.unrecorded_sides(), shapes, marks)}
+        <span class="plot-value num" data-testid="plot-value">{dynamic(shown_value)}</span>
+    };
+    view! { <div class="heat-strip">{plot.view(content.into_any())}</div> }.into_any()
+}
+
+/// Opens the moment of a cell in which the most clients waited for the lock. For any other row it opens `at`.
+fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: Timestamp) {
+    let is_lock = |map: &ContentionMap| {
+        rewind.by.get() == ContentionBy::Lock && map.rows.iter().any(|row| row.name == name)
+    };
+    let cell = untrack(|| {
+        let lock = rewind
+            .with_map(is_lock)?
+            .then(|| ZnodePath::parse(name).ok())??;
+        Some((lock, rewind.column_at(at)?))
+    });
+    let Some((path, range)) = cell else {
+        return rewind.open(at);
+    };
+
+    let cluster = untrack(|| router.cluster());
+    let request = LockTimelineRequest {
+        path,
+        from: Some(range.from),
+        to: Some(range.to),
+        limit: Some(MAX_CONTENDERS),
+    };
+
+    toasts.run(async move {
+        let timeline = api::read(&cluster, &request).await.ok();
+        let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
+
+        rewind.open(busiest.unwrap_or(at));
+        Ok(())
+    });
+}
