@@ -122,12 +122,27 @@ impl StreamClient {
         id
     }
 
+    /// Subscribes and unsubscribes at once. The server gets both frames in one write with the next frame that is sent.
+    pub async fn queue_abandoned_subscription(&mut self, view: View) {
+        let (id, subscribe) = self.replica.subscribe(CLUSTER, view, None);
+        let unsubscribe = self.replica.unsubscribe(id);
+
+        for frame in [subscribe, unsubscribe] {
+            let message = self.encode(&frame);
+            self.socket.feed(message).await.expect("the stream is open");
+        }
+    }
+
     pub async fn send(&mut self, frame: &ClientFrame) {
-        let message = match self.codec.encode(frame).expect("the frame can be encoded") {
+        let message = self.encode(frame);
+        self.send_raw(message).await;
+    }
+
+    fn encode(&self, frame: &ClientFrame) -> Message {
+        match self.codec.encode(frame).expect("the frame can be encoded") {
             codec::Message::Text(text) => Message::Text(text.into()),
             codec::Message::Binary(bytes) => Message::Binary(bytes.into()),
-        };
-        self.send_raw(message).await;
+        }
     }
 
     /// Sends any message, even an invalid one.

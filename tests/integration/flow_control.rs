@@ -41,9 +41,13 @@ async fn slow_client_gets_the_newest_state_and_its_age() {
     zookeeper::put(&client, "/flow/0", b"").await;
 
     let mut fast = StreamClient::open(&fixture.console).await;
+    for _ in 0..10 {
+        fast.queue_abandoned_subscription(View::Waits).await;
+    }
     let fast_id = fast.subscribe(view.clone()).await;
     fast.wait_for(fast_id, "the first child", has_children(1))
         .await;
+    assert_eq!(fast.counts.snapshots, 1, "abandoned views are not sent");
 
     let mut slow = StreamClient::open(&fixture.console).await;
     slow.send(&ClientFrame::Drawn { frames: 0 }).await;

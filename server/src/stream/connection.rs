@@ -11,8 +11,8 @@ use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::http::header::SEC_WEBSOCKET_PROTOCOL;
 use axum::response::Response;
-use futures::SinkExt;
 use futures::stream::{FuturesUnordered, StreamExt};
+use futures::{FutureExt, SinkExt};
 use hyper::body::Buf;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
@@ -45,6 +45,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Browsers send only short messages.
 const READ_BUFFER_BYTES: usize = 4 * 1024;
 const MAX_FRAME_BYTES: usize = 8 * 1024;
+/// A browser that never stops sending must not keep the connection from its heartbeats.
+const MAX_BATCHED_MESSAGES: usize = 256;
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -83,6 +85,8 @@ struct Connection<'a> {
     principal: &'a Principal,
     browser: Browser<'a>,
     subscriptions: Subscriptions,
+    /// Whether a subscription waits for its first content.
+    has_new_subscription: bool,
     views: UserViews<'a>,
     /// Those of the last greeting, to whose order heartbeats refer.
     clusters: Arc<[MirroredCluster]>,
@@ -172,6 +176,7 @@ impl<'a> Connection<'a> {
             principal,
             browser,
             subscriptions: Subscriptions::new(app.config.limits.subscriptions),
+            has_new_subscription: false,
             views,
             clusters: Arc::default(),
             cluster_list: app.clusters.subscribe(),
@@ -200,7 +205,7 @@ impl<'a> Connection<'a> {
                 Event::ConsoleStopping => {
                     return Err(Disconnect::Bye(CloseReason::ConsoleStopping));
                 }
-                Event::Received(Some(Ok(message))) => self.on_message(message).await?,
+                Event::Received(Some(Ok(message))) => self.on_messages(message).await?,
                 Event::Received(None | Some(Err(_))) => return Err(Disconnect::Gone),
                 Event::ClustersReplaced => self.on_clusters_replaced().await?,
                 Event::ViewsChanged => self.changed_at = Some(Instant::now()),
@@ -228,7 +233,27 @@ impl<'a> Connection<'a> {
         }
     }
 
-    async fn on_message(&mut self, message: tungstenite::Message) -> Result<(), Disconnect> {
+    /// Applies all messages that have arrived before it computes a view, because later ones may end a subscription again.
+    async fn on_messages(&mut self, first: tungstenite::Message) -> Result<(), Disconnect> {
+        self.apply(first).await?;
+
+        for _ in 1..MAX_BATCHED_MESSAGES {
+            match self.browser.socket.next().now_or_never() {
+                None => break,
+                Some(Some(Ok(message))) => self.apply(message).await?,
+                Some(None | Some(Err(_))) => return Err(Disconnect::Gone),
+            }
+        }
+
+        if std::mem::take(&mut self.has_new_subscription) {
+            request_session_details(self.app, &self.subscriptions);
+            self.send_newest_views().await?;
+            self.send_past_views().await?;
+        }
+        Ok(())
+    }
+
+    async fn apply(&mut self, message: tungstenite::Message) -> Result<(), Disconnect> {
         self.last_received = Instant::now();
         let message = match message {
             tungstenite::Message::Text(text) => Message::Text(text.as_str().to_owned()),
@@ -245,11 +270,8 @@ impl<'a> Connection<'a> {
             .receive(&message, self.browser.codec, &self.views);
 
         match received {
-            Ok(ClientMessage::SubscriptionChange) => {
-                request_session_details(self.app, &self.subscriptions);
-                self.send_newest_views().await?;
-                self.send_past_views().await?;
-            }
+            Ok(ClientMessage::Subscribe) => self.has_new_subscription = true,
+            Ok(ClientMessage::Unsubscribe) => {}
             Ok(ClientMessage::Drawn { frames }) => self.flow.acknowledge(frames),
             // Some views change without a notification, so each pong leads to an update.
             Ok(ClientMessage::Pong) => {

@@ -62,7 +62,8 @@ pub(super) struct PastView {
 /// The kind of a valid message of the browser.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ClientMessage {
-    SubscriptionChange,
+    Subscribe,
+    Unsubscribe,
     Pong,
     Drawn { frames: u64 },
 }
@@ -146,15 +147,15 @@ impl Subscriptions {
                     version: None,
                 };
                 self.subscriptions.insert(id, subscription);
+                Ok(ClientMessage::Subscribe)
             }
             ClientFrame::Unsubscribe { id } => {
                 self.subscriptions.remove(&id);
+                Ok(ClientMessage::Unsubscribe)
             }
-            ClientFrame::Pong { .. } => return Ok(ClientMessage::Pong),
-            ClientFrame::Drawn { frames } => return Ok(ClientMessage::Drawn { frames }),
+            ClientFrame::Pong { .. } => Ok(ClientMessage::Pong),
+            ClientFrame::Drawn { frames } => Ok(ClientMessage::Drawn { frames }),
         }
-
-        Ok(ClientMessage::SubscriptionChange)
     }
 
     /// The clusters and their views of the present.
