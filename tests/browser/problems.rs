@@ -12,6 +12,7 @@ use crate::appearance::check_appearance;
 use crate::helpers::{PLAN_DIALOG, close_plan, confirm_plan, open_screen, plan_text, row_paths};
 
 const ROW: &str = "[data-testid=problem-row]";
+const SESSION_ROW: &str = "[data-testid=session-row]";
 const PAGE: &str = "[data-testid=problem-page]";
 const ANSWER: &str = "[data-testid=problem-answer]";
 const TO_DO: &str = "[data-testid=problem-to-do]";
@@ -236,6 +237,14 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     // kazoo does not tell the old holder, so it stays a problem of its own.
     browser.wait_for_text(PAGE, "Stop its process.").await;
     check_appearance(&browser, "post-mortem").await;
+
+    open_screen(&browser, &fixture.console, "sessions?q=my-identifier").await;
+    browser.wait_for_text(SESSION_ROW, "released").await;
+    browser.click_selector(SESSION_ROW).await;
+    let released = ["my-identifier", "Released from /mylockpath"];
+    browser
+        .wait_for_texts("[data-testid=session-page]", &released)
+        .await;
 
     let note = format!("{ROW}[data-code=released_holder_alive]");
     open_screen(&browser, &fixture.console, "problems").await;

@@ -8,11 +8,11 @@ use zooscope_protocol::{
 
 use crate::components::{
     CopyButton, DetailState, Icon, absence_note, absence_state, config_line, countdown, dynamic,
-    elapsed, error_state, evict_button, figure, icon, keyed_rows, latest, loading_state,
-    lower_bound_sign, path_text, prose, release_membership, section, show_more, text_of,
-    unknown_mark,
+    elapsed, error_state, evict_button, figure, icon, keyed_rows, latest, level_mark,
+    loading_state, lower_bound_sign, path_text, prose, release_membership, section, show_more,
+    text_of, unknown_mark, wrapping_path,
 };
-use crate::format::{format_duration_seconds, format_number, identity_name, or_unknown};
+use crate::format::{Level, format_duration_seconds, format_number, identity_name, or_unknown};
 use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::detail_head;
 use crate::router::{Page, Router};
@@ -44,6 +44,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
             absence_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY)
         }
         DetailState::Found => view! {
+            {release_note(session)}
             {session_figures(session)}
             {membership_section(Relation::Holds, session_id, holds)}
             {membership_section(Relation::WaitsFor, session_id, waits)}
@@ -96,6 +97,26 @@ pub(crate) fn session_page(id: String) -> AnyView {
         </section>
     }
     .into_any()
+}
+
+fn release_note(session: Memo<Option<Session>>) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let lock = Memo::new(move |_| session.read().as_ref()?.released_from.clone());
+
+    dynamic(move || {
+        let lock = lock.get()?.to_string();
+
+        Some(view! {
+            <p class="finding warn" data-testid="session-released">
+                {level_mark(Level::Warn)}
+                <span class="grow">
+                    "Released from "
+                    <a class="link mono" href=router.live_href(Page::Lock(lock.clone()))>{wrapping_path(&lock)}</a>
+                    ". " {text::RELEASED_SESSION}
+                </span>
+            </p>
+        })
+    })
 }
 
 fn client_facts(session: &Session) -> impl IntoView + use<> {

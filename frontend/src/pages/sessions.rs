@@ -73,7 +73,14 @@ const COLUMNS: &[Column<Row<Session>>] = &[
             )
         };
 
-        view! { <span class="cut">{text_of(session, name)}</span> {dynamic(chip)} }.into_any()
+        let released = move || {
+            let lock = session.read().as_ref()?.released_from.clone()?;
+            let hint = format!("Released from {lock}. {}", text::RELEASED_SESSION);
+            Some(view! { <span class="chip warn" title=hint>"released"</span> })
+        };
+
+        view! { <span class="cut">{text_of(session, name)}</span> {dynamic(released)} {dynamic(chip)} }
+            .into_any()
     }),
     Column::new("c-session mono", "Session", |session| {
         text_of(session, |session| session.session.to_string()).into_any()

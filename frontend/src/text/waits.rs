@@ -12,6 +12,8 @@ pub const NO_SESSIONS_BODY: &str =
     "Sessions appear here when they create an ephemeral znode, for example to acquire a lock.";
 pub const NO_SESSION_BODY: &str =
     "The session has ended, or it owns no ephemeral znodes and no server reports it.";
+pub const RELEASED_SESSION: &str =
+    "The client was not notified and may still be running. Stop its process.";
 pub const INVALID_SESSION_ID_BODY: &str =
     "Session IDs start with 0x, followed by up to 16 hexadecimal digits.";
 pub const TOTAL_BLOCKED_HINT: &str = "All clients that wait, directly or through other locks";

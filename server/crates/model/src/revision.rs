@@ -423,6 +423,10 @@ impl Revision {
             .map(|(path, name)| (path.clone(), name.clone()))
             .collect();
 
+        let released = full.released_holders.iter();
+        let released = released.filter_map(|holder| visible_release(holder, rules));
+        state.released_holders = Arc::new(released.collect());
+
         // The visible waits stay valid as long as all waits do.
         let unchanged = earlier.filter(|(before, _)| before.shares_wait_analysis(full));
         let visible_waits = unchanged.map(|(_, visible)| visible.visible_waits.clone());
@@ -634,6 +638,23 @@ fn restrict_families_and_rates(
         |path, meter| (!may_hide(rules, path.segments())).then(|| Arc::clone(meter)),
     );
     state.observations.acquisitions.total = None;
+}
+
+/// `None` if the deleted znode is hidden. The name is left out if it comes from masked data.
+fn visible_release(holder: &ReleasedHolder, rules: &impl TreeRules) -> Option<ReleasedHolder> {
+    if hides(rules, holder.znode.segments()) {
+        return None;
+    }
+
+    let mut sources = holder.name_sources.paths().iter().chain([&holder.znode]);
+    let shows_name = sources.all(|source| shows_data(rules, source.segments()));
+
+    let mut visible = holder.clone();
+    if !shows_name {
+        visible.name = None;
+        visible.name_sources = Default::default();
+    }
+    Some(visible)
 }
 
 /// The entries of a restricted state whose znode is visible.

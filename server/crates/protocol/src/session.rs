@@ -21,11 +21,13 @@ pub struct Session {
     pub holds: Vec<ZnodePath>,
     /// The first 100 locks for which it waits.
     pub waits: Vec<ZnodePath>,
+    /// The last lock that the console has taken from it. Its client was not notified, and may still be running.
+    pub released_from: Option<ZnodePath>,
     /// The number of its ephemeral znodes, which are deleted when it ends.
     pub ephemerals: u32,
     /// The number of contenders that wait for it, directly or through other sessions.
     pub blocked_total: u32,
-    /// The worst problem of the stuck locks that it holds.
+    /// The worst problem of the stuck locks that it holds. At least a warning after a release.
     pub harm_level: HarmLevel,
     /// When the oldest of its ephemeral znodes was created.
     pub since: Timestamp,

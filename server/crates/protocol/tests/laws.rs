@@ -119,6 +119,7 @@ prop_compose! {
             identity: None,
             holds: Vec::new(),
             waits,
+            released_from: None,
             ephemerals: 1,
             blocked_total,
             harm_level: if blocked_total > 1 { HarmLevel::Warn } else { HarmLevel::None },

@@ -12,6 +12,7 @@ use zooscope_protocol::{
 };
 
 use super::{Query, stuck};
+use crate::released_holders::ReleasedHolder;
 use crate::revision::Revision;
 use crate::saturating_u32;
 
@@ -39,17 +40,34 @@ impl Query for SourcesQuery {
     }
 }
 
-/// The sessions with ephemeral znodes, the holders of stuck locks first. The query matches the id, client, identity or a lock path, ignoring
-/// case.
+/// The holders that need attention.
+struct Suspects<'a> {
+    stuck: BTreeMap<SessionId, HarmLevel>,
+    /// The last release of each session.
+    released: BTreeMap<SessionId, &'a ReleasedHolder>,
+}
+
+impl<'a> Suspects<'a> {
+    fn of(revision: &'a Revision) -> Self {
+        let released = revision.released_holders.iter();
+
+        Self {
+            stuck: stuck::holders(revision),
+            released: released.map(|holder| (holder.session, holder)).collect(),
+        }
+    }
+}
+
+/// The sessions with ephemeral znodes and the released holders that may still be running, the holders of stuck locks first. The query
+/// matches the id, client, identity or a lock path, ignoring case.
 pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let query = query.to_lowercase();
-    let stuck = stuck::holders(revision);
-    let sessions = revision
-        .catalog
-        .ephemerals
-        .sessions()
-        .filter(|id| !revision.hides_session(*id))
-        .map(|id| summary(revision, id, &stuck));
+    let suspects = Suspects::of(revision);
+    let owners = revision.catalog.ephemerals.sessions();
+    let sessions = owners
+        .filter(|id| !revision.hides_session(*id) && !suspects.released.contains_key(id))
+        .chain(suspects.released.keys().copied())
+        .map(|id| summary(revision, id, &suspects));
 
     // Looking up a session's locks is expensive. Without a query, only the visible rows need them.
     let mut rows: Vec<Session> = if query.is_empty() {
@@ -86,7 +104,8 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     let sources = revision.session_report.sources.clone();
     let is_known = revision.catalog.ephemerals.count(id) > 0
         || revision.session_report.clients.contains_key(&id);
-    if !is_known || revision.hides_session(id) {
+    let suspects = Suspects::of(revision);
+    if (!is_known || revision.hides_session(id)) && !suspects.released.contains_key(&id) {
         return SessionDetail {
             sources,
             ..SessionDetail::default()
@@ -101,7 +120,7 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
         matching.take(MAX_LISTED).cloned().collect()
     };
 
-    let summary = summary(revision, id, &stuck::holders(revision));
+    let summary = summary(revision, id, &suspects);
     SessionDetail {
         session: Some(Box::new(with_locks(revision, summary))),
         holds: in_state(&[MemberState::Holding]),
@@ -115,24 +134,30 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     }
 }
 
-/// Leaves out the identity and the held locks.
-fn summary(revision: &Revision, id: SessionId, stuck: &BTreeMap<SessionId, HarmLevel>) -> Session {
+/// Leaves out the held locks, and the identity unless it is known from a release.
+fn summary(revision: &Revision, id: SessionId, suspects: &Suspects<'_>) -> Session {
     let waits = revision.waits();
+    let released = suspects.released.get(&id);
+
+    let reported = revision.session_report.clients.get(&id);
+    let mut client_info = reported.cloned().unwrap_or_default();
+    if client_info.client.is_none() {
+        client_info.client = released.and_then(|holder| holder.address.clone());
+    }
+
+    let stuck_level = suspects.stuck.get(&id).copied();
+    let harm_level = stuck_level.max(released.map(|_| HarmLevel::Warn));
 
     Session {
         session: id,
-        client_info: revision
-            .session_report
-            .clients
-            .get(&id)
-            .cloned()
-            .unwrap_or_default(),
-        identity: None,
+        client_info,
+        identity: released.and_then(|holder| holder.name.clone()),
         holds: Vec::new(),
         waits: waits.locks_awaited_by(id),
+        released_from: released.map(|holder| holder.lock.clone()),
         ephemerals: revision.ephemeral_count(id),
         blocked_total: waits.blocked_by_session(id),
-        harm_level: stuck.get(&id).copied().unwrap_or_default(),
+        harm_level: harm_level.unwrap_or_default(),
         since: revision
             .ephemerals(id)
             .next()
@@ -144,7 +169,7 @@ fn with_locks(revision: &Revision, session: Session) -> Session {
     const MAX_LOCKS: usize = 100;
 
     let memberships = memberships(revision, session.session);
-    let identity = revision.session_name(session.session);
+    let identity = revision.session_name(session.session).or(session.identity);
     let held = memberships
         .into_iter()
         .filter(|membership| membership.member.state == MemberState::Holding);
@@ -224,5 +249,6 @@ fn matches(session: &Session, query: &str) -> bool {
             .holds
             .iter()
             .chain(&session.waits)
+            .chain(&session.released_from)
             .any(|path| contains(path.as_str()))
 }

@@ -147,6 +147,38 @@ fn hiding(hidden: &str, full: &Arc<Revision>) -> Revision {
 }
 
 #[test]
+fn released_holder_is_listed_as_far_as_its_znode_was_visible() {
+    let revision = TestTree::default().revision();
+    let holder = zooscope_model::ReleasedHolder {
+        lock: "/billing".parse().unwrap(),
+        kind: zooscope_protocol::LockKind::Mutex,
+        znode: "/billing/lock-0000000001".parse().unwrap(),
+        session: SessionId(1),
+        name: Some("worker-1".to_owned()),
+        name_sources: Default::default(),
+        address: Some("10.0.0.7:4000".to_owned()),
+        released: revision.at,
+        is_listed: true,
+    };
+    let full = Arc::new(revision.with_released_holders(vec![holder], revision.at));
+
+    let matches = |revision: &Revision| {
+        ["worker-1", "10.0.0.7", "0x1"].map(|query| views::sessions(revision, query, 9).total)
+    };
+    let masking = NameRules {
+        masked: "billing",
+        ..NameRules::default()
+    };
+    let masked = Revision::restricted(&full, &masking, None);
+    let hidden = hiding("billing", &full);
+
+    assert_eq!(matches(&hiding("other", &full)), [1, 1, 1]);
+    assert_eq!(matches(&masked), [0, 1, 1]);
+    assert_eq!(matches(&hidden), [0, 0, 0]);
+    assert_eq!(views::session(&hidden, SessionId(1)).session, None);
+}
+
+#[test]
 fn sessions_with_only_hidden_znodes_are_not_listed() {
     let mut zk = TestTree::default();
     zk.ephemeral("/open", 1);

@@ -721,6 +721,12 @@ fn released_leader_is_named_until_its_session_ends() {
         "cannot tell whether its session is still alive",
     );
 
+    let found = |now: &Revision| views::sessions(now, "api-1", 9).rows;
+    let [listed] = found(&run.now).try_into().unwrap();
+    assert_eq!(listed.released_from.as_ref().unwrap().as_str(), "/leader");
+    let detail = views::session(&run.now, SessionId(1));
+    assert_eq!(detail.session.as_deref(), Some(&listed));
+
     let report = |now: &Revision, sessions: &[i64], lists_all_sessions| {
         let clients = sessions
             .iter()
@@ -745,4 +751,5 @@ fn released_leader_is_named_until_its_session_ends() {
     assert_eq!(run.causes().len(), 1, "an incomplete report proves nothing");
     run.now = report(&run.now, &[2], true);
     assert_eq!(run.verdicts(), []);
+    assert_eq!(found(&run.now), []);
 }

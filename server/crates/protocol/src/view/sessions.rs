@@ -6,7 +6,7 @@ use crate::redact::{Reader, Redact};
 use crate::session::{Session, SessionSource};
 use crate::{LockKind, Member, SessionId, ZnodePath};
 
-/// The sessions with ephemeral znodes, the holders of stuck locks first.
+/// The sessions with ephemeral znodes and the released holders that may still be running, the holders of stuck locks first.
 #[derive(Debug, Clone, Copy)]
 pub struct SessionsQuery<'a> {
     /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
@@ -38,7 +38,7 @@ pub struct SessionList {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
-    /// The session. `None` if it owns no ephemeral znode and no server knows it.
+    /// The session. `None` if it owns no ephemeral znode, is no released holder, and no server knows it.
     pub session: S,
     /// Its first 200 contenders that hold a lock.
     pub holds: Vec<LockMembership>,
