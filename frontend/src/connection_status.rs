@@ -5,6 +5,9 @@ use zooscope_protocol::files::Certainty;
 use crate::format::{format_duration, format_number};
 use crate::text;
 
+/// The console probes ZooKeeper and sends a heartbeat once a second each, so healthy data is at most about half as old.
+const MAX_LIVE_AGE_MS: u64 = 5_000;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionStatus {
     Offline,
@@ -38,6 +41,11 @@ pub enum ConnectionStatus {
 }
 
 impl ConnectionStatus {
+    /// Whether the console follows ZooKeeper, but the page lags behind. Actions stay enabled: their plans use the console's data.
+    pub fn is_delayed(&self) -> bool {
+        matches!(self, Self::Live(age_ms) if *age_ms > MAX_LIVE_AGE_MS)
+    }
+
     /// The value of `data-state`, which tests read.
     pub fn name(&self) -> &'static str {
         match self {
@@ -48,6 +56,7 @@ impl ConnectionStatus {
             Self::Scanning { .. } => "scanning",
             Self::Past { .. } => "past",
             Self::Files(_) => "files",
+            Self::Live(_) if self.is_delayed() => "delayed",
             Self::Live(_) => "live",
             Self::Stale { .. } => "stale",
             Self::ReadOnly => "read_only",
@@ -75,7 +84,10 @@ impl ConnectionStatus {
             Self::Files(Some(Certainty::Fuzzy | Certainty::WrongDigest | Certainty::Gap)) => {
                 "files · uncertain".to_owned()
             }
-            Self::Live(millis) => format!("live · {}", format_duration(*millis)),
+            Self::Live(millis) if self.is_delayed() => {
+                format!("delayed {}", format_duration(*millis))
+            }
+            Self::Live(_) => "live".to_owned(),
             Self::Stale { age_ms: None, .. } => "stale".to_owned(),
             Self::Stale {
                 age_ms: Some(millis),
@@ -111,8 +123,11 @@ impl ConnectionStatus {
                     certainty.map_or("They lack this moment.", Certainty::explanation);
                 return format!("This page shows the files of a data directory. {explanation}");
             }
-            Self::Live(_) => {
-                "The console follows ZooKeeper. The number is the age of the data on this page."
+            Self::Live(_) if self.is_delayed() => {
+                "Updates are delayed. The data on this page may be outdated."
+            }
+            Self::Live(millis) => {
+                return format!("The data on this page is {} old.", format_duration(*millis));
             }
             Self::Stale { cause, .. } => &format!("{cause} The data may be outdated."),
             Self::ReadOnly => "ZooKeeper has lost its quorum and is read-only.",
@@ -166,7 +181,16 @@ mod tests {
             .label(),
             "scanning · 100 %"
         );
-        assert_eq!(ConnectionStatus::Live(449).label(), "live · 0.4 s");
+    }
+
+    #[test]
+    fn old_data_is_not_called_live() {
+        let fresh = ConnectionStatus::Live(2_400);
+        assert_eq!((fresh.name(), fresh.label().as_str()), ("live", "live"));
+
+        let old = ConnectionStatus::Live(106_000);
+        assert_eq!(old.name(), "delayed");
+        assert_eq!(old.label(), format!("delayed {}", format_duration(106_000)));
     }
 
     #[test]

@@ -109,7 +109,7 @@ async fn restart_console(browser: &Browser, console: &mut Console, button: &str)
         .wait_for_attribute(CONNECTION_STATE, "data-state", "lost")
         .await;
     browser
-        .wait_for_text(CONNECTION_STATE, "disconnected · stale")
+        .wait_for_text(CONNECTION_STATE, "Disconnected · stale")
         .await;
     browser.wait_until_enabled(button, false).await;
     assert!(

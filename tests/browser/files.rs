@@ -56,7 +56,7 @@ async fn incident_is_explored_in_files() {
     let holder = format!("{} .c-holder", row_selector("lock", LOCK));
     browser.wait_for_exact_text(&holder, "worker-a").await;
     browser
-        .wait_for_text(CONNECTION_STATE, "files · exact")
+        .wait_for_text(CONNECTION_STATE, "Files · exact")
         .await;
     browser
         .wait_for_text("[data-testid=live-button]", "Go to the end")

@@ -40,7 +40,7 @@ async fn navigate(browser: &Browser, console: &Console, screen: &str) {
 
 async fn assert_no_claim(browser: &Browser, screen: &str) {
     let text = browser.text(".app").await;
-    let others = ["No lock is held", "No events", "0 locks", "live ·"];
+    let others = ["No lock is held", "No events", "0 locks", "Live\n"];
     for claim in CLAIMS.iter().map(|(_, claim)| claim).chain(&others) {
         assert!(!text.contains(claim), "{screen} says {claim:?}: {text}");
     }

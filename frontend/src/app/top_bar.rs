@@ -258,6 +258,7 @@ fn ConnectionIndicator() -> impl IntoView {
     let stream = expect_context::<Stream>();
 
     let class = move || match cluster.status.get() {
+        status if status.is_delayed() => "state warn",
         ConnectionStatus::Live(_) => "state live",
         ConnectionStatus::Connecting
         | ConnectionStatus::ConnectingToZooKeeper
@@ -282,7 +283,7 @@ fn ConnectionIndicator() -> impl IntoView {
 
     // Screen readers announce only changes of the state, not of its age.
     let announcement = Memo::new(move |_| match cluster.status.get() {
-        ConnectionStatus::Live(_) => "Live".to_owned(),
+        status @ ConnectionStatus::Live(_) => text::capitalized(status.name()),
         ConnectionStatus::Scanning { .. } => "Loading all znodes".to_owned(),
         other => other.description(),
     });
@@ -290,7 +291,7 @@ fn ConnectionIndicator() -> impl IntoView {
     view! {
         <span class=class title=hint data-testid="connection-state" data-state=move || cluster.status.get().name()>
             <span class="dot" aria-hidden="true"></span>
-            <span class="num" aria-hidden="true">{dynamic(move || cluster.status.get().label())}</span>
+            <span class="num" aria-hidden="true">{dynamic(move || text::capitalized(&cluster.status.get().label()))}</span>
             <span class="hidden-label" role="status" aria-label="Connection">{announcement}</span>
         </span>
     }

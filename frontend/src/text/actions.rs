@@ -274,19 +274,18 @@ pub fn holders_without_remedies(count: usize) -> String {
 
 /// Turns a reason into a full sentence.
 pub fn as_sentence(reason: &str) -> String {
-    let mut characters = reason.chars();
-    let first: String = characters
-        .next()
-        .into_iter()
-        .flat_map(char::to_uppercase)
-        .collect();
-
     let end = if reason.is_empty() || reason.ends_with('.') {
         ""
     } else {
         "."
     };
-    format!("{first}{}{end}", characters.as_str())
+    capitalized(reason) + end
+}
+
+pub fn capitalized(text: &str) -> String {
+    let mut characters = text.chars();
+    let first = characters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(characters).collect()
 }
 
 // Adding an item.
