@@ -141,7 +141,7 @@ async fn viewer_buttons_explain_missing_permission() {
         .await;
     assert_eq!(
         browser.attribute(label, "data-colour").await.as_deref(),
-        Some("red")
+        Some("violet")
     );
     assert_eq!(browser.count(&format!("{label} svg")).await, 1);
 

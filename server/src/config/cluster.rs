@@ -364,7 +364,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         environment: Environment {
             label: label.or_else(|| table.production.then(|| "production".to_owned())),
             colour: table.colour.unwrap_or(if table.production {
-                Colour::Red
+                Colour::Violet
             } else {
                 Colour::Grey
             }),

@@ -12,8 +12,17 @@ pub(super) const ENVIRONMENTS: [(Colour, &str, &str); 5] = [
     (Colour::Green, "development", "Development"),
     (Colour::Yellow, "test", "Test"),
     (Colour::Orange, "staging", "Staging"),
-    (Colour::Red, "production", "Production"),
+    (Colour::Violet, "production", "Production"),
 ];
+
+/// The API allows any colour for any environment, but the form shows "Production" only for production.
+fn choice_for(environment: &Environment) -> Colour {
+    match environment.colour {
+        _ if environment.production => Colour::Violet,
+        Colour::Violet => Colour::Grey,
+        colour => colour,
+    }
+}
 
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Authentication {
@@ -49,7 +58,7 @@ impl Draft {
         draft.name.set(saved.name);
         draft.address.set(saved.address);
         draft.chroot.set(saved.chroot);
-        draft.colour.set(saved.environment.colour);
+        draft.colour.set(choice_for(&saved.environment));
         draft.read_only.set(saved.read_only);
         draft
             .allows_unencrypted
@@ -166,7 +175,7 @@ impl Draft {
     fn environment(self) -> Environment {
         let colour = self.colour.get();
         if let Some(saved) = &*self.saved.read_value()
-            && saved.environment.colour == colour
+            && choice_for(&saved.environment) == colour
         {
             return saved.environment.clone();
         }
@@ -177,7 +186,7 @@ impl Draft {
         Environment {
             label: chosen.map(|(_, label, _)| (*label).to_owned()),
             colour,
-            production: colour == Colour::Red,
+            production: colour == Colour::Violet,
         }
     }
 }

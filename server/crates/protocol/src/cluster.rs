@@ -205,7 +205,6 @@ pub struct Environment {
 pub enum Colour {
     #[default]
     Grey,
-    /// Usually for production.
     Red,
     /// Usually for staging.
     Orange,
@@ -214,6 +213,7 @@ pub enum Colour {
     /// Usually for development.
     Green,
     Blue,
+    /// Usually for production. Red would look like a critical problem.
     Violet,
 }
 
