@@ -1,10 +1,14 @@
 //! The layout around every page, and the routing.
 
+mod cluster_switch;
 mod commands;
+mod dropdown;
 mod first_look;
 mod freeze;
 mod global_search;
+mod help;
 mod invitations;
+mod invite;
 mod navigation;
 mod nearby_changes;
 mod opening;
@@ -21,7 +25,7 @@ use zooscope_protocol::{Capabilities, ClusterInfo};
 
 use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, audit_damage_banner, freeze_dialog};
-use crate::app::navigation::Sidebar;
+use crate::app::navigation::{Sidebar, Tabs, follow_audience};
 use crate::app::nearby_changes::nearby_changes;
 use crate::app::outage::{CertaintyBanner, OutageBanner, RollbackBanner};
 use crate::app::time_bar::TimeBar;
@@ -35,10 +39,17 @@ use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, console_url};
 use crate::state::{
     Clock, ClusterState, ConnectionState, CurrentUser, Fetch, OpenProblems, Operations,
-    Permissions, Reviews, Rewind, Stream, Toasts, capabilities, show_job_toasts, shows_files,
-    theme, use_fetch,
+    Permissions, Reviews, Rewind, Stream, Toasts, capabilities, follow_setup, is_first_start,
+    show_job_toasts, shows_files, theme, use_fetch,
 };
 use crate::{api, pages, text};
+
+/// Whether these dialogs are open. Buttons, shortcuts and commands open them.
+#[derive(Clone, Copy, Default)]
+struct FrameDialogs {
+    help: RwSignal<bool>,
+    invite: RwSignal<bool>,
+}
 
 pub fn start() {
     std::panic::set_hook(Box::new(|failure| show_fatal_error(&failure.to_string())));
@@ -95,9 +106,10 @@ fn App() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
     let user = expect_context::<CurrentUser>();
 
-    let shortcuts_open = RwSignal::new(false);
+    let dialogs = FrameDialogs::default();
+    provide_context(dialogs);
     let freeze_dialog_state = RwSignal::new(None);
-    shortcuts::listen(shortcuts_open);
+    shortcuts::listen(dialogs.help);
 
     let known_clusters = fetch_clusters(router, stream);
     connect_or_redirect(router, stream, known_clusters);
@@ -108,12 +120,13 @@ fn App() -> impl IntoView {
     let unknown_cluster = unknown_cluster_message(router, stream, known_clusters);
     // The page of the clusters has the state of each.
     let shows_outage = move || {
-        let is_redundant = is_on_clusters_page(router)
+        let is_redundant = (is_on_clusters_page(router) || is_first_start())
             && user.is_administrator()
             && stream.connection.get() == ConnectionState::Open;
         unknown_cluster.read().is_none() && !is_redundant
     };
 
+    let has_cluster = || !is_first_start();
     let class = move || frame_class(cluster);
     let freeze_view = move || {
         let change = freeze_dialog_state.get()?;
@@ -123,9 +136,9 @@ fn App() -> impl IntoView {
     view! {
         <a class="skip" href="#main">"Skip to content"</a>
         <div class=class>
-            <Sidebar/>
-            <TopBar shortcuts_open freeze_dialog_state/>
-            <TimeBar/>
+            {when(has_cluster, Sidebar)}
+            <TopBar freeze_dialog_state/>
+            {when(has_cluster, TimeBar)}
             <div class="banners">
                 {when(shows_outage, OutageBanner)}
                 <RollbackBanner/>
@@ -135,6 +148,7 @@ fn App() -> impl IntoView {
                 <FreezeBanner freeze_dialog_state/>
                 {audit_damage_banner()}
             </div>
+            {when(has_cluster, Tabs)}
             <main class="main" id="main" tabindex="-1" aria-busy=move || (stream.outdated_views.get() > 0).then_some("true")>
                 {main_content(unknown_cluster, known_clusters)}
                 {nearby_changes()}
@@ -142,7 +156,8 @@ fn App() -> impl IntoView {
         </div>
         {dynamic(freeze_view)}
         {open_review()}
-        {when(move || shortcuts_open.get(), move || shortcuts::shortcuts_dialog(shortcuts_open))}
+        {when(move || dialogs.help.get(), move || help::help_dialog(dialogs.help))}
+        {when(move || dialogs.invite.get(), move || invite::invite_dialog(dialogs.invite))}
         {opening::moment_progress()}
         <ToastList/>
         {hatch_pattern()}
@@ -180,6 +195,8 @@ fn provide_state() {
     let cluster = ClusterState::follow(stream, rewind, user, cluster_name.into());
     provide_context(cluster);
     provide_context(OpenProblems::follow(router));
+    provide_context(follow_setup(router, cluster, user));
+    provide_context(follow_audience());
 }
 
 fn open_review() -> impl IntoView {
@@ -224,8 +241,13 @@ fn main_content(
 
     // Redraw the whole page when the cluster changes.
     let page = Memo::new(move |_| {
-        let route = router.route();
-        route.map(|route| (route.cluster, route.page.list_page()))
+        let route = router.route()?;
+        let page = if is_first_start() {
+            Page::Clusters
+        } else {
+            route.page.list_page()
+        };
+        Some((route.cluster, page))
     });
 
     // Pages may read these two only once, so redraw the page when they change. They change together.

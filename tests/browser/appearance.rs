@@ -116,14 +116,10 @@ async fn every_screen_fits_and_is_accessible() {
     }
 
     open_screen(&browser, &fixture.console, "locks").await;
-    browser.click("keys-button").await;
-    browser
-        .wait_for_text("[data-testid=keys-sheet]", "Queues")
-        .await;
-    check_appearance(&browser, "keys").await;
-    browser
-        .click_selector("[data-testid=keys-sheet] button")
-        .await;
+    browser.click("help-button").await;
+    browser.wait_for_text("[data-testid=help]", "Queues").await;
+    check_appearance(&browser, "help").await;
+    browser.click_selector("[data-testid=help] button").await;
     click_in_row(&browser, "lock", "/app/locks/billing", "release-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "review").await;

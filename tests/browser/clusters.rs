@@ -1,5 +1,6 @@
 //! Connects to a ZooKeeper with the form.
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::console::NO_ZOOKEEPER;
 use harness::user::{USERS, users_config};
@@ -31,6 +32,9 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
             &["127.0.0.1:2181", "refused"],
         )
         .await;
+
+    let distractions = ".rail, [data-testid=tabs], .critical, [data-testid=finder]";
+    assert_eq!(browser.count(distractions).await, 0);
 
     browser.fill("cluster-address", NO_ZOOKEEPER).await;
     browser.click("cluster-test").await;
@@ -84,7 +88,12 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
 }
 
 async fn change_and_remove(browser: &Browser) {
-    browser.click_selector(".rail-item[title=Clusters]").await;
+    browser.click("cluster").await;
+    browser
+        .wait_for_text("[data-testid=cluster-menu]", "shop")
+        .await;
+    browser.press_key(Key::Up).await;
+    browser.press_key(Key::Enter).await;
     browser.click("cluster-edit").await;
     browser
         .wait_for_attribute("[data-testid=cluster-password]", "placeholder", "Unchanged")
@@ -97,14 +106,14 @@ async fn change_and_remove(browser: &Browser) {
         .await;
     browser.click("cluster-save").await;
     browser
-        .wait_for_text(".bar [data-testid=environment]", "PRODUCTION")
+        .wait_for_text(".bar [data-testid=environment]", "Production")
         .await;
     browser.wait_for_text(".bar", "read-only").await;
     browser
         .wait_until_gone("[data-testid=cluster-cancel]")
         .await;
     browser
-        .wait_for_texts("[data-testid=cluster-row]", &["PRODUCTION", "Live"])
+        .wait_for_texts("[data-testid=cluster-row]", &["Production", "Live"])
         .await;
 
     browser.click("cluster-edit").await;
@@ -139,12 +148,13 @@ async fn operator_gets_the_outage_instead_of_the_form() {
 
     browser.open(&console.url("/c/test/clusters")).await;
     browser.wait_for_text("main", "For administrators").await;
-    assert_eq!(
-        browser
-            .count(".rail-item[title=Clusters], [data-testid=invite-button]")
-            .await,
-        0
-    );
+    browser.find(".rail-item[title=Settings]").await;
+    assert_eq!(browser.count("a[href$=clusters]").await, 0);
+
+    browser.click("invite-button").await;
+    browser
+        .wait_for_text("[data-testid=invite-needs]", "Only administrators")
+        .await;
     browser.close().await;
 }
 

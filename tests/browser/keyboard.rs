@@ -13,7 +13,7 @@ use crate::helpers::{
 };
 
 const LOCK: &str = "/keyboard/lock";
-const HELP: &str = "[data-testid=keys-sheet]";
+const HELP: &str = "[data-testid=help]";
 
 #[tokio::test]
 async fn lock_is_released_by_keyboard() {
@@ -28,6 +28,7 @@ async fn lock_is_released_by_keyboard() {
     open_screen(&browser, &fixture.console, "overview").await;
     open_screens_by_key(&browser).await;
     open_help(&browser).await;
+    open_places_with_finder(&browser).await;
 
     browser.type_keys("gl").await;
     browser
@@ -134,7 +135,7 @@ async fn main_action_is_that_of_the_open_lock() {
 async fn open_screens_by_key(browser: &Browser) {
     for (key, screen, title) in [
         ('q', "queues", "Queues"),
-        ('w', "waits", "Waits"),
+        ('w', "waits", "Wait graph"),
         ('s', "sessions", "Sessions"),
         ('i', "problems", "Problems"),
         ('r', "recipes", "Recipes"),
@@ -159,6 +160,41 @@ async fn open_screens_by_key(browser: &Browser) {
             if theme == before { Err(theme) } else { Ok(()) }
         })
         .await;
+}
+
+async fn open_places_with_finder(browser: &Browser) {
+    const PLACES: &str =
+        "Overview\nProblems\nLocks\nQueues\nTree\nApplications\nEnsemble\nHistory\nSettings\nHelp";
+    let texts = |selector: &str| {
+        format!(
+            "return [...document.querySelectorAll({selector:?})].map(label => label.textContent).join('\\n')"
+        )
+    };
+
+    let sidebar = texts(".rail-item:not(.rail-button) .rail-label");
+    browser.wait_for_script(&sidebar, PLACES.into()).await;
+    open_finder(browser).await;
+    browser
+        .wait_for_script(&texts(".found-text"), PLACES.into())
+        .await;
+
+    browser.type_keys("audit").await;
+    browser.press_key(Key::Enter).await;
+    browser
+        .wait_for_exact_text("[data-testid=tabs] [aria-current]", "Audit log")
+        .await;
+    browser
+        .wait_for_exact_text(".rail [aria-current]", "History")
+        .await;
+
+    // Without sign-in, there are no invitations.
+    open_finder(browser).await;
+    browser.type_keys("invite").await;
+    browser.press_key(Key::Enter).await;
+    let needs = "[data-testid=invite-needs]";
+    browser.wait_for_text(needs, "--listen").await;
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone(needs).await;
 }
 
 async fn open_help(browser: &Browser) {

@@ -67,8 +67,7 @@ async fn overview_shows_problems_first() {
         .wait_for_attribute(&trend, "aria-label", description)
         .await;
     assert_eq!(browser.count(&format!("{SUMMARY} .pill")).await, 0);
-    browser.wait_for_texts(".rail", &["Locks", "2"]).await;
-    browser.wait_for_text(".rail", "znodes").await;
+    browser.find(".rail-item[title=Problems] .critical").await;
 
     kazoo
         .create("ann", "jobs", "Queue", "/app/jobs", json!({}))

@@ -98,9 +98,10 @@ async fn url_restores_its_screen() {
             "{screen}"
         );
         assert_eq!(browser.location().await, location, "the address stays");
-        let link = ".bar [aria-label='Copy link to this page']";
-        assert_eq!(browser.count(link).await, 1, "{screen} has a link button");
     }
+
+    browser.click("person").await;
+    browser.find_id("copy-page-link").await;
 
     browser.open(&fixture.console.url("/")).await;
     stable_screen_state(&browser, "Overview").await;

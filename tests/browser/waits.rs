@@ -48,7 +48,13 @@ async fn waits_match_api_and_open_sessions() {
 
     open_screen(&browser, &fixture.console, "locks").await;
     browser.type_keys("gw").await;
-    browser.wait_for_exact_text("h1", "Waits").await;
+    browser.wait_for_exact_text("h1", "Wait graph").await;
+    browser
+        .wait_for_texts(
+            "[data-testid=tabs] [aria-current]",
+            &["Wait graph", "1 deadlock"],
+        )
+        .await;
     browser
         .wait_for("the edges of the API", async || {
             let waiters = browser.attributes(ROWS, "data-session").await;

@@ -9,14 +9,16 @@ use zooscope_protocol::{
     Action, ActionKind, Lock, Member, Permission, Target, Timestamp, View, ZnodePath,
 };
 
-use crate::components::recipe_disabled_reason;
-use crate::format::parse_duration;
+use super::FrameDialogs;
+use crate::app::cluster_switch::route_in;
+use crate::components::{recipe_disabled_reason, write_clipboard};
+use crate::format::{Level, parse_duration};
 use crate::pages::problem::copy_report;
 use crate::pages::transfer::TransferDraft;
 use crate::pages::tree::TreeDialog;
-use crate::router::{PAGES, Page, Router};
+use crate::router::{Audience, Page, Place, Router};
 use crate::state::{
-    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle, capabilities,
+    ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle,
     expected_member, shows_files, use_view,
 };
 use crate::text;
@@ -34,7 +36,11 @@ pub(super) enum Command {
     GoLive,
     /// Of the problem with this key.
     CopyReport(String),
+    CopyLink,
+    SwitchCluster(String),
     SetTheme(Theme),
+    Help,
+    Invite,
     OpenDialog(TreeDialog),
     Release {
         lock: ZnodePath,
@@ -71,16 +77,20 @@ pub(super) struct Commands {
     rewind: Rewind,
     theme: RwSignal<Theme>,
     toasts: Toasts,
+    audience: Memo<Audience>,
+    frame_dialogs: FrameDialogs,
+    /// The query for which `locks` is requested.
+    settled_query: Memo<String>,
     /// The locks that match the argument of `release`.
     locks: ViewHandle,
     pub(super) dialog: RwSignal<Option<TreeDialog>>,
 }
 
 impl Commands {
-    pub(super) fn follow(query: RwSignal<String>) -> Self {
+    pub(super) fn follow(settled_query: Memo<String>) -> Self {
         let locks = use_view(move || {
             Some(View::Locks {
-                query: argument(&query.read(), "release")?.to_owned(),
+                query: argument(&settled_query.read(), "release")?.to_owned(),
                 sort: Default::default(),
                 limit: MAX_LOCKS,
             })
@@ -95,20 +105,48 @@ impl Commands {
             rewind: expect_context(),
             theme: expect_context(),
             toasts: expect_context(),
+            audience: expect_context(),
+            frame_dialogs: expect_context(),
+            settled_query,
             locks,
             dialog: RwSignal::new(None),
         }
     }
 
+    /// The places of the sidebar, and Help. Reactive.
+    pub(super) fn places(self) -> Vec<Offer> {
+        let audience = self.audience.get();
+        let place_offer = |place: Place| {
+            let first = *audience.pages(place).first()?;
+            Some(Offer::new(place.name(), Command::Open(first.page.clone())))
+        };
+
+        let places = Place::ALL.into_iter().filter_map(place_offer);
+        places.chain([Offer::new("Help", Command::Help)]).collect()
+    }
+
     /// The pages and commands that match and that the user may run. Reactive.
     pub(super) fn offers(self, query: &str) -> Vec<Offer> {
-        let pages = PAGES
-            .iter()
-            .filter(|known| known.page.is_available(capabilities()));
-        let mut offers: Vec<Offer> = pages
-            .map(|known| Offer::new(known.name, Command::Open(known.page.clone())))
-            .collect();
+        let mut offers = self.places();
 
+        let audience = self.audience.get();
+        let tabs = Place::ALL
+            .into_iter()
+            .flat_map(|place| audience.pages(place))
+            .filter(|tab| tab.name != tab.page.place().name());
+        offers.extend(tabs.map(|tab| Offer::new(tab.name, Command::Open(tab.page.clone()))));
+
+        let clusters = self.stream.cluster_names().unwrap_or_default();
+        for name in clusters {
+            if name != self.router.cluster() {
+                let label = format!("Switch to cluster {name}");
+                offers.push(Offer::new(label, Command::SwitchCluster(name)));
+            }
+        }
+
+        offers.push(Offer::new("Keyboard shortcuts", Command::Help));
+        offers.push(Offer::new("Invite a viewer…", Command::Invite));
+        offers.push(Offer::new("Copy link to this page", Command::CopyLink));
         for theme in [Theme::Dark, Theme::Light, Theme::System] {
             offers.push(Offer::new(
                 format!("Use the {} theme", theme.name()),
@@ -140,7 +178,14 @@ impl Commands {
             }
             Command::GoLive => _ = self.rewind.leave(),
             Command::CopyReport(key) => copy_report(self.router, self.toasts, key),
+            Command::CopyLink => copy_page_link(self.toasts),
+            Command::SwitchCluster(name) => {
+                self.router
+                    .navigate(untrack(|| route_in(self.router, &name)));
+            }
             Command::SetTheme(theme) => self.theme.set(theme),
+            Command::Help => self.frame_dialogs.help.set(true),
+            Command::Invite => self.frame_dialogs.invite.set(true),
             Command::OpenDialog(dialog) => self.dialog.set(Some(dialog)),
             Command::Release { lock, holder } => {
                 let seen = expected_member(&holder);
@@ -203,7 +248,7 @@ impl Commands {
     }
 
     fn release_offers(self, query: &str) -> Vec<Offer> {
-        if argument(query, "release").is_none() {
+        if argument(query, "release").is_none() || *self.settled_query.read() != query.trim() {
             return Vec::new();
         }
 
@@ -265,6 +310,22 @@ impl Commands {
         };
         Some(Offer::new(label, command))
     }
+}
+
+pub(super) fn copy_page_link(toasts: Toasts) {
+    let url = window().location().href().unwrap_or_default();
+
+    toasts.run(async move {
+        if write_clipboard(&url).await {
+            toasts.show_success("Copied the link.");
+        } else {
+            toasts.show_message(
+                Level::Warn,
+                "The browser refused to copy the link.".to_owned(),
+            );
+        }
+        Ok(())
+    });
 }
 
 fn problem_offer(problem: &ProblemRow, query: &str) -> Option<Offer> {

@@ -42,8 +42,18 @@ pub(crate) fn FirstLookBanner() -> impl IntoView {
 }
 
 fn steps_dialog(is_open: RwSignal<bool>) -> AnyView {
-    let close = move || is_open.set(false);
     let host = window().location().hostname().unwrap_or_default();
+    let content = view! {
+        <p class="soft">"To release locks and move items, the console needs a user and a TLS certificate."</p>
+        {sign_in_steps(&host, "--config FILE")}
+    };
+
+    let close = move || is_open.set(false);
+    card_dialog("Enable actions", "enable-actions-dialog", close, content)
+}
+
+/// `flags` are those with which the console has to be restarted.
+pub(super) fn sign_in_steps(host: &str, flags: &'static str) -> AnyView {
     let config = format!(
         r#"allowed_hosts = ["{host}"]
 
@@ -61,12 +71,11 @@ password = "HASH"
 "#
     );
 
-    let content = view! {
-        <p class="soft">"To release locks and move items, the console needs a user and a TLS certificate."</p>
+    view! {
         <p>"1. Run " <code>"zooscope hash-password"</code> " to get the HASH."</p>
         <p>"2. Save these lines in a file with mode 600. " <CopyButton value=config.clone() what="configuration"/></p>
         <pre class="config-lines" data-testid="config-lines">{config}</pre>
-        <p>"3. Restart the console with " <code>"--config FILE"</code> "."</p>
-    };
-    card_dialog("Enable actions", "enable-actions-dialog", close, content)
+        <p>"3. Restart the console with " <code>{flags}</code> "."</p>
+    }
+    .into_any()
 }

@@ -1,6 +1,8 @@
 //! The search field of the top bar. It offers commands, and finds locks, queues and sessions through the stream, and
 //! znodes over HTTP.
 
+use std::time::Duration;
+
 use leptos::html::Input;
 use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
@@ -8,7 +10,7 @@ use zooscope_protocol::view::{LockList, QueueList, SessionList};
 use zooscope_protocol::{Session, View, ZnodePath};
 
 use crate::app::commands::{Command, Commands, Offer};
-use crate::browser::set_focus;
+use crate::browser::{scoped_timeout, set_focus};
 use crate::components::{Icon, PathSyntax, dynamic, follow_suggestions, icon, path_text, when};
 use crate::pages::search::excerpt;
 use crate::pages::tree::dialog_view;
@@ -18,6 +20,8 @@ use crate::text;
 
 const MAX_RESULTS_PER_KIND: u32 = 6;
 const MAX_CHARS_BEFORE_MATCH: usize = 8;
+/// The server is asked only after this pause in typing.
+const TYPING_PAUSE: Duration = Duration::from_millis(120);
 const ALL_RESULTS: &str = "All results";
 
 #[derive(Clone, PartialEq)]
@@ -73,7 +77,8 @@ impl SearchResult {
     fn kind(&self) -> &'static str {
         match &self.command {
             Command::Open(Page::Search) if self.is_path => "Deleted",
-            Command::Open(page) if page.name() == self.label => "Page",
+            Command::Open(page) if page.place().name() == self.label => "Page",
+            Command::Open(page) if page.name() == self.label => page.place().name(),
             Command::Open(page) => page.name(),
             _ => "Command",
         }
@@ -105,6 +110,7 @@ struct Finder {
     router: Router,
     input: NodeRef<Input>,
     query: RwSignal<String>,
+    settled_query: Memo<String>,
     has_focus: RwSignal<bool>,
     znodes: ZnodeSearch,
     results: Memo<Vec<SearchResult>>,
@@ -116,21 +122,22 @@ impl Finder {
         let router = expect_context::<Router>();
         let query = RwSignal::new(String::new());
 
-        let znodes = ZnodeSearch::follow(
-            move || query.read().trim().to_owned(),
-            MAX_RESULTS_PER_KIND as usize,
-        );
+        let settled_query = settled(query);
 
-        let commands = Commands::follow(query);
+        let znodes =
+            ZnodeSearch::follow(move || settled_query.get(), MAX_RESULTS_PER_KIND as usize);
+
+        let commands = Commands::follow(settled_query);
 
         Self {
             commands,
             router,
             input: NodeRef::new(),
             query,
+            settled_query,
             has_focus: RwSignal::new(false),
             znodes,
-            results: follow_results(query, commands, znodes),
+            results: follow_results(query, settled_query, commands, znodes),
             selected: RwSignal::new(0),
         }
     }
@@ -201,7 +208,6 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
         ..
     } = finder;
 
-    let is_open = Memo::new(move |_| has_focus.get() && !query.read().trim().is_empty());
     focus_on_ctrl_k(input);
 
     let dialogs = finder.commands.dialog;
@@ -218,10 +224,10 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
                     node_ref=input
                     type="search"
                     role="combobox"
-                    aria-expanded=move || is_open.get().to_string()
+                    aria-expanded=move || has_focus.get().to_string()
                     aria-controls="found"
-                    aria-activedescendant=move || is_open.get().then(|| row_id(selected.get()))
-                    placeholder="Search, open a page or run a command…"
+                    aria-activedescendant=move || has_focus.get().then(|| row_id(selected.get()))
+                    placeholder="Search or run a command"
                     autocomplete="off"
                     spellcheck="false"
                     data-testid="finder"
@@ -235,20 +241,37 @@ pub(crate) fn GlobalSearch() -> impl IntoView {
                     on:keydown=move |event| finder.handle_key(&event)
                 /> <kbd>"Ctrl K"</kbd>
             </label>
-            {when(move || is_open.get(), move || result_list(finder))}
+            {when(move || has_focus.get(), move || result_list(finder))}
         </div>
         {dynamic(dialog)}
     }
 }
 
+/// The trimmed query as of the last pause in typing. It is emptied immediately.
+fn settled(query: RwSignal<String>) -> Memo<String> {
+    let settled = RwSignal::new(String::new());
+
+    Effect::new(move || {
+        let text = query.read().trim().to_owned();
+        if text.is_empty() {
+            settled.set(text);
+        } else {
+            scoped_timeout(move || settled.set(text), TYPING_PAUSE);
+        }
+    });
+
+    Memo::new(move |_| settled.get())
+}
+
 fn follow_results(
     query: RwSignal<String>,
+    settled_query: Memo<String>,
     commands: Commands,
     znodes: ZnodeSearch,
 ) -> Memo<Vec<SearchResult>> {
     let search = move |view: fn(String) -> View| {
         use_view(move || {
-            let query = query.read().trim().to_owned();
+            let query = settled_query.get();
             (!query.is_empty()).then(|| view(query))
         })
     };
@@ -271,17 +294,19 @@ fn follow_results(
     });
 
     // The search for znodes finds only whole paths.
-    let partial_path =
-        Signal::derive(move || Some(query.get()).filter(|text| !text.ends_with('/')));
+    let partial_path = Signal::derive(move || {
+        Some(settled_query.get()).filter(|text| !text.is_empty() && !text.ends_with('/'))
+    });
     let completions = follow_suggestions(PathSyntax::Whole { base: None }, None, partial_path);
 
     Memo::new(move |_| {
         let text = query.read().trim().to_lowercase();
-        let mut results = Vec::new();
         if text.is_empty() {
-            return results;
+            let places = commands.places().into_iter();
+            return places.map(SearchResult::new).collect();
         }
 
+        let mut results = Vec::new();
         locks.read(|list: &LockList| {
             let paths = list.rows.iter().map(|lock| &lock.path);
             results.extend(paths.map(|path| SearchResult::of_path(Page::Lock, path)));
@@ -291,9 +316,6 @@ fn follow_results(
             results.extend(paths.map(|path| SearchResult::of_path(Page::Queue, path)));
         });
         results.retain(|result| !text.starts_with('/') || result.contains(&text));
-
-        let offers = commands.offers(&query.read());
-        results.splice(..0, offers.into_iter().map(SearchResult::new));
 
         // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
         sessions.read(|list: &SessionList| {
@@ -319,6 +341,13 @@ fn follow_results(
             results.push(SearchResult::of_page(Page::Search, ALL_RESULTS.to_owned()));
         }
 
+        // Enter must not open what was found for an earlier query.
+        if *settled_query.read() != query.read().trim() {
+            results.retain(|result| result.contains(&text));
+        }
+
+        let offers = commands.offers(&query.read());
+        results.splice(..0, offers.into_iter().map(SearchResult::new));
         results
     })
 }
@@ -333,9 +362,10 @@ fn result_list(finder: Finder) -> impl IntoView {
             .collect_view()
     };
 
+    let is_typing = move || *finder.settled_query.read() != finder.query.read().trim();
     let empty_text = move || match finder.znodes.error.get() {
         Some(error) => text::plain(&error),
-        None if finder.znodes.is_running() => "Searching…".to_owned(),
+        None if is_typing() || finder.znodes.is_running() => "Searching…".to_owned(),
         None if cluster.has_evidence.get() => "No results".to_owned(),
         None => text::NO_EVIDENCE_NOTE.to_owned(),
     };
@@ -385,10 +415,11 @@ fn row_id(index: usize) -> String {
 }
 
 fn focus_on_ctrl_k(input: NodeRef<Input>) {
-    let _ = window_event_listener(leptos::ev::keydown, move |event| {
+    let listener = window_event_listener(leptos::ev::keydown, move |event| {
         if event.key() == "k" && (event.ctrl_key() || event.meta_key()) && !event.alt_key() {
             event.prevent_default();
             set_focus(input.get_untracked());
         }
     });
+    on_cleanup(move || listener.remove());
 }

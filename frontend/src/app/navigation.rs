@@ -1,20 +1,28 @@
-//! The sidebar with links to the pages.
+//! The sidebar with the places, and the tabs of the open place.
 
 use leptos::prelude::*;
 use zooscope_protocol::View;
 use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::view::Overview;
 
+use super::FrameDialogs;
 use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_icon, when};
-use crate::connection_status::ConnectionStatus;
 use crate::format::{Level, format_number};
-use crate::router::{Page, Router};
+use crate::router::{Audience, ListPage, Page, Place, Router};
 use crate::state::{
-    ClusterState, CurrentUser, OpenProblems, Operations, Stream, capabilities, use_view,
+    ClusterState, CurrentUser, OpenProblems, Operations, Setup, capabilities, use_view,
 };
 use crate::text;
 
-/// The number beside a link.
+/// Phones show these in their bar, and the others under "More".
+const MAIN_PLACES: [Place; 4] = [
+    Place::Overview,
+    Place::Problems,
+    Place::Locks,
+    Place::Queues,
+];
+
+/// The number beside a place.
 #[derive(Clone, PartialEq)]
 struct Badge {
     label: String,
@@ -23,29 +31,14 @@ struct Badge {
 }
 
 impl Badge {
-    fn count(count: u32) -> Self {
-        Self {
-            label: format_number(u64::from(count)),
-            level: Level::Ok,
-            hint: None,
-        }
-    }
-
-    fn deadlocks(count: usize) -> Option<Self> {
-        (count > 0).then(|| Self {
-            label: count.to_string(),
-            level: Level::Critical,
-            hint: Some(text::many(count as u64, "deadlock", "deadlocks")),
-        })
-    }
-
     /// Has the colour of the worst problem.
     fn problems(list: &ProblemList) -> Option<Self> {
         let worst = list.items.first()?;
 
         Some(Self {
+            label: format_number(u64::from(list.open)),
             level: problem_level(worst),
-            ..Self::count(list.open)
+            hint: None,
         })
     }
 
@@ -72,112 +65,152 @@ impl Badge {
     }
 }
 
-/// On narrow screens a bar with four pages and a "More" button.
+pub(super) fn follow_audience() -> Memo<Audience> {
+    let router = expect_context::<Router>();
+    let user = expect_context::<CurrentUser>();
+    let operations = expect_context::<Operations>();
+
+    Memo::new(move |_| Audience {
+        capabilities: capabilities(),
+        is_administrator: user.is_administrator(),
+        has_approvals: operations.has_approvals()
+            || router
+                .route()
+                .is_some_and(|route| route.page == Page::Approvals),
+    })
+}
+
+pub(super) fn brand() -> impl IntoView {
+    view! { {sized_icon(Icon::LOGO, "20")} <span>"Zooscope"</span> }
+}
+
+/// On narrow screens a bar with four places and a "More" button.
 #[component]
 pub(crate) fn Sidebar() -> impl IntoView {
     let router = expect_context::<Router>();
-    let cluster = expect_context::<ClusterState>();
-    let operations = expect_context::<Operations>();
-    let user = expect_context::<CurrentUser>();
-    let view = use_view(|| View::Overview);
+    let setup = expect_context::<Memo<Setup>>();
+    let current = Memo::new(move |_| router.route().map(|route| route.page.place()));
 
-    let count = move |read: fn(&Overview) -> Option<Badge>| {
-        Memo::new(move |_| {
-            if view.is_ready() && cluster.has_evidence.get() {
-                view.read(read).flatten()
-            } else {
-                None
-            }
-        })
+    // The first start leads to the page of the clusters. The places must not flash up there.
+    let has_places = move || match router.route() {
+        None => false,
+        Some(route) => route.page != Page::Clusters || setup.get() == Setup::Done,
     };
-
-    let locks = count(|overview| Some(Badge::count(overview.locks)));
-    let queues = count(|overview| Some(Badge::count(overview.queues)));
-    let deadlocks = count(|overview| Badge::deadlocks(overview.deadlocks.len()));
-    let requests = Memo::new(move |_| Badge::requests(operations.pending_count()));
-    let open_problems = expect_context::<OpenProblems>();
-    let problems = Memo::new(move |_| open_problems.current(Badge::problems).flatten());
-    let no_badge = count(|_| None);
-
-    let current = Memo::new(move |_| router.route().map(|route| route.page.list_page()));
-    let more_open = RwSignal::new(false);
-    Effect::new(move || {
-        current.track();
-        more_open.set(false);
-    });
-
-    let item = move |page: Page, symbol: Icon, badge: Memo<Option<Badge>>| {
-        let linked = page.clone();
-        when(
-            move || page.is_available(capabilities()),
-            move || page_link(linked.clone(), symbol, badge, current),
-        )
-    };
-    let group = |name: &'static str| view! { <p class="rail-group">{name}</p> };
 
     view! {
         <aside class="rail" aria-label="Zooscope">
-            <a class="brand" href=router.live_href(Page::Overview)>
-                {sized_icon(Icon::LOGO, "20")} <span>"Zooscope"</span>
-            </a>
-            <nav aria-label="Main navigation">
-                {item(Page::Overview, Icon::OVERVIEW, no_badge)}
-                {item(Page::Problems, Icon::WARN, problems)}
-                {group("Coordination")}
-                {item(Page::Locks, Icon::LOCK, locks)}
-                {item(Page::Queues, Icon::QUEUE, queues)}
-                <div class="rail-more" class:open=move || more_open.get() id="rail-more">
-                    {item(Page::Waits, Icon::WAITS, deadlocks)}
-                    {item(Page::Sessions, Icon::SESSIONS, no_badge)}
-                    {group("History")}
-                    {item(Page::Events, Icon::EVENTS, no_badge)}
-                    {item(Page::Audit(None), Icon::AUDIT, no_badge)}
-                    {group("ZooKeeper")}
-                    {item(Page::Applications, Icon::APPLICATIONS, no_badge)}
-                    {item(Page::Tree(None), Icon::TREE, no_badge)}
-                    {item(Page::Ensemble, Icon::SERVERS, no_badge)}
-                    {item(Page::Compare, Icon::COMPARE, no_badge)}
-                    {group("Administration")}
-                    {item(Page::Approvals, Icon::APPROVE, requests)}
-                    {item(Page::Recipes, Icon::RECIPES, no_badge)}
-                    {when(move || user.is_administrator(), move || item(Page::Clusters, Icon::LINK, no_badge))}
-                </div>
-                {more_button(more_open, current, requests)}
-            </nav>
-            {footer()}
+            <a class="brand" href=router.live_href(Page::Overview)>{brand()}</a>
+            {when(has_places, move || places(current))}
         </aside>
     }
 }
 
-fn page_link(
-    page: Page,
-    symbol: Icon,
-    badge: Memo<Option<Badge>>,
-    current: Memo<Option<Page>>,
-) -> impl IntoView {
-    let name = page.name();
-    let href = expect_context::<Router>().live_href(page.clone());
-    let aria_current = move || (current.read().as_ref() == Some(&page)).then_some("page");
+fn places(current: Memo<Option<Place>>) -> impl IntoView {
+    let router = expect_context::<Router>();
+    let operations = expect_context::<Operations>();
+    let open_problems = expect_context::<OpenProblems>();
+    let dialogs = expect_context::<FrameDialogs>();
+
+    let problems = Memo::new(move |_| open_problems.current(Badge::problems).flatten());
+    let requests = Memo::new(move |_| Badge::requests(operations.pending_count()));
+    let link = move |place: Place| {
+        let badge = match place {
+            Place::Problems => Some(problems),
+            Place::Approvals => Some(requests),
+            _ => None,
+        };
+        place_link(place, badge, current)
+    };
+
+    let more_open = RwSignal::new(false);
+    Effect::new(move || {
+        router.route();
+        dialogs.help.track();
+        more_open.set(false);
+    });
+
+    let others = Place::ALL
+        .into_iter()
+        .filter(|place| !MAIN_PLACES.contains(place) && *place != Place::Settings);
 
     view! {
-        <a class="rail-item" href=href aria-current=aria_current title=name>
-            {icon(symbol)}
-            <span class="rail-label">{name}</span>
-            {dynamic(move || badge.get().map(Badge::view))}
-        </a>
+        <nav aria-label="Main navigation">
+            {MAIN_PLACES.into_iter().map(link).collect_view()}
+            <div class="rail-more" class:open=move || more_open.get() id="rail-more">
+                {others.map(link).collect_view()}
+                <div class="rail-end">
+                    {link(Place::Settings)}
+                    <button type="button" class="rail-item" title="Help" data-testid="help-button" on:click=move |_| dialogs.help.set(true)>
+                        {icon(Icon::UNKNOWN)} <span class="rail-label">"Help"</span> <kbd aria-hidden="true">"?"</kbd>
+                    </button>
+                </div>
+            </div>
+            {more_button(more_open, current, requests)}
+        </nav>
     }
+}
+
+fn place_icon(place: Place) -> Icon {
+    match place {
+        Place::Overview => Icon::OVERVIEW,
+        Place::Problems => Icon::WARN,
+        Place::Locks => Icon::LOCK,
+        Place::Queues => Icon::QUEUE,
+        Place::Tree => Icon::TREE,
+        Place::Applications => Icon::APPLICATIONS,
+        Place::Ensemble => Icon::SERVERS,
+        Place::History => Icon::EVENTS,
+        Place::Approvals => Icon::APPROVE,
+        Place::Settings => Icon::SETTINGS,
+    }
+}
+
+fn tab_icon(page: &Page) -> Icon {
+    match page {
+        Page::Waits => Icon::WAITS,
+        Page::Sessions => Icon::SESSIONS,
+        Page::Search => Icon::SEARCH,
+        Page::Compare => Icon::COMPARE,
+        Page::Audit(_) => Icon::AUDIT,
+        Page::Recipes => Icon::RECIPES,
+        Page::Clusters => Icon::SERVERS,
+        _ => place_icon(page.place()),
+    }
+}
+
+fn place_link(
+    place: Place,
+    badge: Option<Memo<Option<Badge>>>,
+    current: Memo<Option<Place>>,
+) -> AnyView {
+    let router = expect_context::<Router>();
+    let audience = expect_context::<Memo<Audience>>();
+    let first_page = Memo::new(move |_| audience.get().pages(place).first().copied());
+    let aria_current = move || (current.get() == Some(place)).then_some("page");
+
+    dynamic(move || {
+        let href = router.live_href(first_page.get()?.page.clone());
+
+        Some(view! {
+            <a class="rail-item" href=href aria-current=aria_current title=place.name()>
+                {icon(place_icon(place))}
+                <span class="rail-label">{place.name()}</span>
+                {dynamic(move || badge?.get().map(Badge::view))}
+            </a>
+        })
+    })
+    .into_any()
 }
 
 fn more_button(
     is_open: RwSignal<bool>,
-    current: Memo<Option<Page>>,
+    current: Memo<Option<Place>>,
     requests: Memo<Option<Badge>>,
 ) -> impl IntoView {
     let is_under_more = move || {
-        let main_pages = [Page::Overview, Page::Problems, Page::Locks, Page::Queues];
         current
             .get()
-            .is_some_and(|page| !main_pages.contains(&page))
+            .is_some_and(|place| !MAIN_PLACES.contains(&place))
     };
 
     let requests = move || {
@@ -200,30 +233,44 @@ fn more_button(
     }
 }
 
-fn footer() -> impl IntoView {
-    let stream = expect_context::<Stream>();
+#[component]
+pub(crate) fn Tabs() -> impl IntoView {
+    let router = expect_context::<Router>();
     let cluster = expect_context::<ClusterState>();
+    let audience = expect_context::<Memo<Audience>>();
 
-    let znodes = move || {
-        let is_known = matches!(
-            cluster.status.get(),
-            ConnectionStatus::Live(_) | ConnectionStatus::Files(_)
-        );
-        let count = cluster.info.read().as_ref()?.znodes;
-        is_known.then(|| text::many(count, "znode", "znodes"))
+    // On every page, this view also makes the console ask the servers for the addresses of their clients.
+    let overview = use_view(|| View::Overview);
+    let deadlocks = Memo::new(move |_| {
+        let count = overview.read(|overview: &Overview| overview.deadlocks.len() as u64)?;
+        (count > 0 && overview.is_ready() && cluster.has_evidence.get()).then_some(count)
+    });
+
+    let current = Memo::new(move |_| router.route().map(|route| route.page.origin()));
+    let tabs = Memo::new(move |_| {
+        let route = router.route();
+        route.map_or_else(Vec::new, |route| audience.get().tabs(&route.page))
+    });
+
+    let tab = move |tab: &'static ListPage| {
+        let aria_current = move || (current.get() == Some(tab)).then_some("page");
+        let badge = move || {
+            let count = deadlocks.get().filter(|_| tab.page == Page::Waits)?;
+            let label = text::many(count, "deadlock", "deadlocks");
+            Some(view! { <span class="pill critical">{label}</span> })
+        };
+
+        view! {
+            <a href=router.live_href(tab.page.clone()) aria-current=aria_current>
+                {icon(tab_icon(&tab.page))} {tab.name} {dynamic(badge)}
+            </a>
+        }
     };
 
-    let zookeeper_version = move || {
-        let version = cluster.info.read().as_ref()?.server_version.clone()?;
-        Some(format!("ZooKeeper {version}"))
-    };
-    let own_version = move || Some(format!("Zooscope {}", stream.server_version()?));
-
-    view! {
-        <div class="rail-foot num">
-            <div>{dynamic(znodes)}</div>
-            <div>{dynamic(zookeeper_version)}</div>
-            <div>{dynamic(own_version)}</div>
-        </div>
-    }
+    dynamic(move || {
+        let tabs = tabs.get();
+        let label = tabs.first()?.page.place().name();
+        let links = tabs.into_iter().map(tab).collect_view();
+        Some(view! { <nav class="place-tabs" aria-label=label data-testid="tabs">{links}</nav> })
+    })
 }

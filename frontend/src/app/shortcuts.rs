@@ -6,11 +6,11 @@ use web_sys::Element;
 use zooscope_protocol::history::Direction;
 
 use crate::browser::{find_element, has_modifier, open_dialog};
-use crate::components::{card_dialog, focus_next_row, focused_row};
+use crate::components::{focus_next_row, focused_row};
 use crate::router::{PAGES, Router};
 use crate::state::{Rewind, Theme};
 
-pub(crate) fn listen(dialog_open: RwSignal<bool>) {
+pub(crate) fn listen(help_open: RwSignal<bool>) {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
     let theme = expect_context::<RwSignal<Theme>>();
@@ -37,7 +37,7 @@ pub(crate) fn listen(dialog_open: RwSignal<bool>) {
             "g" => g_pressed.set_value(true),
             "[" => rewind.step(Direction::Previous),
             "]" => rewind.step(Direction::Next),
-            "?" => dialog_open.set(true),
+            "?" => help_open.set(true),
             "t" => theme.update(|theme| *theme = theme.next()),
             "l" | "L" => handled = rewind.leave(),
             "j" => handled = focus_next_row(true),
@@ -99,13 +99,17 @@ fn open_panes() -> impl Iterator<Item = Element> {
         .filter_map(find_element)
 }
 
-/// The button of the focused row, or else the only one of the innermost pane. It is never that of a row that the user has not chosen.
+/// The button of the focused row, or else the marked or the only one of the innermost pane. It is never that of a row that the user has not chosen.
 fn main_action() -> Option<Element> {
     if let Some(row) = focused_row() {
         return row.query_selector("[data-key='.']").ok()?;
     }
 
     let pane = open_panes().next()?;
+    if let Some(button) = pane.query_selector("[data-main-action] button").ok()? {
+        return Some(button);
+    }
+
     let buttons = pane
         .query_selector_all("[data-key='.']:not([data-row] *)")
         .ok()?;
@@ -117,11 +121,12 @@ fn main_action() -> Option<Element> {
 }
 
 /// The keys and their effect. The shortcuts that open a page are in `PAGES`.
-const SHORTCUTS: [(&str, &str); 16] = [
+pub(super) const SHORTCUTS: [(&str, &str); 17] = [
+    ("Ctrl K", "Search, or run a command"),
     ("/", "Filter (Enter: go to the first row)"),
     ("j  k", "Next and previous row"),
     ("Enter", "Open row"),
-    (".", "Main action of the focused row, or of the open page"),
+    (".", "Main action of the focused row or the page"),
     ("e", "Edit the data of a znode"),
     ("Shift F10", "All actions on a znode"),
     ("n", "New znode"),
@@ -133,25 +138,5 @@ const SHORTCUTS: [(&str, &str); 16] = [
     ("L", "Return to the present"),
     ("Esc", "Close, or clear the selection"),
     ("t", "Change theme"),
-    ("?", "Show shortcuts"),
+    ("?", "Help"),
 ];
-
-pub(crate) fn shortcuts_dialog(open: RwSignal<bool>) -> AnyView {
-    let close = move || open.set(false);
-    let pages = PAGES
-        .iter()
-        .map(|page| (format!("g {}", page.key), page.name));
-    let others = SHORTCUTS
-        .into_iter()
-        .map(|(keys, action)| (keys.to_owned(), action));
-
-    let row = |(keys, action): (String, &'static str)| {
-        let keys = keys
-            .split_whitespace()
-            .map(|key| view! { <kbd>{key.to_owned()}</kbd> " " });
-        view! { <dt>{keys.collect_view()}</dt><dd>{action}</dd> }
-    };
-
-    let content = view! { <dl class="keys">{pages.chain(others).map(row).collect_view()}</dl> };
-    card_dialog("Keyboard shortcuts", "keys-sheet", close, content)
-}

@@ -3,27 +3,26 @@
 use leptos::prelude::*;
 use zooscope_protocol::notice;
 
+use super::FrameDialogs;
+use crate::app::cluster_switch::ClusterSwitch;
 use crate::app::freeze::FreezeDialogState;
 use crate::app::global_search::GlobalSearch;
+use crate::app::navigation::brand;
 use crate::app::user_menu::UserMenu;
-use crate::components::{
-    CopyButton, EnvironmentLabel, Icon, card_dialog, dynamic, elapsed, icon, prose, when,
-};
+use crate::components::{EnvironmentLabel, Icon, card_dialog, dynamic, elapsed, icon, prose, when};
 use crate::connection_status::ConnectionStatus;
-use crate::router::{Page, Route, Router};
-use crate::state::{ClusterState, Rewind, Stream, Theme, capabilities};
+use crate::router::Router;
+use crate::state::{ClusterState, Rewind, Stream, capabilities, is_first_start};
 use crate::text;
 
 /// Smaller differences between the clocks are not shown.
 const MIN_REPORTED_SKEW_MS: i64 = 2_000;
 
 #[component]
-pub(crate) fn TopBar(
-    shortcuts_open: RwSignal<bool>,
-    freeze_dialog_state: FreezeDialogState,
-) -> impl IntoView {
+pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
     let stream = expect_context::<Stream>();
     let info = expect_context::<ClusterState>().info;
+    let dialogs = expect_context::<FrameDialogs>();
 
     let read_only = Memo::new(move |_| {
         if stream.is_read_only() {
@@ -39,29 +38,36 @@ pub(crate) fn TopBar(
 
     let read_only_chip = |reason: &'static str| view! { <span class="chip live-only" title=reason>"read-only"</span> };
 
+    let content = move || {
+        view! {
+            <div class="bar-state">
+                <ClusterSwitch/>
+                <EnvironmentLabel/>
+                <ConnectionIndicator/>
+                <FallbackButton/>
+                {unencrypted_button()}
+                <RewindButton/>
+                {dynamic(move || read_only.get().map(read_only_chip))}
+            </div>
+            <div class="bar-search"><GlobalSearch/></div>
+        }
+    };
+
+    // Narrow screens have only the entry in the user menu.
+    let invite_button = move || {
+        view! {
+            <button type="button" class="bar-button invite-button" data-testid="invite-button" on:click=move |_| dialogs.invite.set(true)>
+                "Invite…"
+            </button>
+        }
+    };
+
     view! {
         <header class="bar">
-            <ClusterSelect/>
-            <EnvironmentLabel/>
-            <ConnectionIndicator/>
-            <FallbackButton/>
-            {unencrypted_button()}
-            <RewindButton/>
-            {dynamic(move || read_only.get().map(read_only_chip))}
-            <div class="bar-search"><GlobalSearch/></div>
+            {when(is_first_start, || view! { <p class="brand">{brand()}</p> })}
+            {when(|| !is_first_start(), content)}
             <div class="bar-tools">
-                <CopyLinkButton/>
-                <button
-                    type="button"
-                    class="icon-button keys-button"
-                    title="Keyboard shortcuts"
-                    aria-label="Keyboard shortcuts"
-                    data-testid="keys-button"
-                    on:click=move |_| shortcuts_open.set(true)
-                >
-                    {icon(Icon::KEYBOARD)}
-                </button>
-                <ThemeButton/>
+                {when(|| !is_first_start(), invite_button)}
                 <UserMenu freeze_dialog_state/>
             </div>
         </header>
@@ -175,81 +181,6 @@ fn RewindButton() -> impl IntoView {
             {icon(Icon::HISTORY)} <span class="rewind-label">"Rewind"</span>
         </button>
     }
-}
-
-#[component]
-fn ThemeButton() -> impl IntoView {
-    let theme = expect_context::<RwSignal<Theme>>();
-    let symbol = move || match theme.get() {
-        Theme::System => icon(Icon::SYSTEM),
-        Theme::Dark => icon(Icon::DARK),
-        Theme::Light => icon(Icon::LIGHT),
-    };
-
-    let label = move || format!("Theme: {}. Click to change", theme.get().name());
-
-    view! {
-        <button
-            type="button"
-            class="icon-button"
-            data-testid="theme-button"
-            title=label
-            aria-label=label
-            on:click=move |_| theme.update(|theme| *theme = theme.next())
-        >
-            {dynamic(symbol)}
-        </button>
-    }
-}
-
-#[component]
-fn CopyLinkButton() -> impl IntoView {
-    let router = expect_context::<Router>();
-    let url = Signal::derive(move || {
-        router.route();
-        window().location().href().unwrap_or_default()
-    });
-    view! { <CopyButton value=url what="link to this page" class="icon-button" symbol=Icon::LINK/> }
-}
-
-#[component]
-fn ClusterSelect() -> impl IntoView {
-    let stream = expect_context::<Stream>();
-    let router = expect_context::<Router>();
-
-    let names = Memo::new(move |_| stream.cluster_names().unwrap_or_default());
-
-    let choose = move |event: web_sys::Event| {
-        let page = router.route_untracked().map(|route| route.page.list_page());
-        router.navigate(Route::new(
-            &event_target_value(&event),
-            page.unwrap_or(Page::Overview),
-        ));
-    };
-
-    dynamic(move || {
-        let names = names.get();
-        if names.len() < 2 {
-            return view! {
-                <span class="cluster-name" data-testid="cluster">{dynamic(move || router.cluster())}</span>
-            }.into_any();
-        }
-
-        let option = |name: String| {
-            let cluster = name.clone();
-            let value = name.clone();
-            view! { <option value=value prop:selected=move || router.cluster() == cluster>{name}</option> }
-        };
-
-        view! {
-            <label class="cluster-choice">
-                <span class="hidden-label">"Cluster"</span>
-                <select data-testid="cluster" on:change=choose>{names.into_iter().map(option).collect_view()}</select>
-                {icon(Icon::CHEVRON)}
-            </label>
-        }
-        .into_any()
-    })
 }
 
 #[component]

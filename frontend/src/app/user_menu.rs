@@ -1,19 +1,21 @@
 //! The user menu.
 
 use leptos::prelude::*;
+use zooscope_protocol::AuthMode;
 use zooscope_protocol::api::{SignInSession, UserBody};
 use zooscope_protocol::request::SignInsRequest;
-use zooscope_protocol::{AuthMode, Role};
 
+use super::FrameDialogs;
+use crate::app::commands::copy_page_link;
+use crate::app::dropdown::{Dropdown, dropdown};
 use crate::app::freeze::{FreezeChange, FreezeDialogState, freeze_disabled_reason};
-use crate::app::invitations::invitations_dialog;
-use crate::browser::{is_inside, set_focus};
 use crate::components::{
-    Icon, card_dialog, dynamic, error_message, form_footer, icon, skeleton, step_up_form, when,
+    Icon, card_dialog, dynamic, error_message, form_footer, icon, segmented_control, skeleton,
+    step_up_form, when,
 };
 use crate::format::{browser_name, format_duration};
-use crate::router::{Page, Router, sign_in_url};
-use crate::state::{CurrentUser, Fetch, Load, Toasts, capabilities, use_fetch};
+use crate::router::sign_in_url;
+use crate::state::{CurrentUser, Fetch, Load, Theme, Toasts, capabilities, use_fetch};
 use crate::{api, text};
 
 /// The dialogs that the menu opens.
@@ -21,7 +23,7 @@ use crate::{api, text};
 struct MenuDialogs {
     step_up_open: RwSignal<bool>,
     sessions_open: RwSignal<bool>,
-    invitations_open: RwSignal<bool>,
+    invite_open: RwSignal<bool>,
     freeze: FreezeDialogState,
 }
 
@@ -31,36 +33,6 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
     let open = RwSignal::new(false);
     let step_up_open = RwSignal::new(false);
     let sessions_open = RwSignal::new(false);
-    let invitations_open = RwSignal::new(false);
-    let button = NodeRef::<leptos::html::Button>::new();
-    let container = NodeRef::<leptos::html::Div>::new();
-
-    let close = move || {
-        open.set(false);
-        set_focus(button.get_untracked());
-    };
-
-    let handle_key = move |event: web_sys::KeyboardEvent| {
-        if event.key() == "Escape" && open.get_untracked() {
-            event.prevent_default();
-            event.stop_propagation();
-            close();
-        }
-    };
-
-    // Close when the focus moves elsewhere, but not when a click focuses nothing.
-    let handle_focus_change = move |event: web_sys::FocusEvent| {
-        if event.related_target().is_some() && !is_inside(container, event.related_target()) {
-            open.set(false);
-        }
-    };
-
-    let outside_clicks = window_event_listener(leptos::ev::pointerdown, move |event| {
-        if open.get_untracked() && !is_inside(container, event.target()) {
-            open.set(false);
-        }
-    });
-    on_cleanup(move || outside_clicks.remove());
 
     let button_content = move || {
         user.session().map(|session| {
@@ -73,64 +45,50 @@ pub(crate) fn UserMenu(freeze_dialog_state: FreezeDialogState) -> impl IntoView 
         })
     };
 
-    let label = move || user.with(|session| format!("{} {}", session.name, session.role));
-
     let dialogs = MenuDialogs {
         step_up_open,
         sessions_open,
-        invitations_open,
+        invite_open: expect_context::<FrameDialogs>().invite,
         freeze: freeze_dialog_state,
     };
     let menu = move || {
-        let session = user.session()?;
-        if !open.get() {
-            return None;
-        }
+        let panel = move || Some(menu_panel(&user.session()?, open, dialogs));
+        dynamic(panel).into_any()
+    };
 
-        Some(menu_panel(&session, open, dialogs))
+    let person = Dropdown {
+        testid: "person",
+        label: Signal::derive(move || {
+            user.with(|session| format!("{} {}", session.name, session.role))
+        }),
+        is_open: open,
     };
 
     view! {
-        {when(move || user.with(can_invite) == Some(true), move || invite_button(invitations_open))}
-        <div class="user" node_ref=container on:keydown=handle_key on:focusout=handle_focus_change>
-            <button
-                type="button"
-                class="user-button"
-                node_ref=button
-                aria-label=label
-                aria-expanded=move || open.get().to_string()
-                aria-controls="person-menu"
-                data-testid="person"
-                on:click=move |_| open.update(|open| *open = !*open)
-            >
-                {dynamic(button_content)}
-            </button>
-            {dynamic(menu)}
-        </div>
+        {dropdown(person, dynamic(button_content).into_any(), menu)}
         {when(move || step_up_open.get(), move || step_up_dialog(step_up_open))}
         {when(move || sessions_open.get(), move || sessions_dialog(sessions_open))}
-        {when(move || invitations_open.get(), move || invitations_dialog(invitations_open))}
     }
 }
 
-fn can_invite(session: &UserBody) -> bool {
-    session.mode == AuthMode::Static && session.role == Role::Admin
-}
+fn theme_control() -> impl IntoView {
+    let theme = expect_context::<RwSignal<Theme>>();
+    let options = vec![
+        (Theme::System, "System"),
+        (Theme::Light, "Light"),
+        (Theme::Dark, "Dark"),
+    ];
 
-/// Narrow screens have only the entry in the menu.
-fn invite_button(open: RwSignal<bool>) -> impl IntoView {
     view! {
-        <span class="bar-label">
-            <button type="button" class="user-button" data-testid="invite-button" on:click=move |_| open.set(true)>
-                "Invite…"
-            </button>
-        </span>
+        <div class="theme-choice">
+            <span>"Theme"</span>
+            {segmented_control("Theme", options, move || theme.get(), move |chosen| theme.set(chosen))}
+        </div>
     }
 }
 
 fn menu_panel(session: &UserBody, open: RwSignal<bool>, dialogs: MenuDialogs) -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let can_step_up = matches!(session.mode, AuthMode::Static | AuthMode::Oidc);
     let can_sign_out = can_step_up || session.mode == AuthMode::Invitation;
@@ -149,13 +107,9 @@ fn menu_panel(session: &UserBody, open: RwSignal<bool>, dialogs: MenuDialogs) ->
         })
     };
 
-    let link = move |page: Page, symbol: Icon| {
-        let name = page.name();
-        view! {
-            <a class="user-menu-item" href=router.live_href(page) on:click=move |_| open.set(false)>
-                {icon(symbol)} {name}
-            </a>
-        }
+    let press_copy_link = move |_| {
+        open.set(false);
+        copy_page_link(toasts);
     };
 
     let button =
@@ -166,39 +120,37 @@ fn menu_panel(session: &UserBody, open: RwSignal<bool>, dialogs: MenuDialogs) ->
             };
 
             view! {
-                <button type="button" class="user-menu-item" data-testid=testid on:click=press>
+                <button type="button" class="dropdown-item" data-testid=testid on:click=press>
                     {icon(symbol)} {label}
                 </button>
             }
         };
 
     view! {
-        <div class="user-menu" id="person-menu" role="group" aria-label="Signed-in user" data-testid="person-menu">
-            <div class="user-menu-head">
-                <p class="strong">{session.name.clone()}</p>
-                <p class="soft">
-                    <span class="strong">{session.role.to_string()}</span> ": " {text::role_description(session.role)}
-                    {session.approver.then_some("; can approve requests")}
-                </p>
-                <p class="quiet">{text::signed_in_by(session.mode)}</p>
-                <dl class="facts">{dynamic(last_step_up)}</dl>
-            </div>
-            {capabilities().audit_log.then(|| view! {
-                {link(Page::Approvals, Icon::APPROVE)}
-                {link(Page::Audit(None), Icon::AUDIT)}
-                {freeze_button(session, open, dialogs.freeze)}
-            })}
-            {can_invite(session).then(|| button("invite-item", Icon::PLUS, "Invite…", dialogs.invitations_open))}
-            {can_step_up.then(|| view! {
-                {button("prove-button", Icon::SHIELD, "Confirm your identity…", dialogs.step_up_open)}
-                {button("sign-ins-button", Icon::SESSIONS, "Your sessions…", dialogs.sessions_open)}
-            })}
-            {can_sign_out.then(|| view! {
-                <button type="button" class="user-menu-item" data-testid="sign-out" on:click=press_sign_out>
-                    {icon(Icon::LEAVE)} "Sign out"
-                </button>
-            })}
+        <div class="user-menu-head">
+            <p class="strong">{session.name.clone()}</p>
+            <p class="soft">
+                <span class="strong">{session.role.to_string()}</span> ": " {text::role_description(session.role)}
+                {session.approver.then_some("; can approve requests")}
+            </p>
+            <p class="quiet">{text::signed_in_by(session.mode)}</p>
+            <dl class="facts">{dynamic(last_step_up)}</dl>
         </div>
+        {theme_control()}
+        <button type="button" class="dropdown-item" data-testid="copy-page-link" on:click=press_copy_link>
+            {icon(Icon::LINK)} "Copy link to this page"
+        </button>
+        {button("invite-item", Icon::PLUS, "Invite…", dialogs.invite_open)}
+        {capabilities().audit_log.then(|| freeze_button(session, open, dialogs.freeze))}
+        {can_step_up.then(|| view! {
+            {button("prove-button", Icon::SHIELD, "Confirm your identity…", dialogs.step_up_open)}
+            {button("sign-ins-button", Icon::SESSIONS, "Your sessions…", dialogs.sessions_open)}
+        })}
+        {can_sign_out.then(|| view! {
+            <button type="button" class="dropdown-item" data-testid="sign-out" on:click=press_sign_out>
+                {icon(Icon::LEAVE)} "Sign out"
+            </button>
+        })}
     }
     .into_any()
 }
@@ -223,7 +175,7 @@ fn freeze_button(
         <span title=disabled_reason>
             <button
                 type="button"
-                class="user-menu-item"
+                class="dropdown-item"
                 data-testid="freeze-button"
                 prop:disabled=move || disabled_reason().is_some()
                 aria-description=disabled_reason

@@ -8,7 +8,7 @@ use crate::components::{
 };
 use crate::format::{Level, recipe_title};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, shows_files};
+use crate::state::{ClusterState, is_first_start, shows_files};
 use crate::text;
 
 pub(crate) fn error_message(sentence: &str) -> impl IntoView + use<> {
@@ -118,7 +118,7 @@ pub(crate) fn detection_note(explanation: String) -> impl IntoView {
 
 /// `None` if the environment has no label.
 pub(crate) fn environment_label(environment: &Environment) -> Option<AnyView> {
-    let label = text::environment(environment)?;
+    let label = text::capitalized(&text::environment(environment)?);
     let class = format!("environment env-{}", environment.colour);
     let production = environment.production;
 
@@ -151,6 +151,10 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
         class.push_str(" stale");
     }
 
+    if is_first_start() {
+        class.push_str(" without-cluster");
+    }
+
     if shows_files() {
         class.push_str(" shows-files");
     }
@@ -159,9 +163,6 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
         && text::environment(&info.environment).is_some()
     {
         class.push_str(&format!(" in-environment env-{}", info.environment.colour));
-        if info.environment.production {
-            class.push_str(" in-production");
-        }
     }
 
     class

@@ -22,6 +22,9 @@ impl Icon {
         "M6 3a2.5 2.5 0 1 0 0 5a2.5 2.5 0 1 0 0-5M1.75 13.25c.4-2.3 2-3.5 4.25-3.5s3.85 1.2 4.25 3.5M10.5 3.3a2.3 2.3 0 0 1 0 4.4M12 10c1.3.5 2 1.6 2.25 3.25",
     );
     pub(crate) const RECIPES: Self = Self("M3 2.5h7.5l2.5 2.5v8.5H3zM5.5 7h5M5.5 9.5h5M5.5 12h3");
+    pub(crate) const SETTINGS: Self = Self(
+        "M2 4.5h6.5M12 4.5h2M2 11.5h2M7.5 11.5H14M12 4.5a1.75 1.75 0 1 1-3.5 0a1.75 1.75 0 0 1 3.5 0M7.5 11.5a1.75 1.75 0 1 1-3.5 0a1.75 1.75 0 0 1 3.5 0",
+    );
     pub(crate) const APPLICATIONS: Self = Self(
         "M2.5 2.5h4.25v4.25H2.5zM9.25 2.5h4.25v4.25H9.25zM2.5 9.25h4.25v4.25H2.5zM9.25 9.25h4.25v4.25H9.25z",
     );
@@ -47,13 +50,6 @@ impl Icon {
     );
     pub(crate) const SEARCH: Self =
         Self("M7 2.75a4.25 4.25 0 1 0 0 8.5a4.25 4.25 0 1 0 0-8.5M10.2 10.2l3.3 3.3");
-    pub(crate) const SYSTEM: Self = Self("M2.25 3h11.5v8H2.25zM5.75 13.5h4.5M8 11v2.5");
-    pub(crate) const DARK: Self = Self("M13 9.6A5.4 5.4 0 1 1 6.4 3a4.4 4.4 0 0 0 6.6 6.6z");
-    pub(crate) const LIGHT: Self = Self(
-        "M8 5.25a2.75 2.75 0 1 0 0 5.5a2.75 2.75 0 1 0 0-5.5M8 1.5v1.4M8 13.1v1.4M1.5 8h1.4M13.1 8h1.4M3.4 3.4l1 1M11.6 11.6l1 1M3.4 12.6l1-1M11.6 4.4l1-1",
-    );
-    pub(crate) const KEYBOARD: Self =
-        Self("M1.75 4h12.5v8H1.75zM4 6.4h.01M6.7 6.4h.01M9.3 6.4h.01M12 6.4h.01M5 9.6h6");
     pub(crate) const COPY: Self = Self("M5.5 5.5h7.75v7.75H5.5zM10.5 5.5V2.75H2.75v7.75H5.5");
     pub(crate) const LINK: Self = Self(
         "M6.75 9.25l2.5-2.5M7.5 4.5l1.2-1.2a2.8 2.8 0 0 1 4 4l-1.2 1.2M8.5 11.5l-1.2 1.2a2.8 2.8 0 0 1-4-4l1.2-1.2",

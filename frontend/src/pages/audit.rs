@@ -241,9 +241,9 @@ pub(crate) fn Audit() -> impl IntoView {
     };
 
     let page = view! {
-        <section class="page" aria-label="Audit" data-testid="audit-page">
+        <section class="page" aria-label="Audit log" data-testid="audit-page">
             <header class="page-head audit-head">
-                <h1>"Audit"</h1>
+                <h1 class="page-title">"Audit log"</h1>
                 <span class="spacer"></span>
                 <FilterField
                     hint="user, path, client, reason"

@@ -21,7 +21,7 @@ use crate::components::{
 };
 use crate::format::Level;
 use crate::router::{Page, Route};
-use crate::state::{CurrentUser, Fetch, Toasts, use_fetch};
+use crate::state::{ClusterState, CurrentUser, Fetch, Toasts, is_first_start, use_fetch};
 use crate::text;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -87,16 +87,10 @@ fn administration() -> AnyView {
     });
 
     // Why the default address does not work, if the console has no other cluster.
+    let info = expect_context::<ClusterState>().info;
     let first_error = Memo::new(move |_| {
-        let first = list.get()?.items.into_iter().next()?;
-        let summary = clusters.summary(&first.settings.name)?;
-        let is_first_start =
-            can_edit.get() && first.origin == ClusterOrigin::Default && summary.is_unreachable();
-        if !is_first_start {
-            return None;
-        }
-
-        Some(summary.error?.to_string())
+        let error = info.get()?.error?;
+        is_first_start().then(|| error.to_string())
     });
     let is_first = move || first_error.read().is_some();
 
@@ -149,7 +143,7 @@ fn cluster_list(list: &ClusterList, clusters: Clusters) -> AnyView {
         view! { <p class="cluster-note" data-testid="editing-off">{level_mark(Level::Info)} <span>{prose(&note)}</span></p> }
     });
 
-    view! { <h1>"Clusters"</h1> <ul class="panel">{rows.collect_view()}</ul> {refusal} }.into_any()
+    view! { <h1 class="page-title">"Clusters"</h1> <ul class="panel">{rows.collect_view()}</ul> {refusal} }.into_any()
 }
 
 fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {

@@ -54,7 +54,7 @@ pub(crate) fn Compare() -> impl IntoView {
 
     view! {
         <section class="page scrolls" aria-label="Compare">
-            <header class="page-head"><h1>"Compare"</h1></header>
+            <header class="page-head"><h1 class="page-title">"Compare"</h1></header>
             <div class="body">{compare_form(comparison)} {dynamic(result)}</div>
         </section>
         {dynamic(dialog)}

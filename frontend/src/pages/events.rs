@@ -129,7 +129,7 @@ pub(crate) fn Events() -> impl IntoView {
     view! {
         <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Events">
             <header class="page-head">
-                <h1>"Events"</h1>
+                <h1 class="page-title">"Events"</h1>
                 {pause_button(paused_list, current, handle)}
                 <span class="num strong" data-testid="new-events" role="status">{dynamic(new_events)}</span>
                 <span class="spacer"></span>

@@ -205,7 +205,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     let page = view! {
         <section class="page" aria-label=list.title>
             <header class="page-head">
-                <h1>{list.title} <span class="count num">{dynamic(number)}</span></h1>
+                <h1 class="page-title">{list.title} <span class="count num">{dynamic(number)}</span></h1>
                 <span class="spacer"></span>
                 {tools}
                 <FilterField hint=list.filter_hint label=list.filter_label/>

@@ -50,7 +50,7 @@ pub(crate) fn Recipes() -> impl IntoView {
 
     view! {
         <section class="page scrolls" aria-label="Recipes" data-testid="recipes-page">
-            <header class="page-head"><h1>"Recipes"</h1></header>
+            <header class="page-head"><h1 class="page-title">"Recipes"</h1></header>
             <div class="body panels">
                 <section class="section first">
                     <header class="section-head"><h2>"Declared recipes"</h2></header>

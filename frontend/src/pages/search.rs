@@ -160,7 +160,7 @@ pub(crate) fn Search() -> impl IntoView {
             on:keydown=handle_arrow
         >
             <header class="page-head search-head">
-                <h1>"Search"</h1>
+                <h1 class="page-title">"Search"</h1>
                 <FilterField hint="Names and data" label="Search names and data of all znodes" focused=true path_terms=true/>
                 <span class="soft num" role="status" data-testid="search-progress">{dynamic(progress)}</span>
                 {when(move || search.can_continue.get(), continue_button)}

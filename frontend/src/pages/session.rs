@@ -61,7 +61,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
         false => section("Data source", (), dynamic(sources)),
     };
 
-    // Not on the Waits page itself.
+    // Not beside the wait graph itself.
     let waits_link = move || {
         let route = router.route().filter(|route| route.page != Page::Waits)?;
         let has_waits = session
@@ -73,7 +73,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
             .with("session", &session_id.to_string())
             .href();
         has_waits.then(
-            || view! { <a class="button small" href=href>{icon(Icon::WAITS)} "Show in Waits"</a> },
+            || view! { <a class="button small" href=href>{icon(Icon::WAITS)} "Show in the wait graph"</a> },
         )
     };
 

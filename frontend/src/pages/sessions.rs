@@ -11,6 +11,7 @@ use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
 use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
 use crate::pages::session::{data_sources, session_page, session_timeout};
 use crate::router::Page;
+use crate::state::ClusterState;
 use crate::text;
 
 /// Shows whether a session holds a lock or waits for one.
@@ -169,8 +170,18 @@ pub(crate) fn Sessions() -> impl IntoView {
     };
 
     let notes = dynamic(move || sources.read().as_ref().map(|sources| data_sources(sources)));
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let total = move || {
+        let total = data.view.read(|list: &SessionList| list.total)?;
+        let text = text::many(total.into(), "session", "sessions");
+        (data.view.is_ready() && has_evidence.get()).then_some(text)
+    };
+
     let head = ListHead {
-        tools: None,
+        tools: Some(
+            view! { <p class="page-answer">{dynamic(total)}</p> <span class="spacer"></span> }
+                .into_any(),
+        ),
         notes: Some(notes.into_any()),
     };
     list_page(list, data, head)

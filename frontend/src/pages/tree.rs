@@ -250,7 +250,7 @@ fn head(dialogs: TreeDialogs, filtered: Memo<Option<String>>) -> AnyView {
 
     view! {
         <header class="page-head">
-            <h1>"Tree"</h1>
+            <h1 class="page-title">"Tree"</h1>
             <span class="spacer"></span>
             <a class="button small" href=search data-testid="tree-search">"Search…"</a>
             <button type="button" class="button small live-only" data-testid="import-button" on:click=import>"Import…"</button>

@@ -58,9 +58,9 @@ pub(crate) fn Waits() -> impl IntoView {
     };
 
     let overview = view! {
-        <section class="page scrolls" aria-label="Waits" data-testid="waits-page">
+        <section class="page scrolls" aria-label="Wait graph" data-testid="waits-page">
             <header class="page-head">
-                <h1>"Waits"</h1>
+                <h1 class="page-title">"Wait graph"</h1>
                 <p class="dots quiet num beside">{dynamic(facts)}</p>
             </header>
             <div class="body waits-body">{dynamic(body)}</div>

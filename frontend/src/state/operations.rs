@@ -54,6 +54,13 @@ impl Operations {
             .unwrap_or(false)
     }
 
+    /// Whether a policy requires approvals, or requests of an earlier policy remain.
+    pub(crate) fn has_approvals(self) -> bool {
+        let all = self.all.read();
+        let has_requests = all.iter().flatten().any(Operation::is_request);
+        has_requests || self.user.with(|session| session.has_approval_rule) == Some(true)
+    }
+
     /// Counts the requests of others that the user may decide, and own ones that were approved.
     pub(crate) fn pending_count(self) -> usize {
         let is_approver = self.user.with(|session| session.approver).unwrap_or(false);

@@ -1,7 +1,6 @@
 //! The state of a queue in a few words.
 
 use zooscope_protocol::Queue;
-use zooscope_protocol::finding::FindingCode;
 
 use crate::format::format_number;
 
@@ -10,7 +9,7 @@ pub fn queue_state(queue: &Queue) -> String {
     let worst = queue.findings.iter().max_by_key(|finding| finding.severity);
 
     if let Some(finding) = worst {
-        return capitalized(finding.code());
+        return super::capitalized(finding.code().names().label);
     }
 
     match (queue.in_rate, queue.out_rate) {
@@ -33,12 +32,4 @@ fn per_minute(rate: f64) -> String {
         0.05..0.95 => format!("{rate:.1}"),
         _ => format_number(rate.round() as u64),
     }
-}
-
-fn capitalized(code: FindingCode) -> String {
-    let mut text = code.names().label.to_owned();
-    if let Some(first) = text.get_mut(..1) {
-        first.make_ascii_uppercase();
-    }
-    text
 }

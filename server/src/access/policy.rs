@@ -137,6 +137,11 @@ impl Rule {
 }
 
 impl Policy {
+    pub fn has_approval_rule(&self) -> bool {
+        let mut requirements = self.rules.iter().filter_map(|rule| rule.require.as_ref());
+        requirements.any(|required| required.approvals > 0)
+    }
+
     /// Masks each path at which a known application could keep secrets. For readers of files that don't see where the applications were.
     pub fn mask_possible_secrets(&mut self, cluster: &str) {
         if self.shows_application_secrets {

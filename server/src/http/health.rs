@@ -45,6 +45,7 @@ pub(super) async fn current_session(
     let authenticated = principal.authenticated_at;
     Json(UserBody {
         approver: principal.can_approve(),
+        has_approval_rule: app.authorizer.configured_policy().has_approval_rule(),
         name: principal.name,
         role: principal.role,
         subject: principal.subject,

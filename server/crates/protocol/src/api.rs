@@ -319,6 +319,8 @@ pub struct UserBody {
     pub mode: AuthMode,
     /// Whether the user may approve requests of others.
     pub approver: bool,
+    /// Whether a rule of the policy requires the approval of a second person.
+    pub has_approval_rule: bool,
     /// How long ago the user last entered the password, in milliseconds.
     pub proved_ms: Option<u64>,
     /// Whether the server is in read-only mode.

@@ -38,8 +38,8 @@ impl FindingType for Deadlock {
         None of them can continue until one gives up or ends. The console sees sessions, not \
         threads: if several threads share a session, the cycle may clear on its own.";
     const FIX: &str = "\
-        Stop the process behind one of the sessions, or release the lock suggested on the Waits \
-        page. To prevent deadlocks, make all clients acquire their locks in the same order, or \
+        Stop the process behind one of the sessions, or release the lock suggested in the wait \
+        graph. To prevent deadlocks, make all clients acquire their locks in the same order, or \
         use timeouts.";
 
     fn sentence(&self) -> String {
