@@ -108,8 +108,14 @@ pub(crate) enum Command {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ViewCommand {
-    /// List the locks with their holders.
-    Locks(ViewFlags),
+    /// List the locks with their holders. A family of locks, such as /locks/order-*, is one row.
+    Locks {
+        /// List the locks of the family with this pattern instead.
+        #[arg(long, value_name = "PATTERN", value_parser = ZnodePath::parse_openable)]
+        family: Option<ZnodePath>,
+        #[command(flatten)]
+        flags: ViewFlags,
+    },
     /// List the queues.
     Queues(ViewFlags),
     /// List the applications that use ZooKeeper, and the other subtrees at the top.
@@ -298,7 +304,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         } => return actions::undo(audit_id, job, completeness, &flags).await,
     };
     let (flags, lookback) = match &view {
-        ViewCommand::Locks(flags)
+        ViewCommand::Locks { flags, .. }
         | ViewCommand::Queues(flags)
         | ViewCommand::Applications(flags) => (flags, Lookback::Recent),
         // A queue stalls over minutes, and thresholds depend on the usual behaviour.

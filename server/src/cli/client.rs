@@ -132,6 +132,14 @@ pub(super) struct Json<T> {
 }
 
 impl<T: DeserializeOwned> Json<T> {
+    /// For an output that joins several answers.
+    pub(super) fn new(value: Value) -> Self {
+        Self {
+            value,
+            answer: PhantomData,
+        }
+    }
+
     pub(super) fn parse(&self) -> Result<T, Failure> {
         from_json(&self.value)
     }

@@ -3,8 +3,8 @@
 use std::io::IsTerminal as _;
 
 use anyhow::Context as _;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{ChildrenBody, LockBody, Page, QueueBody};
 use zooscope_protocol::duration::{format_duration, format_usual_hold};
@@ -13,14 +13,15 @@ use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{
-    ApplicationsRequest, ChildrenRequest, LockRequest, LockTimelineRequest, LocksRequest,
-    NodeDataRequest, NodeRequest, ProblemsRequest, QueuesRequest, RecordedPeriodRequest,
-    StartChecksRequest,
+    ApplicationsRequest, ChildrenRequest, FamiliesRequest, LockRequest, LockTimelineRequest,
+    LocksRequest, NodeDataRequest, NodeRequest, ProblemsRequest, QueuesRequest,
+    RecordedPeriodRequest, StartChecksRequest,
 };
 use zooscope_protocol::view::{Application, ApplicationList, Process};
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{
-    Child, Lock, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp, View, ZnodePath,
+    Child, Lock, LockFamily, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp, View,
+    ZnodePath,
 };
 
 use super::client::{Client, Json};
@@ -43,6 +44,13 @@ pub(super) enum Content {
     Bytes(Vec<u8>),
 }
 
+/// The output of `locks`.
+#[derive(Deserialize)]
+struct LockListing {
+    items: Vec<LockBody>,
+    families: Vec<LockFamily>,
+}
+
 pub(super) async fn render(
     client: &Client,
     view: &ViewCommand,
@@ -50,17 +58,13 @@ pub(super) async fn render(
 ) -> Result<Output, Failure> {
     let mut failure = None;
     let content = match view {
-        // Pages in this order don't skip or repeat rows that change meanwhile.
-        ViewCommand::Locks(_) => {
-            let page_after = |after| LocksRequest {
-                without_groups: true,
-                sort: LockSort::Path,
-                limit: Some(View::MAX_ROWS),
-                after,
-                ..LocksRequest::default()
-            };
-            format(client.read_all(page_after).await?, as_json, locks)?
+        ViewCommand::Locks { family, .. } => {
+            let listing = read_locks(client, family.as_ref()).await?;
+            format(listing, as_json, |listing| {
+                locks_and_families(listing, client.now())
+            })?
         }
+        // Pages in this order don't skip or repeat rows that change meanwhile.
         ViewCommand::Queues(_) => {
             let page_after = |after| QueuesRequest {
                 sort: QueueSort::Path,
@@ -150,6 +154,30 @@ pub(super) async fn render(
     Ok(Output { content, failure })
 }
 
+/// The page of all locks that have a row of their own, with the families as a further field.
+async fn read_locks(
+    client: &Client,
+    family: Option<&ZnodePath>,
+) -> Result<Json<LockListing>, Failure> {
+    // Pages in this order don't skip or repeat rows that change meanwhile.
+    let page_after = |after| LocksRequest {
+        without_groups: true,
+        fold_families: true,
+        family: family.cloned(),
+        sort: LockSort::Path,
+        limit: Some(View::MAX_ROWS),
+        after,
+        ..LocksRequest::default()
+    };
+    let mut value = client.read_all(page_after).await?.value;
+
+    value["families"] = match family {
+        Some(_) => json!([]),
+        None => client.read_json(&FamiliesRequest::default()).await?.value,
+    };
+    Ok(Json::new(value))
+}
+
 async fn read_children(client: &Client, path: &ZnodePath) -> Result<Json<ChildrenBody>, Failure> {
     let page_after = |after| ChildrenRequest {
         path: path.clone(),
@@ -225,9 +253,49 @@ async fn warn_about_gap(client: &Client, at: Timestamp) -> Result<(), Failure> {
     Ok(())
 }
 
-fn locks(mut page: Page<LockBody>) -> String {
-    page.items
-        .sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
+fn locks_and_families(listing: LockListing, now: Timestamp) -> String {
+    match (listing.items.is_empty(), listing.families.is_empty()) {
+        (_, true) => locks(listing.items),
+        (true, false) => families(&listing.families, now),
+        (false, false) => locks(listing.items) + "\n" + &families(&listing.families, now),
+    }
+}
+
+fn families(families: &[LockFamily], now: Timestamp) -> String {
+    let row = |family: &LockFamily| {
+        let if_known = |count: u32| cell(family.waiters_are_known.then_some(count));
+        let longest_wait = family
+            .contended_members
+            .first()
+            .and_then(Lock::longest_wait);
+
+        [
+            cell(&family.pattern),
+            cell(family.locks),
+            cell(family.held),
+            if_known(family.contended),
+            if_known(family.waiter_count),
+            cell(family.rate.map(|rate| format!("{rate:.2}/s"))),
+            cell(longest_wait.map(|wait| wait.text(now))),
+        ]
+    };
+
+    table(
+        [
+            "FAMILY",
+            "LOCKS",
+            "HELD",
+            "CONTENDED",
+            "WAITERS",
+            "RATE",
+            "LONGEST WAIT",
+        ],
+        families.iter().map(row),
+    )
+}
+
+fn locks(mut items: Vec<LockBody>) -> String {
+    items.sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
 
     let row = |LockBody {
                    lock,
@@ -251,6 +319,7 @@ fn locks(mut page: Page<LockBody>) -> String {
         let longest_wait =
             cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
         let waiters = match lock.waiter_count {
+            _ if !lock.waiters_are_known() => cell(()),
             count @ 1.. if is_election => format!("{count} on standby"),
             count => cell(count),
         };
@@ -276,7 +345,7 @@ fn locks(mut page: Page<LockBody>) -> String {
             "WAITERS",
             "LONGEST WAIT",
         ],
-        page.items.into_iter().map(row),
+        items.into_iter().map(row),
     )
 }
 
