@@ -295,7 +295,7 @@ fn page_view(page: &Page) -> AnyView {
     match page {
         Page::Overview => pages::overview::Overview().into_any(),
         Page::Locks | Page::Lock(_) => pages::locks::Locks().into_any(),
-        Page::Family(_) => pages::locks::Locks().into_any(),
+        Page::Family(pattern) => pages::locks::family_page(pattern.clone()),
         Page::Queues | Page::Queue(_) => pages::queues::Queues().into_any(),
         Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),
         Page::Waits => pages::waits::Waits().into_any(),
@@ -412,9 +412,11 @@ fn update_document_title(router: Router) {
         };
 
         let page = match &route.page {
-            Page::Lock(path) | Page::Queue(path) | Page::Tree(Some(path)) | Page::Session(path) => {
-                path
-            }
+            Page::Lock(path)
+            | Page::Family(path)
+            | Page::Queue(path)
+            | Page::Tree(Some(path))
+            | Page::Session(path) => path,
             page => page.name(),
         };
         document().set_title(&format!("{page} · {} · Zooscope", route.cluster));

@@ -3,6 +3,7 @@
 mod contention_rows;
 mod event_filter;
 mod highlight;
+mod lock_lines;
 mod stable_order;
 mod tree_rows;
 mod viewport;
@@ -10,6 +11,7 @@ mod viewport;
 pub use self::contention_rows::*;
 pub use self::event_filter::*;
 pub use self::highlight::*;
+pub use self::lock_lines::*;
 pub use self::stable_order::*;
 pub use self::tree_rows::*;
 pub use self::viewport::*;

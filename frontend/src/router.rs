@@ -126,13 +126,12 @@ impl Audience {
         place.pages().filter(is_offered).collect()
     }
 
-    /// Empty if there is nothing to choose, and on the page of a single lock or family.
+    /// Empty if there is nothing to choose, and on the page of a single lock.
     pub fn tabs(self, page: &Page) -> Vec<&'static ListPage> {
         let tabs = self.pages(page.place());
         let list = page.clone().list_page();
 
-        let is_tab = !matches!(page, Page::Lock(_) | Page::Family(_))
-            && tabs.iter().any(|tab| tab.page == list);
+        let is_tab = !matches!(page, Page::Lock(_)) && tabs.iter().any(|tab| tab.page == list);
         if is_tab && tabs.len() > 1 {
             tabs
         } else {
@@ -241,7 +240,7 @@ impl Page {
     /// The list that stays open when the selected object is closed.
     pub fn list_page(self) -> Self {
         match self {
-            Self::Lock(_) | Self::Family(_) => Self::Locks,
+            Self::Lock(_) => Self::Locks,
             Self::Queue(_) => Self::Queues,
             Self::Session(_) => Self::Sessions,
             Self::Problem(_) => Self::Problems,

@@ -19,6 +19,7 @@ use crate::state::{Stream, browser_time_ms};
 const NARROW_WIDTH: f64 = 620.0;
 /// The heights of rows are the same as in the style sheet.
 const ONE_LINE_HEIGHT: f64 = 32.0;
+const CHART_LINE_HEIGHT: f64 = 36.0;
 const TWO_LINE_HEIGHT: f64 = 56.0;
 const SELECTED_ROW: &str = "[data-row][aria-selected=true]";
 
@@ -119,6 +120,11 @@ impl ListHandle {
         }
     }
 
+    /// Whether the rows must keep their positions. Reactive.
+    pub(crate) fn is_paused(self) -> bool {
+        self.paused.get()
+    }
+
     pub(crate) fn reveal(self, index: usize) {
         let Some(element) = self.container.try_get_untracked().flatten() else {
             return;
@@ -154,6 +160,8 @@ pub(crate) enum Lines {
     One,
     /// Two on a narrow screen.
     ByWidth,
+    /// Like `ByWidth`, with room for a chart.
+    WithChart,
     Two,
 }
 
@@ -192,15 +200,12 @@ fn scroll_container(
     let top = RwSignal::new(0.0);
 
     let row_height = Memo::new(move |_| {
-        let has_two_lines = match kind.lines {
-            Lines::One => false,
-            Lines::ByWidth => size.get().width < NARROW_WIDTH,
-            Lines::Two => true,
-        };
-        if has_two_lines {
-            TWO_LINE_HEIGHT
-        } else {
-            ONE_LINE_HEIGHT
+        let is_narrow = size.get().width < NARROW_WIDTH;
+        match kind.lines {
+            Lines::Two => TWO_LINE_HEIGHT,
+            Lines::ByWidth | Lines::WithChart if is_narrow => TWO_LINE_HEIGHT,
+            Lines::WithChart => CHART_LINE_HEIGHT,
+            Lines::One | Lines::ByWidth => ONE_LINE_HEIGHT,
         }
     });
     Effect::new(move || handle.row_height.set(row_height.get()));
@@ -314,7 +319,9 @@ pub(crate) fn focused_row() -> Option<web_sys::Element> {
 pub(crate) fn focus_next_row(forward: bool) -> bool {
     let current = focused_row();
     let next = match &current {
-        Some(row) => sibling(row, forward),
+        // The headings of groups take no focus.
+        Some(row) => std::iter::successors(sibling(row, forward), |row| sibling(row, forward))
+            .find(|row| row.has_attribute("data-row")),
         None => visible_row(SELECTED_ROW).or_else(|| visible_row("[data-row]")),
     };
 

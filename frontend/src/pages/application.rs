@@ -14,7 +14,7 @@ use crate::format::{
     Level, UNKNOWN, format_number, format_size, member_name, split_address, visible_name,
 };
 use crate::pages::list::{Row, detail_head};
-use crate::pages::locks::{blocked_waiters, holder_names};
+use crate::pages::locks::{holder_names, waiter_text};
 use crate::pages::{oldest_item_age, time_held};
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, use_view};
@@ -68,7 +68,7 @@ const LOCKS: Part<Lock> = Part {
         vec![
             text_of(lock, holder_names).into_any(),
             time_held(lock),
-            text_of(lock, |lock| format_number(blocked_waiters(lock))).into_any(),
+            text_of(lock, waiter_text).into_any(),
         ]
     },
 };

@@ -124,8 +124,8 @@ impl<C, T: Send + Sync> Copy for List<C, T> {}
 #[derive(Clone, Copy)]
 pub(crate) struct ListData {
     pub(crate) view: ViewHandle,
-    limit: RwSignal<u32>,
-    query: Memo<String>,
+    pub(crate) limit: RwSignal<u32>,
+    pub(crate) query: Memo<String>,
 }
 
 pub(crate) fn use_list(view: impl Fn(String, u32) -> View + Send + Sync + 'static) -> ListData {

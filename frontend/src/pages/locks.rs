@@ -1,20 +1,29 @@
-//! The list of locks.
+//! The list of locks, in groups: those with a problem, families, other locks, and elections.
+
+mod family;
+mod rows;
 
 use leptos::prelude::*;
 use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::LockList;
-use zooscope_protocol::{Lock, LockKind, View};
+use zooscope_protocol::view::{LockList, Overview};
+use zooscope_protocol::{Lock, LockKind, View, ZnodePath};
 
+pub(crate) use self::family::family_page;
+use self::rows::{family_row, heading_row, lock_row, lock_table, member_row, other_members_row};
 use crate::components::{
-    Icon, Lines, RELEASE, dynamic, highlighted, level_mark, lock_level, nothing_detected,
-    path_text, release_lock, text_of, when,
+    FilterField, Icon, ListHandle, ListState, Tile, dynamic, level_class, loading_state,
+    lock_level, no_matches, nothing_detected, span_control, tiles, when,
 };
-use crate::format::{Level, format_number, member_name, or_unknown, recipe_title};
-use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
-use crate::pages::lock::lock_page;
-use crate::pages::{longest_wait, time_held};
-use crate::router::{Page, UrlOption};
+use crate::format::{Level, format_number, format_rate, member_name, or_unknown};
+use crate::lists::{LockGroup, LockLine, OpenParts, grouped, has_unloaded_rows, lock_lines};
+use crate::pages::heat::{rate_trend, waiter_trend};
+use crate::pages::list::{ListData, MAX_ROWS, PRELOAD_ROWS, RowCount, truncated_note, use_list};
+use crate::router::{Router, UrlOption};
+use crate::state::{ClusterState, use_view};
 use crate::text;
+
+/// The query parameter with the pattern of the open family.
+const OPEN_FAMILY: &str = "open";
 
 const SORTS: [UrlOption<LockSort>; 4] = [
     UrlOption {
@@ -22,118 +31,224 @@ const SORTS: [UrlOption<LockSort>; 4] = [
         in_url: "",
         label: "Worst first",
     },
-    UrlOption {
-        value: LockSort::Held,
-        in_url: "held",
-        label: "Held longest",
-    },
+    PATH_SORT,
+    HELD_SORT,
     UrlOption {
         value: LockSort::Waiting,
         in_url: "waiting",
-        label: "Waiting longest",
-    },
-    UrlOption {
-        value: LockSort::Path,
-        in_url: "path",
-        label: "Path",
+        label: "Longest wait first",
     },
 ];
+const PATH_SORT: UrlOption<LockSort> = UrlOption {
+    value: LockSort::Path,
+    in_url: "path",
+    label: "Sort by path",
+};
+const HELD_SORT: UrlOption<LockSort> = UrlOption {
+    value: LockSort::Held,
+    in_url: "held",
+    label: "Longest hold first",
+};
 
-const COLUMNS: &[Column<Row<Lock>>] = &[
-    Column::untitled("c-sev", "Problem", |lock| {
-        let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
-        dynamic(move || level_mark(level.get())).into_any()
-    }),
-    Column::new("c-path mono", "Path", |lock| {
-        let path = lock
-            .read_untracked()
-            .as_ref()
-            .map(|lock| lock.path.to_string());
-        let badge = when(
-            move || lock.read().as_ref().is_some_and(|lock| lock.deadlocked),
-            || view! { <span class="pill critical deadlock-badge" data-testid="deadlock-badge">"Deadlock"</span> },
-        );
-
-        view! { {path_text(&path.unwrap_or_default())} {badge} }.into_any()
-    }),
-    Column::new("c-recipe soft fill", "Recipe", |lock| {
-        let names = text_of(lock, |lock| lock.recipe.to_string());
-        let label = text_of(lock, |lock| {
-            lock.application
-                .clone()
-                .unwrap_or_else(|| recipe_title(&lock.recipe, text::lock_kind(lock.kind)))
-        });
-        view! { <span title=names>{label}</span> }.into_any()
-    }),
-    Column::new("c-holder fill", "Holder", |lock| {
-        highlighted(lock, holder_names)
-    }),
-    Column::new("c-held right", "Held", time_held).narrow_prefix("held for "),
-    Column::new("c-waiters right num", "Waiting", |lock: Row<Lock>| {
-        highlighted(lock, |lock| format_number(blocked_waiters(lock)))
-    })
-    .narrow_suffix(" waiting"),
-    Column::new(
-        "c-blocked-total right num strong",
-        "Total blocked",
-        |lock: Row<Lock>| highlighted(lock, |lock| format_number(u64::from(lock.blocked_total))),
-    )
-    .hint(text::TOTAL_BLOCKED_HINT),
-    Column::new("c-wait right", "Longest wait", longest_wait).narrow_prefix("longest "),
-    Column::new("c-next soft fill", "Next in line", |lock| {
-        let next = |lock: &Lock| or_unknown(lock.waiters.first().map(member_name));
-        highlighted(lock, next)
-    }),
-    Column::untitled("c-action", "Action", |lock| {
-        let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());
-        release_lock(RELEASE, lock, holder)
-    }),
-];
+/// The figures above a list of locks. `None` is unknown.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Totals {
+    waiter_count: Option<u32>,
+    contended: u32,
+    held: Option<u32>,
+    locks: u32,
+    rate: Option<f64>,
+}
 
 #[component]
 pub(crate) fn Locks() -> impl IntoView {
-    let (sort, sort_options) = sort_control(&SORTS);
+    let router = expect_context::<Router>();
+    let sort = Memo::new(move |_| router.option("sort", &SORTS));
     let data = use_list(move |query, limit| View::Locks {
         query,
         sort: sort.get(),
         limit,
     });
 
-    let list = List {
-        class: "t-locks",
-        lines: Lines::ByWidth,
-        title: "Locks",
-        row_testid: "lock-row",
-        filter_hint: "path, holder or session",
-        filter_label: "Filter locks by path, holder or session",
-        columns: COLUMNS,
-        keys: |list: &LockList| {
-            let rows = list.rows.iter();
-            rows.map(|lock| lock.path.to_string()).collect()
-        },
-        total: |list| list.total,
-        find: |list, path| {
-            list.rows
-                .iter()
-                .find(|lock| lock.path.as_str() == path)
-                .cloned()
-        },
-        page: Page::Lock,
-        detail: lock_page,
-        row_class: |lock| match (lock.held_since, lock.waiter_count) {
-            (None, 0) => "free uncontended",
-            (Some(_), 0) => "uncontended",
-            (None, _) => "free",
-            (Some(_), _) => "",
-        },
-        empty_state: || nothing_detected(Icon::LOCK, "No locks in use", text::NO_LOCKS_BODY),
+    let overview = use_view(|| View::Overview);
+    let has_locks = overview
+        .select(|overview: &Overview| overview.locks > 0 || !overview.top_families.is_empty());
+    let totals = overview.select(|overview: &Overview| Totals {
+        waiter_count: Some(overview.waiter_count),
+        contended: overview.contended,
+        held: Some(overview.held),
+        locks: overview.locks.saturating_sub(overview.elections),
+        rate: overview.rate,
+    });
+
+    let answer = overview.select(|overview: &Overview| {
+        let level = overview.top_locks.iter().map(lock_level).max();
+        Some((text::locks_headline(overview), level.unwrap_or(Level::Ok)))
+    });
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let headline = move || match answer
+        .get()
+        .filter(|_| has_locks.get() && has_evidence.get())
+    {
+        Some(((subject, rest), level)) => {
+            view! { <span class=level_class(level)>{subject}</span> {rest} }.into_any()
+        }
+        None => "Locks".into_any(),
     };
 
-    let head = ListHead {
-        tools: Some(sort_options),
-        notes: None,
+    view! {
+        <section class="page locks-page" aria-label="Locks" data-testid="locks-page">
+            <header class="page-head">
+                <h1 class="headline" data-testid="locks-headline">{dynamic(headline)}</h1>
+                <span class="spacer"></span>
+                <FilterField hint="Filter by path, client or session" label="Filter locks by path, client or session"/>
+                {when(move || !router.is_rewound(), span_control)}
+            </header>
+            {when(move || has_locks.get(), move || total_tiles(totals, None))}
+            {grouped_list(data)}
+        </section>
+    }
+}
+
+/// `family` is the pattern whose trends are drawn, or `None` for all locks.
+fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
+    let text = move |text: fn(Totals) -> String| Signal::derive(move || text(totals.get()));
+    let calm = Signal::stored(Level::Ok);
+
+    tiles(vec![
+        Tile {
+            label: "Clients waiting",
+            figure: text(|totals| known_number(totals.waiter_count)),
+            note: text(|totals| match totals.contended {
+                0 => String::new(),
+                count => format!("on {}", text::many(count.into(), "lock", "locks")),
+            }),
+            level: calm,
+            trend: Some(waiter_trend(family.clone())),
+        },
+        Tile {
+            label: "Locks held",
+            figure: text(|totals| known_number(totals.held)),
+            note: text(|totals| format!("of {}", format_number(totals.locks.into()))),
+            level: calm,
+            trend: None,
+        },
+        Tile {
+            label: "Acquisitions",
+            figure: text(|totals| format_rate(totals.rate)),
+            note: text(|_| "per second".to_owned()),
+            level: calm,
+            trend: Some(rate_trend(family)),
+        },
+    ])
+}
+
+fn grouped_list(data: ListData) -> AnyView {
+    let router = expect_context::<Router>();
+    let ListData { view, query, .. } = data;
+    let handle = ListHandle::new();
+    let open = Memo::new(move |_| OpenParts {
+        groups: LockGroup::ALL
+            .into_iter()
+            .filter(|group| is_open(router, *group))
+            .collect(),
+        family: ZnodePath::parse(&router.query(OPEN_FAMILY)).ok(),
+    });
+
+    let source = Memo::new(move |_| (view.source(), open.get()));
+    let last_source = StoredValue::new(None);
+    let lines = Memo::new(move |before: Option<&Vec<LockLine>>| {
+        let source = Some(source.get());
+        let is_same = last_source.with_value(|last| *last == source);
+        last_source.set_value(source);
+
+        let pinned = before.filter(|_| handle.is_paused() && is_same);
+        let pinned = pinned.map_or(&[][..], Vec::as_slice);
+        view.read(|list: &LockList| lock_lines(list, &open.read(), pinned))
+            .unwrap_or_default()
+    });
+    let ordered = handle.stable_order(lines, move || source.get());
+    let shown = Memo::new(move |_| grouped(&ordered.read().keys));
+
+    let needs_more = view.select(move |list: &LockList| has_unloaded_rows(list, &open.read()));
+    load_near_end(data, handle, move || {
+        needs_more.get().then(|| shown.with(Vec::len))
+    });
+
+    let row = move |line, index| match line {
+        LockLine::Heading(group) => heading_row(view, group, open, index),
+        LockLine::Lock(_, path) => lock_row(view, path, index),
+        LockLine::Family(pattern) => family_row(view, pattern, open, index),
+        LockLine::Member { lock, .. } => member_row(view, lock, index),
+        LockLine::OtherMembers(pattern) => other_members_row(view, pattern, index),
     };
-    list_page(list, data, head)
+
+    let state = Memo::new(move |_| {
+        ListState::of(view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
+    });
+    let rows = move || match state.get() {
+        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Empty => nothing_detected(Icon::LOCK, "No locks in use", text::NO_LOCKS_BODY),
+        ListState::NoMatch => no_matches("q"),
+        ListState::Rows => untrack(|| lock_table(handle, &SORTS, shown, row)),
+    };
+
+    view! { {dynamic(rows)} {truncation(data)} }.into_any()
+}
+
+/// Raises the limit when the user scrolls near the end. `line_count` is `None` if no more rows are needed.
+fn load_near_end(
+    data: ListData,
+    handle: ListHandle,
+    line_count: impl Fn() -> Option<usize> + 'static,
+) {
+    Effect::new(move || {
+        let limit = data.limit.get_untracked();
+        let loaded = data
+            .view
+            .read(|list: &LockList| list.rows.len().max(list.families.len()));
+        let is_near_end =
+            line_count().is_some_and(|count| handle.range.get().end + PRELOAD_ROWS > count);
+
+        if is_near_end && loaded == Some(limit as usize) && limit < MAX_ROWS {
+            data.limit.set((limit * 3).min(MAX_ROWS));
+        }
+    });
+}
+
+fn truncation(data: ListData) -> AnyView {
+    let count = data
+        .view
+        .select(|list: &LockList| (list.rows.len(), list.total));
+
+    dynamic(move || {
+        let (loaded, total) = count.get();
+        truncated_note(RowCount { loaded, total })
+    })
+    .into_any()
+}
+
+/// The query parameter that says whether a group is `open` or `closed`.
+fn group_key(group: LockGroup) -> &'static str {
+    match group {
+        LockGroup::Attention => "attention",
+        LockGroup::Families => "families",
+        LockGroup::Other => "other",
+        LockGroup::Elections => "elections",
+    }
+}
+
+/// Reactive.
+fn is_open(router: Router, group: LockGroup) -> bool {
+    match router.query(group_key(group)).as_str() {
+        "open" => true,
+        "closed" => false,
+        _ => group != LockGroup::Elections || !router.query("q").trim().is_empty(),
+    }
+}
+
+fn known_number(number: Option<u32>) -> String {
+    or_unknown(number.map(|number| format_number(number.into())))
 }
 
 /// The standbys of an election don't wait.
@@ -142,6 +257,14 @@ pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
         LockKind::Election => 0,
         _ => lock.waiter_count.into(),
     }
+}
+
+/// [`blocked_waiters`] for a cell, or `–` if they are unknown.
+pub(crate) fn waiter_text(lock: &Lock) -> String {
+    or_unknown(
+        lock.waiters_are_known()
+            .then(|| format_number(blocked_waiters(lock))),
+    )
 }
 
 pub(crate) fn holder_names(lock: &Lock) -> String {

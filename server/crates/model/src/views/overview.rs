@@ -45,8 +45,13 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
     let waiter_count =
         sum_of_waiters(&contended).saturating_sub(revision.waits().repeated_waiters());
 
+    let is_lock = |path: &ZnodePath| revision.lock(path).is_some() && !revision.is_group(path);
+    let troubled = revision.causes().paths();
+    let with_problem: BTreeSet<&ZnodePath> = troubled
+        .filter(|path| is_lock(path) && has_problem(revision, path))
+        .collect();
     let mut blocking = contended.clone();
-    blocking.retain(|(path, _)| has_problem(revision, path));
+    blocking.retain(|(path, _)| with_problem.contains(path));
 
     let (elections, others): (Vec<_>, Vec<_>) = revision
         .locks()
@@ -76,6 +81,7 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         has_own_locks: recipes.any(|recipe| recipe.application.is_none()),
         contended: saturating_u32(contended.len()),
         waiter_count,
+        with_problem: saturating_u32(with_problem.len()),
         blocking: saturating_u32(blocking.len()),
         blocked: sum_of_waiters(&blocking).min(waiter_count),
         queues: saturating_u32(all_queues(revision).count()),

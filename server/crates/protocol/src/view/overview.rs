@@ -32,7 +32,9 @@ pub struct Overview {
     pub contended: u32,
     /// The number of clients that wait, without the standbys of elections. One that waits for several locks counts once.
     pub waiter_count: u32,
-    /// The number of locks that have a problem and waiting clients.
+    /// The number of locks and elections that have a problem.
+    pub with_problem: u32,
+    /// The number of those that have waiting clients.
     pub blocking: u32,
     /// The number of clients that wait for those.
     pub blocked: u32,

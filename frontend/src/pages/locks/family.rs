@@ -1,0 +1,146 @@
+//! The page of a family of locks: its figures, its contention and its members.
+
+use leptos::prelude::*;
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::view::LockList;
+use zooscope_protocol::{LockFamily, View, ZnodePath};
+
+use super::rows::{family_waiters, lock_row, lock_table, pattern_text};
+use super::{HELD_SORT, PATH_SORT, Totals, load_near_end, total_tiles, truncation};
+use crate::components::{
+    DetailState, FilterField, Icon, ListHandle, ListState, absence_note, absence_state, dynamic,
+    error_state, icon, loading_state, no_matches, span_control, text_of, time_axis, when,
+};
+use crate::pages::heat::{heat_legend, heat_strip};
+use crate::pages::list::{ListData, Row, use_list};
+use crate::pages::longest_wait;
+use crate::router::{Page, Router, UrlOption};
+use crate::state::Rewind;
+use crate::text;
+
+const SORTS: [UrlOption<LockSort>; 3] = [
+    UrlOption {
+        value: LockSort::Waiting,
+        in_url: "",
+        label: "Longest wait first",
+    },
+    PATH_SORT,
+    HELD_SORT,
+];
+
+pub(crate) fn family_page(pattern: String) -> AnyView {
+    let router = expect_context::<Router>();
+    let path = match ZnodePath::parse(&pattern) {
+        Ok(path) => path,
+        Err(error) => return error_state("This pattern is not a path", error.to_string()),
+    };
+
+    let sort = Memo::new(move |_| router.option("sort", &SORTS));
+    let data = use_list(move |query, limit| View::Family {
+        pattern: path.clone(),
+        query,
+        sort: sort.get(),
+        limit,
+    });
+    let family = data
+        .view
+        .select(|list: &LockList| list.families.first().cloned());
+
+    let title = pattern_text(&pattern);
+    let state = DetailState::follow(data.view, family);
+    let body = move || match state.get() {
+        DetailState::Loading => untrack(|| loading_state(data.view, 12)),
+        DetailState::Missing => absence_state(
+            Icon::FAMILY,
+            "No locks in this family",
+            text::NO_FAMILY_BODY,
+        ),
+        DetailState::Found => untrack(|| family_body(&pattern, family, data)),
+    };
+
+    view! {
+        <section class="page locks-page family-page" aria-label="Family of locks" data-testid="family-page">
+            <header class="page-head">
+                <a class="family-back soft" href=router.live_href(Page::Locks) data-key="Escape">
+                    "Locks" {icon(Icon::CHEVRON)}
+                </a>
+                <span class="mark">{icon(Icon::FAMILY)}</span>
+                <h1 class="mono">{title}</h1>
+                <span class="spacer"></span>
+                {when(move || !router.is_rewound(), span_control)}
+            </header>
+            {dynamic(body)}
+        </section>
+    }
+    .into_any()
+}
+
+fn family_body(pattern: &str, family: Row<LockFamily>, data: ListData) -> AnyView {
+    let router = expect_context::<Router>();
+    let rewind = expect_context::<Rewind>();
+
+    let totals = Memo::new(move |_| {
+        family
+            .read()
+            .as_ref()
+            .map_or_else(Totals::default, |family| Totals {
+                waiter_count: family_waiters(family),
+                contended: family.contended,
+                held: Some(family.held),
+                locks: family.locks,
+                rate: family.rate,
+            })
+    });
+    let worst = Memo::new(move |_| family.read().as_ref()?.contended_members.first().cloned());
+    let is_find_requested = !router.query("find").is_empty();
+
+    view! {
+        {total_tiles(totals, Some(pattern.to_owned()))}
+        <section class="panel family-contention" aria-label="Contention">
+            <header class="panel-head">
+                <h2>"Contention"</h2>
+                <span class="soft">"Longest wait now " <span data-testid="longest-wait">{longest_wait(worst)}</span></span>
+                <span class="spacer"></span>
+                {heat_legend()}
+            </header>
+            <div class="family-strip">{heat_strip(pattern.to_owned())} {time_axis(move || rewind.axis())}</div>
+        </section>
+        <header class="members-head">
+            <h2>"Locks"</h2>
+            <span class="soft num">{text_of(family, text::family_use)}</span>
+            <span class="spacer"></span>
+            <FilterField hint="Find by ID or client" label="Find a lock by ID, client or session" focused=is_find_requested/>
+        </header>
+        {members(data)}
+    }
+    .into_any()
+}
+
+fn members(data: ListData) -> AnyView {
+    let ListData { view, query, .. } = data;
+    let handle = ListHandle::new();
+
+    let paths = view.select(|list: &LockList| -> Vec<ZnodePath> {
+        list.rows.iter().map(|lock| lock.path.clone()).collect()
+    });
+    let ordered = handle.stable_order(paths, move || view.source());
+    let shown = Memo::new(move |_| ordered.read().keys.clone());
+
+    let has_more = view.select(|list: &LockList| list.rows.len() < list.total as usize);
+    load_near_end(data, handle, move || {
+        has_more.get().then(|| shown.with(Vec::len))
+    });
+
+    let state = Memo::new(move |_| {
+        ListState::of(view, paths.with(Vec::len)).filtered_if(!query.read().is_empty())
+    });
+    let row = move |path, index| lock_row(view, path, index);
+    let rows = move || match state.get() {
+        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Empty => absence_note(text::NO_FAMILY_BODY),
+        ListState::NoMatch => no_matches("q"),
+        ListState::Rows => untrack(|| lock_table(handle, &SORTS, shown, row)),
+    };
+
+    view! { {dynamic(rows)} {truncation(data)} }.into_any()
+}

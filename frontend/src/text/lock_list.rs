@@ -1,0 +1,140 @@
+//! The texts of the list of locks and of families.
+
+use zooscope_protocol::view::Overview;
+use zooscope_protocol::{Lock, LockFamily, LockKind, LockMode};
+
+use super::{lock_kind, many, waiters};
+use crate::format::format_number;
+
+pub const WAITERS_UNKNOWN_HINT: &str =
+    "Clients that wait for this lock create no znodes, so the console cannot count them";
+pub const ACQUISITION_RATE_HINT: &str = "Acquisitions per second, over the last 30 seconds";
+pub const NO_FAMILY_BODY: &str =
+    "No lock with this pattern exists. ZooKeeper may have removed their empty directories.";
+
+/// The headline of the list. The first part has the colour of the problem, and is empty without one.
+pub fn locks_headline(overview: &Overview) -> (String, String) {
+    if overview.blocked > 0 {
+        let verb = if overview.blocked == 1 { "is" } else { "are" };
+        let locks = many(overview.blocking.into(), "lock", "locks");
+        let clients = many(overview.blocked.into(), "client", "clients");
+        return (clients, format!(" {verb} blocked on {locks}"));
+    }
+
+    match overview.with_problem {
+        0 => (String::new(), "No lock problems detected".to_owned()),
+        1 => ("1 lock".to_owned(), " needs attention".to_owned()),
+        count => (
+            many(count.into(), "lock", "locks"),
+            " need attention".to_owned(),
+        ),
+    }
+}
+
+/// The name of a lock's worst problem. `None` without one.
+pub fn problem_label(lock: &Lock) -> Option<String> {
+    if lock.deadlocked {
+        return Some("Deadlock".to_owned());
+    }
+    if !lock.has_problem() {
+        return None;
+    }
+
+    // The first of the worst findings. A lock without any is affected by the problem of another.
+    let worst = lock
+        .findings
+        .iter()
+        .rev()
+        .max_by_key(|finding| finding.severity);
+    Some(worst.map_or_else(|| "Affected".to_owned(), |finding| finding.code().title()))
+}
+
+/// What sets a lock apart from a plain mutex, such as `3 readers` or `2 of 2`.
+pub fn kind_note(lock: &Lock) -> String {
+    let has_readers = lock
+        .first_holder()
+        .is_some_and(|holder| holder.mode == LockMode::Read);
+
+    let note = match (lock.kind, lock.capacity) {
+        (LockKind::Mutex, _) => None,
+        (LockKind::ReadWrite, _) if has_readers => {
+            Some(many(lock.held_by.into(), "reader", "readers"))
+        }
+        (LockKind::Semaphore, Some(capacity)) => Some(format!("{} of {capacity}", lock.held_by)),
+        (LockKind::Election, _) if lock.waiters_are_known() => {
+            Some(waiters(lock.kind, lock.waiter_count))
+        }
+        (kind, _) => Some(lock_kind(kind).to_owned()),
+    };
+
+    let parts: Vec<String> = lock.application.iter().cloned().chain(note).collect();
+    parts.join(", ")
+}
+
+/// `31 held, 2 contended`
+pub fn family_use(family: &LockFamily) -> String {
+    let held = format_number(family.held.into());
+
+    match (family.held, family.contended) {
+        (0, 0) => "none held".to_owned(),
+        _ if !family.waiters_are_known => format!("{held} held"),
+        (_, 0) => format!("{held} held, none contended"),
+        (_, contended) => format!("{held} held, {} contended", format_number(contended.into())),
+    }
+}
+
+/// Describes the members that an open family does not list.
+pub fn other_members(family: &LockFamily) -> String {
+    let listed = family.contended_members.len() as u64;
+    let contended = u64::from(family.contended).saturating_sub(listed);
+    let calm = format_number(family.locks.saturating_sub(family.contended).into());
+
+    match (listed, contended) {
+        _ if !family.waiters_are_known => "Their waiters are unknown".to_owned(),
+        (0, _) => "None has waiters".to_owned(),
+        (_, 0) => format!("{calm} more with no waiters"),
+        _ => format!(
+            "{} more with waiters, {calm} without",
+            format_number(contended)
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headline_counts_only_clients_behind_a_problem() {
+        let headline = |blocked, blocking, with_problem| {
+            let (subject, rest) = locks_headline(&Overview {
+                waiter_count: 23,
+                blocked,
+                blocking,
+                with_problem,
+                ..Overview::default()
+            });
+            subject + &rest
+        };
+
+        assert_eq!(headline(9, 3, 4), "9 clients are blocked on 3 locks");
+        assert_eq!(headline(1, 1, 1), "1 client is blocked on 1 lock");
+        assert_eq!(headline(0, 0, 2), "2 locks need attention");
+        assert_eq!(headline(0, 0, 0), "No lock problems detected");
+    }
+
+    #[test]
+    fn family_claims_no_calm_if_its_waiters_are_unknown() {
+        let mut family = LockFamily {
+            locks: 12,
+            held: 12,
+            ..LockFamily::default()
+        };
+        assert_eq!(family_use(&family), "12 held");
+        assert_eq!(other_members(&family), "Their waiters are unknown");
+
+        family.waiters_are_known = true;
+        assert_eq!(family_use(&family), "12 held, none contended");
+        assert_eq!(other_members(&family), "None has waiters");
+    }
+}
