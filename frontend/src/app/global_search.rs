@@ -308,6 +308,9 @@ fn follow_results(
 
         let mut results = Vec::new();
         locks.read(|list: &LockList| {
+            let patterns = list.families.iter().map(|family| &family.pattern);
+            results.extend(patterns.map(|pattern| SearchResult::of_path(Page::Family, pattern)));
+
             let paths = list.rows.iter().map(|lock| &lock.path);
             results.extend(paths.map(|path| SearchResult::of_path(Page::Lock, path)));
         });
