@@ -6,6 +6,7 @@
 pub(crate) mod blocked_time;
 mod changes;
 pub(crate) mod contention;
+mod durations;
 mod ends;
 mod file;
 pub(crate) mod marks;
@@ -349,6 +350,7 @@ impl Recorder {
 
         // Reading may have found a damaged file.
         records.gaps = self.gaps(from, to);
+        records.known_until = to.min(self.clock.now());
         Ok(records)
     }
 

@@ -126,6 +126,8 @@ pub struct LockTimeline {
     pub gaps: Vec<RecordingGap>,
     /// Durations in the range.
     pub durations: LockDurations,
+    /// Acquisitions over time.
+    pub throughput: LockThroughput,
     /// The configured threshold for a long wait.
     pub long_wait_ms: Option<u64>,
     /// The elections and outages of ZooKeeper in the range, the oldest first.
@@ -158,11 +160,25 @@ pub struct RecordedContender {
     pub observed: bool,
 }
 
-/// How long a lock was held and awaited.
+/// The acquisitions of a lock in about 120 columns of time.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LockThroughput {
+    /// The start of the first column. It is a multiple of `column_ms`, so it may be before the range.
+    pub from: Timestamp,
+    /// The width of a column, in whole seconds.
+    pub column_ms: u64,
+    /// The acquisitions that the console saw in each column, and the contenders that were too short to record. In a gap, 0 means
+    /// unknown.
+    pub acquisitions: Vec<u64>,
+}
+
+/// How long a lock was held and awaited. Every hold and wait that overlaps the range counts. One that still lasts at the end of the
+/// range, or whose start or end the console did not see, counts with the time for which it is known to have lasted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockDurations {
-    /// The acquisitions that were recorded. The percentiles describe only these.
+    /// The acquisitions that were recorded.
     pub acquisitions: u64,
     /// The number of contenders that came and went before the console could read them, from the counters of the lock's directory. Each
     /// either held the lock briefly or gave up; for a semaphore, these are leases. Gaps are not included. `None` if the number is
@@ -170,10 +186,22 @@ pub struct LockDurations {
     pub missed: Option<u64>,
     /// From acquisition to end.
     pub held: Option<Percentiles>,
-    /// From arrival to acquisition.
+    /// From arrival to acquisition, or until the client gave up.
     pub waited: Option<Percentiles>,
     /// From the end of a holder to the next acquisition, while others waited.
     pub hand_over: Option<Percentiles>,
+    /// The number of holds by duration, in eight buckets for each power of ten. Bucket `i` begins at 10^(i/8) ms. Durations of
+    /// 0 ms are left out. The list ends with the last bucket that is not empty.
+    pub held_histogram: Vec<u32>,
+    /// The number of waits, in the same buckets.
+    pub waited_histogram: Vec<u32>,
+}
+
+/// The position of a duration on the logarithmic scale of the histograms of [`LockDurations`]. Its whole part is the bucket.
+pub fn histogram_position(millis: u64) -> f64 {
+    const BUCKETS_PER_DECADE: f64 = 8.0;
+
+    (millis.max(1) as f64).log10() * BUCKETS_PER_DECADE
 }
 
 /// Percentiles of durations, in milliseconds.
@@ -188,6 +216,8 @@ pub struct Percentiles {
     pub p99_ms: u64,
     /// The longest.
     pub max_ms: u64,
+    /// Those of these values that are at least this long are lower bounds: the hold or wait still lasts, or was not seen whole.
+    pub lower_bounds_from_ms: Option<u64>,
 }
 
 /// The grouping of the rows in a [`ContentionMap`].

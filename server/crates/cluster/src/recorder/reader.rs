@@ -62,7 +62,8 @@ pub(super) struct LockFile {
     pub(super) contenders: Vec<ZnodeRecord>,
     /// The lock at the end of the range.
     pub(super) moment: RecordedMoment,
-    pub(super) missed: u64,
+    /// The numbers of contenders that were too short to record, with the times at which they were counted.
+    pub(super) missed: Vec<(Timestamp, u64)>,
 }
 
 pub(super) fn read_lock(
@@ -93,11 +94,16 @@ fn read_missed(
     file: &Connection,
     lock: &ZnodePath,
     (from, to): (Timestamp, Timestamp),
-) -> rusqlite::Result<u64> {
-    let sql = "SELECT coalesce(sum(count), 0) FROM missed WHERE lock = (SELECT id FROM value WHERE value = ?) AND at >= ? AND at < ?";
+) -> rusqlite::Result<Vec<(Timestamp, u64)>> {
+    let sql = "SELECT at, count FROM missed WHERE lock = (SELECT id FROM value WHERE value = ?) AND at >= ? AND at < ?";
+    let mut rows = file.prepare(sql)?;
+
     let parameters = params![lock.as_str().as_bytes(), from.0, to.0];
-    let missed: i64 = file.query_row(sql, parameters, |row| row.get(0))?;
-    Ok(missed.cast_unsigned())
+    let rows = rows.query_map(parameters, |row| {
+        let count: i64 = row.get(1)?;
+        Ok((Timestamp(row.get(0)?), count.cast_unsigned()))
+    })?;
+    rows.collect()
 }
 
 /// The nearest time at which a contender of a visible lock joined or ended.

@@ -407,7 +407,8 @@ fn timeline_continues_in_the_next_file() {
     assert_eq!(timeline.contenders[1].client.as_deref(), Some("10.0.0.7:5"));
     assert_eq!(timeline.durations.acquisitions, 2);
     assert_eq!(timeline.durations.missed, Some(7));
-    assert_eq!(timeline.durations.held.map(|held| held.max_ms), Some(1_000));
+    assert_eq!(timeline.throughput.acquisitions.iter().sum::<u64>(), 9);
+    assert_eq!(timeline.durations.held.map(|held| held.max_ms), Some(6_000));
     assert_eq!(
         timeline.durations.waited.map(|waited| waited.max_ms),
         Some(1_000)

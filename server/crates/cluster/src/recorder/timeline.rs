@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use zooscope_model::{RecordedMoment, Revision};
-use zooscope_protocol::history::{
-    LockDurations, LockTimeline, Percentiles, RecordedContender, RecordingGap,
-};
+use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
 use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath, Zxid};
 
+use super::durations::{Observation, Tenure};
 use super::reader::{LockFile, ZnodeRecord};
 
 /// The records of a lock in a range of time.
@@ -16,12 +15,14 @@ pub struct LockRecords {
     lock: ZnodePath,
     from: Timestamp,
     to: Timestamp,
+    /// The end of the range, or the present if that is earlier.
+    pub(super) known_until: Timestamp,
     pub(super) gaps: Vec<RecordingGap>,
     moment: RecordedMoment,
     contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
-    missed: u64,
+    missed: Vec<(Timestamp, u64)>,
 }
 
 impl LockRecords {
@@ -30,11 +31,12 @@ impl LockRecords {
             lock,
             from,
             to,
+            known_until: to,
             gaps: Vec::new(),
             moment: RecordedMoment::default(),
             contenders: BTreeMap::new(),
             superseded: Vec::new(),
-            missed: 0,
+            missed: Vec::new(),
         }
     }
 
@@ -56,7 +58,7 @@ impl LockRecords {
 
     /// Adds the records of the next file. `until` is the end of the one before.
     pub(super) fn add(&mut self, file: LockFile, until: Timestamp) {
-        self.missed += file.missed;
+        self.missed.extend(file.missed);
 
         // A contender that is not in the next file ended between the two.
         for contender in self
@@ -127,6 +129,7 @@ impl LockRecords {
             lock,
             from,
             to,
+            known_until,
             gaps,
             contenders,
             superseded,
@@ -136,7 +139,7 @@ impl LockRecords {
 
         // The directory of a single znode also counts its siblings.
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
-        let missed = (!is_single_znode).then_some(missed);
+        let missed = (!is_single_znode).then_some(missed.as_slice());
 
         let visible = superseded
             .into_iter()
@@ -147,7 +150,16 @@ impl LockRecords {
             });
 
         let contenders = merge_semaphore_znodes(&lock, visible.collect());
-        let durations = durations(&contenders, missed, from, to);
+        let observation = Observation {
+            from,
+            to: known_until,
+            gaps: &gaps,
+            tenures: contenders.iter().map(tenure).collect(),
+            missed,
+        };
+        let durations = observation.durations();
+        let throughput = observation.throughput();
+
         let end = |contender: &RecordedContender| contender.ended.unwrap_or(to);
         let mut contenders: Vec<RecordedContender> = contenders
             .into_iter()
@@ -170,6 +182,7 @@ impl LockRecords {
             left_out,
             gaps,
             durations,
+            throughput,
             long_wait_ms: None,
             marks: Vec::new(),
         }
@@ -186,6 +199,23 @@ fn continues(earlier: &ZnodeRecord, record: &ZnodeRecord) -> bool {
             .acquired
             .is_none_or(|at| at > record.since.max(earlier.until.unwrap_or(at)));
     !was_gone && !waits_again
+}
+
+fn tenure((record, member): &(ZnodeRecord, Member)) -> Tenure {
+    // A waiter that the console found has waited since its znode was created.
+    let was_found_waiting = !record.is_observed && record.acquired != Some(record.since);
+    let joined = match was_found_waiting && member.has_stat() {
+        true => record.since.min(member.created),
+        false => record.since,
+    };
+
+    Tenure {
+        joined,
+        acquired: record.acquired,
+        ended: record.until,
+        is_start_observed: record.is_observed,
+        is_end_observed: record.is_end_observed,
+    }
 }
 
 fn recorded_contender(record: &ZnodeRecord, member: Member) -> RecordedContender {
@@ -234,91 +264,4 @@ fn merge_semaphore_znodes(
     }
 
     merged
-}
-
-/// Counts only durations whose start and end were observed.
-fn durations(
-    contenders: &[(ZnodeRecord, Member)],
-    missed: Option<u64>,
-    from: Timestamp,
-    to: Timestamp,
-) -> LockDurations {
-    let is_in_range = |at: Timestamp| from <= at && at < to;
-    let mut held = Vec::new();
-    let mut waited = Vec::new();
-    let mut hand_over = Vec::new();
-    let records = || contenders.iter().map(|(record, _)| record);
-    let mut released: Vec<Timestamp> = records()
-        .filter_map(|record| record.acquired.and(record.until))
-        .collect();
-    released.sort_unstable();
-
-    let mut acquisitions = 0;
-    for record in records() {
-        let Some(acquired) = record.acquired.filter(|at| is_in_range(*at)) else {
-            continue;
-        };
-
-        acquisitions += 1;
-        if !record.is_observed {
-            continue;
-        }
-
-        waited.push(record.since.millis_until(acquired));
-        if record.is_end_observed
-            && let Some(ended) = record.until
-        {
-            held.push(acquired.millis_until(ended));
-        }
-
-        let before = released
-            .partition_point(|at| *at <= acquired)
-            .checked_sub(1);
-        let before = before
-            .map(|index| released[index])
-            .filter(|at| record.since <= *at);
-        hand_over.extend(before.map(|at| at.millis_until(acquired)));
-    }
-
-    // With most recipes the first waiter holds as soon as the holder is gone.
-    let hand_over = percentiles(hand_over).filter(|hand_over| hand_over.max_ms > 0);
-    LockDurations {
-        acquisitions,
-        missed,
-        held: percentiles(held),
-        waited: percentiles(waited),
-        hand_over,
-    }
-}
-
-/// `None` without durations.
-fn percentiles(mut durations: Vec<u64>) -> Option<Percentiles> {
-    durations.sort_unstable();
-    let max_ms = *durations.last()?;
-    let at = |percent: usize| durations[(durations.len() * percent).div_ceil(100) - 1];
-    Some(Percentiles {
-        p50_ms: at(50),
-        p95_ms: at(95),
-        p99_ms: at(99),
-        max_ms,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn percentiles_are_durations_that_occurred() {
-        let summarize = |durations: Vec<u64>| {
-            percentiles(durations).map(|all| (all.p50_ms, all.p95_ms, all.p99_ms, all.max_ms))
-        };
-        assert_eq!(summarize(Vec::new()), None);
-        assert_eq!(summarize(vec![7]), Some((7, 7, 7, 7)));
-
-        assert_eq!(
-            summarize((1..=200).rev().collect()),
-            Some((100, 190, 198, 200))
-        );
-    }
 }

@@ -1,0 +1,277 @@
+//! The statistics of a lock's timeline: how long it was held and awaited, and how often it was acquired.
+
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{
+    LockDurations, LockThroughput, Percentiles, RecordingGap, histogram_position,
+};
+
+const COLUMNS: u64 = 120;
+
+/// The times of one contender.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tenure {
+    pub(super) joined: Timestamp,
+    pub(super) acquired: Option<Timestamp>,
+    pub(super) ended: Option<Timestamp>,
+    /// Whether the console saw both the arrival and the acquisition.
+    pub(super) is_start_observed: bool,
+    pub(super) is_end_observed: bool,
+}
+
+impl Tenure {
+    /// Whether it already held the lock when the console first saw it.
+    fn was_found_holding(&self) -> bool {
+        !self.is_start_observed && self.acquired == Some(self.joined)
+    }
+}
+
+/// The length of one hold or wait.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Sample {
+    millis: u64,
+    is_lower_bound: bool,
+}
+
+/// What was recorded of a lock in a range that does not reach into the future.
+#[derive(Debug)]
+pub(super) struct Observation<'a> {
+    pub(super) from: Timestamp,
+    pub(super) to: Timestamp,
+    pub(super) gaps: &'a [RecordingGap],
+    pub(super) tenures: Vec<Tenure>,
+    /// The numbers of contenders that were too short to record, by time. `None` if they cannot be counted.
+    pub(super) missed: Option<&'a [(Timestamp, u64)]>,
+}
+
+impl Observation<'_> {
+    pub(super) fn durations(&self) -> LockDurations {
+        let hold = |tenure: &Tenure| {
+            let is_observed = tenure.is_start_observed && tenure.is_end_observed;
+            self.sample(tenure.acquired?, tenure.ended, is_observed)
+        };
+        let wait = |tenure: &Tenure| {
+            let end = tenure.acquired.or(tenure.ended);
+            self.sample(tenure.joined, end, tenure.is_start_observed)
+                .filter(|_| !tenure.was_found_holding())
+        };
+
+        let held: Vec<Sample> = self.tenures.iter().filter_map(hold).collect();
+        let waited: Vec<Sample> = self.tenures.iter().filter_map(wait).collect();
+        let total = |missed: &[(Timestamp, u64)]| missed.iter().map(|(_, count)| count).sum();
+
+        LockDurations {
+            acquisitions: self.acquisitions().count() as u64,
+            missed: self.missed.map(total),
+            held_histogram: histogram(&held),
+            waited_histogram: histogram(&waited),
+            held: percentiles(held),
+            waited: percentiles(waited),
+            // With most recipes the first waiter holds as soon as the holder is gone.
+            hand_over: percentiles(self.hand_overs()).filter(|hand_over| hand_over.max_ms > 0),
+        }
+    }
+
+    pub(super) fn throughput(&self) -> LockThroughput {
+        let seconds = self.from.millis_until(self.to).div_ceil(COLUMNS * 1_000);
+        let column_ms = seconds.max(1) * 1_000;
+
+        // Aligned columns keep their values while the range follows the present.
+        let offset = self.from.0.rem_euclid(column_ms.cast_signed());
+        let from = Timestamp(self.from.0.saturating_sub(offset));
+        let mut acquisitions = vec![0; from.millis_until(self.to).div_ceil(column_ms) as usize];
+
+        let seen = self
+            .acquisitions()
+            .filter(|(tenure, _)| !tenure.was_found_holding())
+            .map(|(_, at)| (at, 1));
+        for (at, count) in seen.chain(self.missed.unwrap_or_default().iter().copied()) {
+            if let Some(column) = acquisitions.get_mut((from.millis_until(at) / column_ms) as usize)
+            {
+                *column += count;
+            }
+        }
+
+        LockThroughput {
+            from,
+            column_ms,
+            acquisitions,
+        }
+    }
+
+    fn acquisitions(&self) -> impl Iterator<Item = (&Tenure, Timestamp)> {
+        self.tenures.iter().filter_map(|tenure| {
+            let at = tenure.acquired?;
+            (self.from..self.to).contains(&at).then_some((tenure, at))
+        })
+    }
+
+    /// `None` if the time from `start` to `end` is outside the range.
+    fn sample(
+        &self,
+        start: Timestamp,
+        end: Option<Timestamp>,
+        is_observed: bool,
+    ) -> Option<Sample> {
+        let last_seen = end.map_or(self.to, |end| end.min(self.to));
+        if start >= self.to || last_seen < self.from {
+            return None;
+        }
+
+        // An end in a gap is only noticed after the gap.
+        let is_around = |gap: &&RecordingGap| {
+            gap.since < last_seen && gap.until.is_none_or(|until| last_seen <= until)
+        };
+        let known_until = self
+            .gaps
+            .iter()
+            .find(is_around)
+            .map_or(last_seen, |gap| gap.since);
+
+        Some(Sample {
+            millis: start.millis_until(known_until),
+            is_lower_bound: !is_observed || end != Some(known_until),
+        })
+    }
+
+    fn hand_overs(&self) -> Vec<Sample> {
+        let release = |tenure: &Tenure| tenure.acquired.and(tenure.ended);
+        let mut releases: Vec<Timestamp> = self.tenures.iter().filter_map(release).collect();
+        releases.sort_unstable();
+
+        let hand_over = |(tenure, acquired): (&Tenure, Timestamp)| {
+            let later = releases.partition_point(|at| *at <= acquired);
+            let released = *releases.get(later.checked_sub(1)?)?;
+
+            (tenure.is_start_observed && tenure.joined <= released).then(|| Sample {
+                millis: released.millis_until(acquired),
+                is_lower_bound: false,
+            })
+        };
+        self.acquisitions().filter_map(hand_over).collect()
+    }
+}
+
+fn histogram(samples: &[Sample]) -> Vec<u32> {
+    let mut counts = Vec::new();
+
+    for sample in samples.iter().filter(|sample| sample.millis > 0) {
+        let bucket = histogram_position(sample.millis) as usize;
+        counts.resize(counts.len().max(bucket + 1), 0);
+        counts[bucket] += 1;
+    }
+    counts
+}
+
+/// `None` without samples.
+fn percentiles(mut samples: Vec<Sample>) -> Option<Percentiles> {
+    samples.sort_unstable();
+    samples.first()?;
+
+    let at = |percent: usize| samples[(samples.len() * percent).div_ceil(100) - 1];
+    let chosen = [50, 95, 99, 100].map(at);
+    let first_bound = chosen.iter().find(|sample| sample.is_lower_bound);
+    let [p50_ms, p95_ms, p99_ms, max_ms] = chosen.map(|sample| sample.millis);
+
+    Some(Percentiles {
+        p50_ms,
+        p95_ms,
+        p99_ms,
+        max_ms,
+        lower_bounds_from_ms: first_bound.map(|sample| sample.millis),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::gap::GapCause;
+
+    use super::*;
+
+    fn tenure(joined: i64, acquired: Option<i64>, ended: Option<i64>) -> Tenure {
+        Tenure {
+            joined: Timestamp(joined),
+            acquired: acquired.map(Timestamp),
+            ended: ended.map(Timestamp),
+            is_start_observed: true,
+            is_end_observed: true,
+        }
+    }
+
+    fn observation(tenures: Vec<Tenure>, gaps: &[RecordingGap]) -> Observation<'_> {
+        Observation {
+            from: Timestamp(1_000),
+            to: Timestamp(5_000),
+            gaps,
+            tenures,
+            missed: None,
+        }
+    }
+
+    /// The longest duration, and whether it is a lower bound.
+    fn longest(percentiles: Option<Percentiles>) -> Option<(u64, bool)> {
+        percentiles.map(|all| (all.max_ms, all.lower_bounds_from_ms.is_some()))
+    }
+
+    #[test]
+    fn percentiles_are_durations_that_occurred() {
+        let summarize = |durations: Vec<u64>| {
+            let sample = |millis| Sample {
+                millis,
+                is_lower_bound: false,
+            };
+            percentiles(durations.into_iter().map(sample).collect())
+                .map(|all| (all.p50_ms, all.p95_ms, all.p99_ms, all.max_ms))
+        };
+        assert_eq!(summarize(Vec::new()), None);
+        assert_eq!(summarize(vec![7]), Some((7, 7, 7, 7)));
+
+        assert_eq!(
+            summarize((1..=200).rev().collect()),
+            Some((100, 190, 198, 200))
+        );
+    }
+
+    #[test]
+    fn lasting_hold_and_wait_count_as_lower_bounds() {
+        let lasting = vec![tenure(0, Some(500), None), tenure(2_000, None, None)];
+        let durations = observation(lasting, &[]).durations();
+        assert_eq!(longest(durations.held), Some((4_500, true)));
+        assert_eq!(longest(durations.waited), Some((3_000, true)));
+        assert_eq!(durations.held_histogram.iter().sum::<u32>(), 1);
+
+        let ended = vec![tenure(1_000, Some(1_100), Some(1_500))];
+        let durations = observation(ended, &[]).durations();
+        assert_eq!(longest(durations.held), Some((400, false)));
+        assert_eq!(longest(durations.waited), Some((100, false)));
+    }
+
+    #[test]
+    fn hold_counts_across_a_gap_but_not_into_one() {
+        let gaps = [RecordingGap {
+            since: Timestamp(2_000),
+            until: Some(Timestamp(3_000)),
+            cause: GapCause::FileDamaged.into(),
+        }];
+        let held_until = |ended| {
+            let tenures = vec![tenure(1_000, Some(1_000), Some(ended))];
+            longest(observation(tenures, &gaps).durations().held)
+        };
+
+        assert_eq!(held_until(4_000), Some((3_000, false)));
+        assert_eq!(held_until(3_000), Some((1_000, true)));
+    }
+
+    #[test]
+    fn found_holder_is_neither_a_wait_nor_throughput() {
+        let found = Tenure {
+            is_start_observed: false,
+            ..tenure(1_000, Some(1_000), Some(3_500))
+        };
+        let observation = observation(vec![found, tenure(2_000, Some(3_500), None)], &[]);
+
+        assert_eq!(observation.throughput().acquisitions, [0, 0, 1, 0]);
+        let durations = observation.durations();
+        assert_eq!(longest(durations.held), Some((2_500, true)));
+        assert_eq!(durations.waited_histogram.iter().sum::<u32>(), 1);
+    }
+}
