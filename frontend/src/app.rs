@@ -242,10 +242,11 @@ fn main_content(
     // Redraw the whole page when the cluster changes.
     let page = Memo::new(move |_| {
         let route = router.route()?;
-        let page = if is_first_start() {
-            Page::Clusters
-        } else {
-            route.page.list_page()
+        let page = match route.page {
+            _ if is_first_start() => Page::Clusters,
+            // A lock has a page of its own, not a pane beside its list.
+            page @ Page::Lock(_) => page,
+            page => page.list_page(),
         };
         Some((route.cluster, page))
     });
@@ -294,7 +295,8 @@ fn cluster_not_found(message: String) -> AnyView {
 fn page_view(page: &Page) -> AnyView {
     match page {
         Page::Overview => pages::overview::Overview().into_any(),
-        Page::Locks | Page::Lock(_) => pages::locks::Locks().into_any(),
+        Page::Locks => pages::locks::Locks().into_any(),
+        Page::Lock(path) => untrack(|| pages::lock::lock_page(path.clone())),
         Page::Family(pattern) => pages::locks::family_page(pattern.clone()),
         Page::Queues | Page::Queue(_) => pages::queues::Queues().into_any(),
         Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),

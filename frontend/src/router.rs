@@ -21,6 +21,8 @@ pub const MOMENT: &str = "at";
 pub const SPAN: &str = "span";
 /// The query parameter with the part of the time axis that the charts of a page are zoomed to.
 pub const ZOOM: &str = "zoom";
+/// The span of a lock's lanes. It is apart from that of the other charts, which is much longer by default.
+pub const LOCK_SPAN: &str = "last";
 /// The server rejects longer URLs.
 const MAX_BACK_LENGTH: usize = 1_000;
 
@@ -432,7 +434,7 @@ impl Route {
     /// The list beside which the selected object is shown.
     pub fn list(self) -> Self {
         let page = self.page.clone().list_page();
-        let object_keys = ["item", "session", "change", "view", "as", ZOOM];
+        let object_keys = ["item", "session", "change", "view", "as", ZOOM, LOCK_SPAN];
         object_keys
             .into_iter()
             .fold(Self { page, ..self }, |route, key| route.with(key, ""))

@@ -2,16 +2,24 @@
 //!
 //! Shapes are drawn in a box of 1000 × 20 units, which the page stretches.
 
+mod blame;
 mod contention;
+mod histogram;
+mod lanes;
 mod lock;
 mod marks;
 mod range;
 mod series;
 mod shapes;
+mod throughput;
 
+pub use self::blame::*;
 pub use self::contention::*;
+pub use self::histogram::*;
+pub use self::lanes::*;
 pub use self::lock::*;
 pub use self::marks::*;
 pub use self::range::*;
 pub use self::series::*;
 pub use self::shapes::*;
+pub use self::throughput::*;

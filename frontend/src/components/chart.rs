@@ -149,7 +149,7 @@ pub(crate) fn chart(label: String, range: Memo<TimeRange>, data: Memo<ChartData>
     };
 
     let content = view! {
-        {mark_labels(range, data)}
+        {mark_labels(range, Signal::derive(move || data.read().marks.clone()))}
         {dynamic(panels)}
         <div class="chart-axis">{time_axis(move || range.get())} {dynamic(time)}</div>
     };
@@ -263,14 +263,14 @@ fn title_and_values(title: &'static str, panel: Panel) -> AnyView {
 }
 
 /// Each mark has a line through all panels. Its label is above them.
-fn mark_labels(range: Memo<TimeRange>, data: Memo<ChartData>) -> AnyView {
+pub(crate) fn mark_labels(range: Memo<TimeRange>, marks: Signal<Vec<ChartMark>>) -> AnyView {
     let element = NodeRef::<Div>::new();
     let width = measured_width(element);
 
     let marks = move || {
         let range = range.get();
         let width = width.get();
-        let mut marks = data.read().marks.clone();
+        let mut marks = marks.get();
         marks.retain(|mark| range.contains(mark.at));
 
         let label = |mark: &ChartMark| format!("{} {}", short_time(mark.at), mark.label);

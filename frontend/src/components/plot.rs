@@ -26,7 +26,7 @@ pub(crate) const PAN_SHARE: f64 = 0.5;
 const AXIS_LABEL_WIDTH: f64 = 84.0;
 const HATCH: &str = "hatch";
 
-pub(super) fn percent(position: f64) -> String {
+pub(crate) fn percent(position: f64) -> String {
     format!("{:.3}%", position / CHART_WIDTH * 100.0)
 }
 
@@ -88,7 +88,7 @@ pub(super) fn bar_names(names: impl Fn() -> Vec<((f64, f64), String)> + Send + '
 }
 
 /// The width of an element in pixels. 0 until it is measured.
-pub(super) fn measured_width(element: NodeRef<Div>) -> Memo<f64> {
+pub(crate) fn measured_width(element: NodeRef<Div>) -> Memo<f64> {
     let size = RwSignal::new(Size::default());
     observe_size(element, size);
     Memo::new(move |_| size.read().width)

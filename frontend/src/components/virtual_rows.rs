@@ -21,6 +21,7 @@ const NARROW_WIDTH: f64 = 620.0;
 const ONE_LINE_HEIGHT: f64 = 32.0;
 const CHART_LINE_HEIGHT: f64 = 36.0;
 const TWO_LINE_HEIGHT: f64 = 56.0;
+const LANE_HEIGHT: f64 = 38.0;
 const SELECTED_ROW: &str = "[data-row][aria-selected=true]";
 
 /// In pixels.
@@ -163,6 +164,8 @@ pub(crate) enum Lines {
     /// Like `ByWidth`, with room for a chart.
     WithChart,
     Two,
+    /// A lane of a chart, with room for two short lines.
+    Lane,
 }
 
 /// `slice` returns the keys of a range. Rows read their data from signals, so that they are rendered only once.
@@ -203,6 +206,7 @@ fn scroll_container(
         let is_narrow = size.get().width < NARROW_WIDTH;
         match kind.lines {
             Lines::Two => TWO_LINE_HEIGHT,
+            Lines::Lane => LANE_HEIGHT,
             Lines::ByWidth | Lines::WithChart if is_narrow => TWO_LINE_HEIGHT,
             Lines::WithChart => CHART_LINE_HEIGHT,
             Lines::One | Lines::ByWidth => ONE_LINE_HEIGHT,

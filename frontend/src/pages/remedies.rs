@@ -11,14 +11,16 @@ use crate::components::{
 };
 use crate::format::{member_name, short_session};
 use crate::router::{Page, Router};
-use crate::state::ViewHandle;
 use crate::text;
 
+/// The lock as the rest of its page shows it. `None` until it has arrived.
+type Line = ReadSignal<Option<LockDetail>>;
+
 /// The panel *Options*. Empty while the lock has no holder.
-pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoView + use<> {
+pub(crate) fn remedy_section(line: Line, lock: &ZnodePath) -> impl IntoView + use<> {
     let lock = lock.clone();
     // In the order of the holders above.
-    let paths = view.select(move |detail: &LockDetail| {
+    let paths = select(line, move |detail: &LockDetail| {
         let has_remedies = |holder: &&Member| remedies_of(detail, &holder.path).is_some();
 
         let holders = detail.holders.iter().filter(has_remedies);
@@ -28,7 +30,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
         paths
     });
 
-    let without_remedies = view.select(move |detail: &LockDetail| {
+    let without_remedies = select(line, move |detail: &LockDetail| {
         let znodes = detail.holders.chunk_by(|a, b| a.path == b.path).count();
         znodes.saturating_sub(detail.remedies.len())
     });
@@ -41,7 +43,7 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     let content = move || {
         let lock = lock.clone();
         let row =
-            move |path, index: ReadSignal<usize>| holder_remedies(view, lock.clone(), path, index);
+            move |path, index: ReadSignal<usize>| holder_remedies(line, lock.clone(), path, index);
 
         view! {
             <section class="panel options live-only" class:several=move || { paths.read().len() > 1 } data-testid="remedies">
@@ -55,6 +57,13 @@ pub(crate) fn remedy_section(view: ViewHandle, lock: &ZnodePath) -> impl IntoVie
     when(move || !paths.read().is_empty(), content)
 }
 
+fn select<T: Default + PartialEq + Send + Sync + 'static>(
+    line: Line,
+    part: impl Fn(&LockDetail) -> T + Send + Sync + 'static,
+) -> Memo<T> {
+    Memo::new(move |_| line.read().as_ref().map(&part).unwrap_or_default())
+}
+
 fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Remedy]> {
     let of_holder = detail.remedies.iter().find(|other| other.path == *holder)?;
     Some(&of_holder.remedies)
@@ -62,13 +71,13 @@ fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Re
 
 /// Only the first holder, at `index` 0, starts unfolded. The style sheet hides the name of a sole holder.
 fn holder_remedies(
-    view: ViewHandle,
+    line: Line,
     lock: ZnodePath,
     path: ZnodePath,
     index: ReadSignal<usize>,
 ) -> AnyView {
     let holder_path = path.clone();
-    let member = view.select(move |detail: &LockDetail| {
+    let member = select(line, move |detail: &LockDetail| {
         detail
             .holders
             .iter()
@@ -79,7 +88,7 @@ fn holder_remedies(
     let name = latest(move || member.read().as_ref().map(member_name));
 
     let holder_path = path.clone();
-    let current = view.select(move |detail: &LockDetail| {
+    let current = select(line, move |detail: &LockDetail| {
         remedies_of(detail, &holder_path).map(<[Remedy]>::to_vec)
     });
     let remedy_of = move |kind: RemedyKind| {
@@ -181,16 +190,16 @@ fn client_link(remedy: Memo<Option<Remedy>>, member: Memo<Option<Member>>) -> An
 }
 
 pub(crate) fn findings_with_fixes(
-    view: ViewHandle,
+    line: Line,
     lock: &ZnodePath,
     findings: Memo<Vec<Finding>>,
 ) -> impl IntoView + use<> {
-    let fixes = view.select(|detail: &LockDetail| detail.fixes.clone());
+    let fixes = select(line, |detail: &LockDetail| detail.fixes.clone());
     let lock = lock.clone();
 
     dynamic(move || {
         let mut remaining = fixes.get();
-        let fix_row = |remedy: Remedy| fix_row(view, &lock, remedy);
+        let fix_row = |remedy: Remedy| fix_row(line, &lock, remedy);
         let finding_with_fixes = |finding: &Finding| {
             let fixes = remaining.extract_if(.., |remedy| fixes_finding(remedy, finding));
             finding_item(finding, fixes.map(fix_row).collect_view())
@@ -212,9 +221,9 @@ fn fixes_finding(remedy: &Remedy, finding: &Finding) -> bool {
         .is_some_and(|target| finding.members.contains(&target.path))
 }
 
-fn fix_row(view: ViewHandle, lock: &ZnodePath, remedy: Remedy) -> AnyView {
+fn fix_row(line: Line, lock: &ZnodePath, remedy: Remedy) -> AnyView {
     let target = remedy.target.as_ref().map(|target| target.path.clone());
-    let member = view.select(move |detail: &LockDetail| {
+    let member = select(line, move |detail: &LockDetail| {
         let mut members = detail.waiters.iter().chain(&detail.holders);
         members
             .find(|member| Some(&member.path) == target.as_ref())

@@ -1,82 +1,174 @@
-//! The sentence at the top of a lock's page.
+//! The words of a lock's page.
 
-use zooscope_protocol::address::host_of;
 use zooscope_protocol::duration::format_usual_hold;
 use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::{Lock, LockKind, Member, Timestamp};
+use zooscope_protocol::{Lock, LockKind, Timestamp};
 
-use crate::format::{identity_name, member_name};
-use crate::text::{holders, many, waiters};
+use crate::format::{format_number, member_name};
+use crate::text::{holders, many};
+use crate::timeline::Blame;
 
-/// Who holds the lock, where, for how long, and how many clients wait. `holder` is the first holder.
-pub fn lock_headline(lock: &Lock, holder: Option<&Member>, now: Timestamp) -> String {
-    let holder = if lock.is_free() { None } else { holder };
+pub const LANES_NOT_RECORDED: &str =
+    "Nothing is recorded. The bars begin when their znodes were created.";
 
-    let held = match (lock.kind, holder) {
-        (LockKind::Group, _) => return format!("{}.", holders(lock.kind, lock.held_by, None)),
-        (LockKind::Barrier, _) => holders(lock.kind, lock.held_by, lock.capacity),
-        (LockKind::Election, None) => "This election has no leader".to_owned(),
-        (_, None) => "This lock has no holder".to_owned(),
-        (_, Some(holder)) => tenure(lock, holder, now),
-    };
-
-    let waiting = waiters(lock.kind, lock.waiter_count);
-    let sentence = match (lock.kind, holder) {
-        _ if lock.waiter_count == 0 => format!("{held}."),
-        (LockKind::Election, None) => format!("{held}, but has {waiting}."),
-        (LockKind::Election, Some(_)) => format!("{held}, with {waiting}."),
-        _ => format!("{held}, and {waiting}."),
-    };
-
-    let is_lock = !matches!(lock.kind, LockKind::Barrier | LockKind::Election);
-    match usual_hold(lock) {
-        Some(usual) if is_lock && holder.is_none() => {
-            format!("{sentence} A hold typically takes {usual}.")
-        }
-        _ => sentence,
-    }
+pub fn short_holds_left_out(count: u32) -> String {
+    let entries = many(count.into(), "short entry is", "short entries are");
+    format!("{entries} not drawn. Zoom in to see them.")
 }
 
-fn tenure(lock: &Lock, holder: &Member, now: Timestamp) -> String {
-    let client = client_and_host(holder);
-    let duration = hold_duration(lock, holder, now);
-
-    let sentence = match (lock.kind, duration) {
-        (LockKind::Election, None) => format!("{client} is the leader"),
-        (LockKind::Election, Some(time)) => format!("{client} has been the leader for {time}"),
-        (_, None) => format!("{client} holds this lock"),
-        (_, Some(time)) => format!("{client} has held this lock for {time}"),
-    };
-
-    match lock.held_by.saturating_sub(1) {
-        0 => sentence,
-        count => {
-            let others = many(count.into(), "other holder", "other holders");
-            format!("{sentence}, with {others}")
-        }
-    }
+/// A part of the headline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HeadlinePart {
+    Words(String),
+    /// The name of a holder that is not to blame.
+    Holder(String),
+    /// The name of the holder that is to blame.
+    Blocker(String),
+    /// The number of waiters. Standbys are not waiters.
+    WaiterCount(String),
 }
 
-/// How long the holder has had the lock, with the usual time if that is known.
-fn hold_duration(lock: &Lock, holder: &Member, now: Timestamp) -> Option<String> {
-    // Without a stat, the time since the console first saw the znode is no bound at all.
-    if !lock.held_seen && !holder.has_stat() {
+/// Who holds the lock, and how many clients wait. `lock` must have its first holders.
+pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
+    let words = |text: &str| HeadlinePart::Words(text.to_owned());
+    let count = HeadlinePart::WaiterCount(format_number(lock.waiter_count.into()));
+
+    let mut holders_to_blame = lock
+        .holders
+        .iter()
+        .filter(|holder| blame.holders.contains(&holder.path));
+    let blocker = holders_to_blame.next();
+    let name = match (blocker, lock.first_holder()) {
+        (Some(blocker), _) => Some(HeadlinePart::Blocker(member_name(blocker))),
+        (None, Some(holder)) => Some(HeadlinePart::Holder(member_name(holder))),
+        (None, None) => None,
+    };
+
+    let others = lock.held_by.saturating_sub(1);
+    let subject = |one: &str, several: &str| match others {
+        0 => words(one),
+        _ => words(&format!(
+            " and {}{several}",
+            many(others.into(), "other", "others")
+        )),
+    };
+
+    let mut parts = match (lock.kind, name) {
+        (LockKind::Group | LockKind::Barrier, _) => {
+            vec![words(&holders(lock.kind, lock.held_by, lock.capacity))]
+        }
+        (LockKind::Election, None) => vec![words("No leader")],
+        (LockKind::Election, Some(name)) => vec![name, words(" is the leader")],
+        (_, None) if lock.waiter_count == 0 => vec![words("This lock is free")],
+        (_, None) => vec![words("No holder")],
+        (_, Some(name)) if blocker.is_some() && blame.are_waiters_blocked => {
+            let noun = if lock.waiter_count == 1 {
+                " client"
+            } else {
+                " clients"
+            };
+            return vec![
+                name,
+                subject(" is blocking ", " are blocking "),
+                count,
+                words(noun),
+            ];
+        }
+        (_, Some(name)) => vec![name, subject(" holds this lock", " hold this lock")],
+    };
+
+    match (lock.kind, lock.waiter_count) {
+        (_, 0) => {}
+        (LockKind::Election, standbys) => {
+            parts.push(words(&format!(
+                ", {}",
+                many(standbys.into(), "standby", "standbys")
+            )));
+        }
+        _ => parts.extend([words(", "), count, words(" waiting")]),
+    }
+    parts
+}
+
+/// `1.6 s`, or `under 0.5 s, estimated`. `None` without evidence, and for a lock with shared holds: there it measures how long the first
+/// holder stays first.
+pub fn usual_hold(lock: &Lock) -> Option<String> {
+    if has_shared_holds(lock) {
         return None;
     }
 
-    let duration = lock.time_held()?.text(now);
-
-    Some(match usual_hold(lock) {
-        Some(usual) => format!("{duration} (typically {usual})"),
-        None => duration,
-    })
-}
-
-fn usual_hold(lock: &Lock) -> Option<String> {
     Some(format_usual_hold(
         lock.usual_hold_ms?,
         lock.usual_hold_estimated,
     ))
+}
+
+fn has_shared_holds(lock: &Lock) -> bool {
+    matches!(lock.kind, LockKind::ReadWrite | LockKind::Semaphore)
+}
+
+/// The label of the blocker's bar. `None` unless both the hold and the usual one were measured.
+pub fn overdue_hold(lock: &Lock, now: Timestamp) -> Option<String> {
+    let is_measured = lock.held_seen && !lock.usual_hold_estimated && !has_shared_holds(lock);
+    let usual_ms = lock.usual_hold_ms.filter(|_| is_measured)?;
+
+    let factor = lock
+        .held_since?
+        .millis_until(now)
+        .checked_div(usual_ms.into())?;
+    (factor >= 2).then(|| format!("Holding {}× longer than usual", format_number(factor)))
+}
+
+/// The labels that depend on the kind of a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LockWords {
+    pub holding: &'static str,
+    pub waiting: &'static str,
+    /// The title of the present line.
+    pub line: &'static str,
+    pub throughput: &'static str,
+    /// What the throughput counts.
+    pub acquisitions: &'static str,
+    /// Before the duration of the present hold.
+    pub held_for: &'static str,
+    pub hold_time: &'static str,
+    pub wait_time: &'static str,
+}
+
+pub fn lock_words(kind: LockKind) -> LockWords {
+    let lock = LockWords {
+        holding: "Holding",
+        waiting: "Waiting",
+        line: "Holder and waiters, in order",
+        throughput: "Throughput",
+        acquisitions: "Acquisitions",
+        held_for: "Held for ",
+        hold_time: "Hold time",
+        wait_time: "Wait time",
+    };
+
+    match kind {
+        LockKind::Mutex | LockKind::Lease => lock,
+        LockKind::ReadWrite | LockKind::Semaphore => LockWords {
+            line: "Holders and waiters, in order",
+            ..lock
+        },
+        LockKind::Election => LockWords {
+            holding: "Leader",
+            waiting: "Standby",
+            line: "Leader and standbys, in order",
+            throughput: "Leader changes",
+            acquisitions: "Leader changes",
+            held_for: "Leader for ",
+            hold_time: "Time as leader",
+            wait_time: "Time as standby",
+        },
+        LockKind::Group | LockKind::Barrier => LockWords {
+            holding: "Present",
+            line: "Members",
+            ..lock
+        },
+    }
 }
 
 /// Why it was detected as a lock or an election. `None` if an operator cannot know better.
@@ -103,27 +195,18 @@ pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
     })
 }
 
-fn client_and_host(member: &Member) -> String {
-    let host = member.client.as_deref().map(host_of);
-
-    match (identity_name(member.identity.as_deref()), host) {
-        (Some(name), Some(host)) if name != host => format!("{name} on {host}"),
-        (Some(_), _) | (None, Some(_)) => member_name(member),
-        (None, None) if member.session.is_some() => format!("Session {}", member_name(member)),
-        (None, None) => "An unknown client".to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::Stat;
+    use zooscope_protocol::{Member, Severity};
 
     use super::*;
 
-    const NOW: Timestamp = Timestamp(1_003_000);
-
     fn lock() -> Lock {
         Lock {
+            holders: vec![Member {
+                identity: Some("ann".to_owned()),
+                ..Member::default()
+            }],
             held_by: 1,
             waiter_count: 19,
             held_since: Some(Timestamp(0)),
@@ -132,57 +215,82 @@ mod tests {
         }
     }
 
-    #[test]
-    fn headline_says_who_where_and_how_long() {
-        let ann = Member {
-            identity: Some("ann".to_owned()),
-            client: Some("10.2.0.7:51234".to_owned()),
-            ..Member::default()
+    /// The blocker is in brackets.
+    fn headline(lock: &Lock, blame: &Blame) -> String {
+        let text = |part| match part {
+            HeadlinePart::Blocker(name) => format!("[{name}]"),
+            HeadlinePart::Words(text)
+            | HeadlinePart::Holder(text)
+            | HeadlinePart::WaiterCount(text) => text,
         };
-        assert_eq!(
-            lock_headline(&lock(), Some(&ann), NOW),
-            "ann on 10.2.0.7 has held this lock for 16m 43s, and 19 clients are waiting."
-        );
+        lock_headline(lock, blame).into_iter().map(text).collect()
+    }
 
-        let shared = Lock {
-            held_by: 3,
-            held_seen: false,
-            waiter_count: 0,
-            ..lock()
+    #[test]
+    fn only_a_blocker_of_known_waiters_is_blocking() {
+        let mut blame = Blame {
+            holders: vec![lock().holders[0].path.clone()],
+            severity: Some(Severity::Warn),
+            are_waiters_blocked: true,
         };
+        assert_eq!(headline(&lock(), &blame), "[ann] is blocking 19 clients");
+
+        blame.are_waiters_blocked = false;
         assert_eq!(
-            lock_headline(&shared, Some(&ann), NOW),
-            "ann on 10.2.0.7 has held this lock for ≤ 16m 43s, with 2 other holders."
+            headline(&lock(), &blame),
+            "[ann] holds this lock, 19 waiting"
         );
     }
 
     #[test]
-    fn estimated_hold_is_marked_as_an_estimate() {
-        let found = Lock {
-            held_seen: false,
-            usual_hold_ms: Some(500),
-            usual_hold_estimated: true,
-            ..lock()
+    fn healthy_locks_state_facts() {
+        let calm = |kind, held_by, waiter_count| {
+            let lock = Lock {
+                kind,
+                held_by,
+                waiter_count,
+                ..lock()
+            };
+            headline(&lock, &Blame::default())
         };
 
-        let headline = lock_headline(&found, Some(&Member::default()), NOW);
-        assert!(headline.contains("≤ 16m 43s (typically under 0.5 s, estimated)"));
+        assert_eq!(calm(LockKind::Mutex, 0, 0), "This lock is free");
+        assert_eq!(
+            calm(LockKind::Mutex, 1, 2),
+            "ann holds this lock, 2 waiting"
+        );
+        assert_eq!(
+            calm(LockKind::Semaphore, 3, 0),
+            "ann and 2 others hold this lock"
+        );
+        assert_eq!(
+            calm(LockKind::Election, 1, 2),
+            "ann is the leader, 2 standbys"
+        );
+        assert_eq!(calm(LockKind::Group, 2, 0), "2 members");
     }
 
     #[test]
-    fn private_holder_has_no_duration() {
-        let private = Member {
-            version: Stat::UNKNOWN_VERSION,
-            ..Member::default()
-        };
-        let found = Lock {
-            held_seen: false,
-            ..lock()
+    fn hold_is_compared_only_with_a_measured_one() {
+        let label = |usual_hold_ms, usual_hold_estimated| {
+            let lock = Lock {
+                usual_hold_ms,
+                usual_hold_estimated,
+                ..lock()
+            };
+            overdue_hold(&lock, Timestamp(42_000))
         };
 
         assert_eq!(
-            lock_headline(&found, Some(&private), NOW),
-            "An unknown client holds this lock, and 19 clients are waiting."
+            label(Some(500), false).as_deref(),
+            Some("Holding 84× longer than usual")
         );
+        for unknown in [
+            label(Some(500), true),
+            label(None, false),
+            label(Some(0), false),
+        ] {
+            assert_eq!(unknown, None);
+        }
     }
 }

@@ -10,16 +10,6 @@ use zooscope_protocol::history::{LockTimeline, RecordedContender};
 use crate::format::contender_name;
 use crate::timeline::{Span, Steps, TimeRange, without_gaps};
 
-/// The row of one client.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lane {
-    pub client: String,
-    pub waits: Vec<Span>,
-    /// The parts of waits after the threshold.
-    pub long_waits: Vec<Span>,
-    pub holds: Vec<Span>,
-}
-
 /// The hold that caused the most total waiting time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorstHold {
@@ -65,78 +55,6 @@ fn length((start, end): Span) -> u64 {
 
 fn overlap((start, end): Span, (other_start, other_end): Span) -> u64 {
     length((start.max(other_start), end.min(other_end)))
-}
-
-/// Contenders that the console found together have the same `joined`. Their sequence numbers tell their order.
-fn queue_position(contender: &RecordedContender) -> (Timestamp, Option<&str>) {
-    const SEQUENCE_DIGITS: usize = 10;
-
-    let name = &contender.name;
-    let sequence = name.get(name.len().saturating_sub(SEQUENCE_DIGITS)..);
-    (contender.joined, sequence)
-}
-
-/// One lane for each client, in the order in which they queued for their longest wait.
-pub fn lanes(timeline: &LockTimeline, now: Timestamp) -> Vec<Lane> {
-    let mut clients: BTreeMap<String, Vec<&RecordedContender>> = BTreeMap::new();
-
-    for contender in &timeline.contenders {
-        clients
-            .entry(contender_name(contender))
-            .or_default()
-            .push(contender);
-    }
-
-    let mut lanes: Vec<_> = clients
-        .into_iter()
-        .map(|(client, contenders)| {
-            let longest = contenders
-                .iter()
-                .max_by_key(|contender| length(wait(contender, now)));
-            let position = longest.copied().map(queue_position);
-            (position, lane(timeline, client, &contenders, now))
-        })
-        .collect();
-    lanes.sort_by_key(|(position, _)| *position);
-
-    lanes.into_iter().map(|(_, lane)| lane).collect()
-}
-
-fn lane(
-    timeline: &LockTimeline,
-    client: String,
-    contenders: &[&RecordedContender],
-    now: Timestamp,
-) -> Lane {
-    let mut lane = Lane {
-        client,
-        ..Lane::default()
-    };
-
-    for contender in contenders {
-        let (joined, end) = wait(contender, now);
-        let threshold = timeline
-            .long_wait_ms
-            .and_then(|millis| i64::try_from(millis).ok());
-        let long_since = threshold.map_or(end, |threshold| {
-            Timestamp(joined.0.saturating_add(threshold))
-        });
-
-        if joined < end {
-            lane.waits
-                .extend(without_gaps((joined, end.min(long_since)), &timeline.gaps));
-        }
-        if long_since < end {
-            lane.long_waits
-                .extend(without_gaps((long_since, end), &timeline.gaps));
-        }
-
-        let holds = hold(contender, now).into_iter();
-        lane.holds
-            .extend(holds.flat_map(|hold| without_gaps(hold, &timeline.gaps)));
-    }
-
-    lane
 }
 
 /// All holds, sorted by their start.
@@ -324,17 +242,17 @@ pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timesta
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use zooscope_protocol::fact::Statement;
     use zooscope_protocol::gap::GapCauseCode;
-    use zooscope_protocol::history::{LockDurations, RecordingGap};
+    use zooscope_protocol::history::{LockDurations, LockThroughput, RecordingGap};
     use zooscope_protocol::{LockMode, ZnodePath};
 
     use super::*;
 
-    const NOW: Timestamp = Timestamp(1_000);
+    pub(in crate::timeline) const NOW: Timestamp = Timestamp(1_000);
 
-    fn contender(
+    pub(in crate::timeline) fn contender(
         client: &str,
         joined: i64,
         acquired: Option<i64>,
@@ -355,7 +273,7 @@ mod tests {
     }
 
     /// ann holds from 100 to 700; bob waits from 200, cid from 300.
-    fn timeline() -> LockTimeline {
+    pub(in crate::timeline) fn timeline() -> LockTimeline {
         LockTimeline {
             path: ZnodePath::root(),
             from: Timestamp(0),
@@ -369,43 +287,18 @@ mod tests {
             left_out: 0,
             gaps: Vec::new(),
             durations: LockDurations::default(),
+            throughput: LockThroughput::default(),
             long_wait_ms: Some(400),
             marks: Vec::new(),
         }
     }
 
-    fn span(start: i64, end: i64) -> Span {
+    pub(in crate::timeline) fn span(start: i64, end: i64) -> Span {
         (Timestamp(start), Timestamp(end))
     }
 
     #[test]
-    fn lanes_are_in_queue_order() {
-        let lanes = lanes(&timeline(), NOW);
-        let clients: Vec<&str> = lanes.iter().map(|lane| lane.client.as_str()).collect();
-        assert_eq!(clients, ["ann", "bob", "cid"]);
-        assert_eq!(lanes[1].waits, [span(200, 600)]);
-        assert_eq!(lanes[1].long_waits, [span(600, 700)]);
-        assert_eq!(lanes[2].holds, [span(10, 20), span(800, 1_000)]);
-    }
-
-    #[test]
-    fn lanes_found_together_are_in_sequence_order() {
-        let found = |(client, sequence): (&str, u32)| RecordedContender {
-            name: format!("{client}__lock__{sequence:010}"),
-            ..contender(client, 100, None, None)
-        };
-        let timeline = LockTimeline {
-            contenders: [("ann", 12), ("bob", 3), ("cid", 7)].map(found).into(),
-            ..timeline()
-        };
-
-        let lanes = lanes(&timeline, NOW);
-        let clients: Vec<&str> = lanes.iter().map(|lane| lane.client.as_str()).collect();
-        assert_eq!(clients, ["bob", "cid", "ann"]);
-    }
-
-    #[test]
-    fn lanes_have_holes_at_gaps() {
+    fn lock_is_unknown_in_a_gap() {
         let gap = RecordingGap {
             since: Timestamp(400),
             until: Some(Timestamp(500)),
@@ -413,13 +306,8 @@ mod tests {
         };
         let timeline = LockTimeline {
             gaps: vec![gap],
-            long_wait_ms: None,
             ..timeline()
         };
-        let lanes = lanes(&timeline, NOW);
-        assert_eq!(lanes[0].holds, [span(100, 400), span(500, 700)]);
-        assert_eq!(lanes[1].waits, [span(200, 400), span(500, 700)]);
-        assert!(lanes[1].long_waits.is_empty());
         assert_eq!(lock_at(&timeline, Timestamp(450)), None);
         assert!(lock_at(&timeline, Timestamp(500)).is_some());
     }

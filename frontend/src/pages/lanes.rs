@@ -1,0 +1,382 @@
+//! The timeline of a lock: its throughput, and one lane for each client. The lanes end in the present line of holders and waiters.
+
+mod axis;
+mod row;
+mod state;
+mod throughput;
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::{LockKind, Severity, Timestamp, ZnodePath};
+
+use self::axis::Axis;
+use self::row::{LaneRow, client_details, lane_row};
+use self::state::SPANS;
+use self::throughput::{line_figures, throughput_chart, use_throughput};
+use crate::browser::closest_target;
+use crate::components::{
+    ChartMark, Lines, ListHandle, ListKind, Plot, absence_note, dynamic, gap_legend, legend_entry,
+    mark_labels, option_control, prose, reset_zoom_button, rows_box, slice_rows, virtual_rows,
+    when,
+};
+use crate::format::format_number;
+use crate::pages::charts::ensemble_mark;
+use crate::router::LOCK_SPAN;
+use crate::state::Rewind;
+use crate::text;
+use crate::timeline::{
+    Lane, LaneKey, LaneSources, TimeRange, forced_releases, in_previous_order, is_line_fleeting,
+    lanes, lock_at,
+};
+
+pub(super) use self::row::session_link;
+pub(super) use self::state::LockState;
+
+const KEY_STEPS: usize = 100;
+
+/// What a panel has beside the lock's own data.
+pub(super) struct LanesOptions {
+    /// Whether the user chooses the span.
+    pub(super) has_span_control: bool,
+    /// Without them, forced releases are marked.
+    pub(super) marks: Option<Signal<Vec<ChartMark>>>,
+}
+
+/// The panel for another page. It subscribes and loads by itself. If the range ends in the past, the lanes end without the present line.
+pub(crate) fn lock_lanes_in(
+    path: String,
+    range: Signal<TimeRange>,
+    marks: Signal<Vec<ChartMark>>,
+) -> AnyView {
+    let Ok(path) = ZnodePath::parse(&path) else {
+        return ().into_any();
+    };
+
+    let options = LanesOptions {
+        has_span_control: false,
+        marks: Some(marks),
+    };
+    lanes_panel(LockState::follow(&path, Some(range)), &path, options)
+}
+
+pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOptions) -> AnyView {
+    let lanes = use_lanes(state);
+    let axis = Axis::new(state);
+    let selected = RwSignal::new(None::<LaneKey>);
+
+    let is_by_name = Memo::new(move |before: Option<&bool>| match &*state.lock.read() {
+        _ if state.clock.moment.get().is_some() || !state.ends_at_line() => false,
+        Some(lock) => is_line_fleeting(lock, lanes.read().len(), state.now()),
+        None => before.copied().unwrap_or_default(),
+    });
+
+    // Nothing reorders under the pointer or the focus.
+    let is_pointed = RwSignal::new(false);
+    let has_focus = RwSignal::new(false);
+    let keys = Memo::new(move |before: Option<&Vec<LaneKey>>| {
+        let mut keys: Vec<LaneKey> = lanes.read().iter().map(|lane| lane.key.clone()).collect();
+        if is_by_name.get() {
+            keys.sort_unstable();
+        }
+
+        match before.filter(|_| is_pointed.get() || has_focus.get()) {
+            Some(before) => in_previous_order(before, keys),
+            None => keys,
+        }
+    });
+    let count = Memo::new(move |_| keys.read().len());
+
+    let row = move |key: LaneKey, index: Signal<usize>| {
+        let above = Memo::new(move |_| keys.read().get(index.get().checked_sub(1)?).cloned());
+        lane_row(
+            LaneRow::new(state, lanes, key.clone()),
+            key,
+            above,
+            selected,
+        )
+    };
+    let kind = ListKind {
+        role: "group",
+        class: "lane-rows",
+        label: "Clients",
+        lines: Lines::Lane,
+    };
+    let head = chart_head(state, axis, is_by_name, path, options.marks);
+    let slice = move |range| slice_rows(&keys.read(), range);
+    let rows = virtual_rows(ListHandle::new(), kind, head, count, slice, row);
+
+    let details = move || {
+        let key = selected.get()?;
+        let name = key.0.clone();
+        Some(untrack(|| {
+            client_details(LaneRow::new(state, lanes, key), &name, selected)
+        }))
+    };
+
+    let class = move || match state.blame.read().severity {
+        Some(Severity::Critical) => "panel lock-lanes blame-critical",
+        Some(_) => "panel lock-lanes blame-warn",
+        None => "panel lock-lanes",
+    };
+    let is_over_client = |event: &web_sys::Event| closest_target(event, ".lane-client").is_some();
+
+    view! {
+        <section class=class data-testid="timeline">
+            {panel_head(state, lanes, options.has_span_control)}
+            <div
+                class="lanes-body"
+                class:without-flow=move || !state.has_holds()
+                on:pointerover=move |event| is_pointed.set(event.pointer_type() == "mouse" && is_over_client(&event))
+                on:pointerleave=move |_| is_pointed.set(false)
+                on:keyup=move |event| has_focus.set(is_over_client(&event))
+                on:focusout=move |_| _ = has_focus.try_set(false)
+            >
+                {axis.backdrop()}
+                {rows_box("lanes-box", count, rows)}
+                {axis.labels()}
+            </div>
+            {dynamic(details)}
+            {notes(state)}
+        </section>
+    }
+    .into_any()
+}
+
+fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
+    let ends_at_line = Memo::new(move |_| state.ends_at_line());
+
+    Memo::new(move |_| {
+        let line = state.line.read();
+        let lock = state.lock.read();
+        let sources = LaneSources {
+            line: line.as_ref().filter(|_| ends_at_line.get()),
+            timeline: None,
+            lock: lock.as_ref(),
+            // The lanes are made again for new data, not for each tick of the clock.
+            now: state.clock.moment.get().unwrap_or(Timestamp(i64::MAX)),
+        };
+
+        let recorded = state.timeline.last_value(|timeline| {
+            lanes(LaneSources {
+                timeline: Some(timeline),
+                ..sources
+            })
+        });
+        recorded.unwrap_or_else(|| lanes(sources))
+    })
+}
+
+fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let is_zoomed = Memo::new(move |_| rewind.zoom.read().is_some());
+
+    let entries = Memo::new(move |_| {
+        let words = state.words();
+        let blame = state.blame.read();
+        let lanes = lanes.read();
+        let is_present = state.ends_at_line();
+
+        let has_long_hold = lanes.iter().any(|lane| !lane.long_holds.is_empty());
+        let has_long_wait = lanes.iter().any(|lane| !lane.long_waits.is_empty());
+        let entries = [
+            ("key-hold", words.holding, true),
+            (
+                "key-wait",
+                words.waiting,
+                state.kind.get() != LockKind::Group,
+            ),
+            (
+                "key-blocker",
+                "Long hold",
+                has_long_hold || (is_present && blame.severity.is_some()),
+            ),
+            (
+                "key-blocked",
+                "Blocked",
+                has_long_wait || (is_present && blame.are_waiters_blocked),
+            ),
+        ];
+
+        let used = entries.into_iter().filter(|(.., is_used)| *is_used);
+        used.map(|(class, label, _)| (class, label))
+            .collect::<Vec<_>>()
+    });
+    let legend = move || {
+        let entries = entries.get().into_iter();
+        entries
+            .map(|(class, label)| legend_entry(class, label))
+            .collect_view()
+    };
+
+    let control = move || match is_zoomed.get() {
+        // While the page shows the past, the time bar has this button.
+        true => rewind.moment().is_none().then(reset_zoom_button),
+        false => has_span_control.then(|| option_control("Time axis", LOCK_SPAN, &SPANS)),
+    };
+
+    view! {
+        <header class="panel-head">
+            <h2>"Timeline"</h2>
+            <p class="legend soft">{dynamic(legend)} {dynamic(move || gap_legend(&state.gap_sides()))}</p>
+            <span class="spacer"></span>
+            <span class="lanes-hint quiet">{text::CHART_HINT}</span>
+            {dynamic(control)}
+        </header>
+    }
+    .into_any()
+}
+
+/// Stays above the lanes while they scroll. Its plot lies over all of them.
+fn chart_head(
+    state: LockState,
+    axis: Axis,
+    is_by_name: Memo<bool>,
+    path: &ZnodePath,
+    given: Option<Signal<Vec<ChartMark>>>,
+) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let throughput = use_throughput(state);
+
+    let marks = Memo::new(move |_| {
+        let mut marks = match given {
+            Some(given) => given.get(),
+            None => state.timeline.last_value(release_marks).unwrap_or_default(),
+        };
+
+        state
+            .timeline
+            .last_value(|timeline| marks.extend(timeline.marks.iter().rev().map(ensemble_mark)));
+        marks
+    });
+
+    let describe = move |at| {
+        let moment = state.timeline.last_value(|timeline| lock_at(timeline, at));
+        let is_recorded = state.recorded_since.get().is_some_and(|since| since <= at);
+        text::lock_moment(moment.flatten().filter(|_| is_recorded).as_ref())
+    };
+    let plot = Plot {
+        testid: "chart",
+        label: format!("Holders and waiters of {path}"),
+        range: state.range,
+        key_steps: Signal::stored(KEY_STEPS),
+        describe: Arc::new(describe),
+        open: Callback::new(move |at| rewind.open(at)),
+    };
+
+    let labels = view! { <div class="lanes-marks">{mark_labels(state.range, marks.into())}</div> };
+
+    let caption = move || match rewind
+        .pointed
+        .get()
+        .filter(|at| state.range.get().contains(*at))
+    {
+        Some(at) => describe(at),
+        None => "One lane per client".to_owned(),
+    };
+    let ends_at_line = Memo::new(move |_| state.ends_at_line());
+    let line_title = move || {
+        if ends_at_line.get() && !is_by_name.get() {
+            state.words().line
+        } else {
+            "Client"
+        }
+    };
+
+    view! {
+        <div class="lanes-head">
+            {axis.backdrop()}
+            {when(move || state.has_holds(), move || (throughput_chart(state, throughput), line_figures(state, throughput)))}
+            <p class="lanes-caption" data-testid="timeline-note">{caption}</p>
+            <p class="lane-titles">
+                <span class="lane-name">{line_title}</span>
+                <span class="lane-host">"Host"</span>
+                <span class="lane-time">{move || ends_at_line.get().then_some("Duration")}</span>
+            </p>
+            {plot.view(labels.into_any())}
+        </div>
+    }
+    .into_any()
+}
+
+/// The latest first.
+fn release_marks(timeline: &LockTimeline) -> Vec<ChartMark> {
+    let range = TimeRange {
+        from: timeline.from,
+        to: timeline.to,
+    };
+    let mark = |(at, holder)| ChartMark {
+        at,
+        label: format!("Force-released from {holder}"),
+        class: "ok",
+    };
+    forced_releases(timeline, range)
+        .into_iter()
+        .rev()
+        .map(mark)
+        .collect()
+}
+
+/// What the lanes do not show.
+fn notes(state: LockState) -> AnyView {
+    let sentences = Memo::new(move |_| {
+        let lock = state.lock.read();
+        let unknown_waiters = lock.as_ref().filter(|lock| !lock.waiters_are_known());
+        let left_out = state.timeline.last_value(|timeline| timeline.left_out);
+
+        let sentences = [
+            unknown_waiters.map(|_| text::WAITERS_UNKNOWN.to_owned()),
+            state.line.read().as_ref().and_then(members_left_out),
+            left_out
+                .filter(|count| *count > 0)
+                .map(text::short_holds_left_out),
+            state
+                .has_recording
+                .get()
+                .is_some_and(|has| !has)
+                .then(|| text::LANES_NOT_RECORDED.to_owned()),
+            state
+                .timeline
+                .last_error()
+                .map(|error| format!("The past is not available. {}", error.message())),
+        ];
+        sentences.into_iter().flatten().collect::<Vec<String>>()
+    });
+
+    let note = |sentence: &String| view! { <p class="quiet footnote">{prose(sentence)}</p> };
+    let is_empty = move || {
+        let has_members = |line: &LockDetail| !line.holders.is_empty() || !line.waiters.is_empty();
+        let is_line_empty = state
+            .line
+            .read()
+            .as_ref()
+            .is_some_and(|line| !has_members(line));
+        is_line_empty
+            && state
+                .timeline
+                .last_value(|timeline| timeline.contenders.is_empty())
+                == Some(true)
+    };
+
+    view! {
+        {when(is_empty, || absence_note(text::NO_CONTENDERS_BODY))}
+        {dynamic(move || sentences.read().iter().map(note).collect_view())}
+    }
+    .into_any()
+}
+
+fn members_left_out(line: &LockDetail) -> Option<String> {
+    let lock = line.lock.as_deref()?;
+    let all = u64::from(lock.held_by) + u64::from(lock.waiter_count);
+    let listed = (line.holders.len() + line.waiters.len()) as u64;
+
+    (all > listed).then(|| {
+        format!(
+            "Showing the first {} of {} clients in line.",
+            format_number(listed),
+            format_number(all)
+        )
+    })
+}

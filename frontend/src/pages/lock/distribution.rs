@@ -1,0 +1,190 @@
+//! The distributions of a lock's holds and waits, with the present ones marked.
+
+use leptos::prelude::*;
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{LockDurations, Percentiles};
+use zooscope_protocol::view::LockDetail;
+
+use crate::components::{dynamic, level_class, level_of, percent, time_shapes};
+use crate::format::{Level, format_duration, format_latency, or_unknown};
+use crate::pages::lanes::LockState;
+use crate::state::utc_offset_minutes;
+use crate::text;
+use crate::timeline::{CHART_WIDTH, HistogramScale};
+
+/// More marks than this could not be told apart.
+const MAX_MARKS: usize = 50;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Quantity {
+    Holds,
+    Waits,
+}
+
+impl Quantity {
+    fn recorded(self, durations: &LockDurations) -> (Option<Percentiles>, Vec<u32>) {
+        match self {
+            Self::Holds => (durations.held, durations.held_histogram.clone()),
+            Self::Waits => (durations.waited, durations.waited_histogram.clone()),
+        }
+    }
+
+    /// The starts of the present ones.
+    fn starts(self, line: &LockDetail) -> Vec<Timestamp> {
+        match self {
+            Self::Holds => line
+                .lock
+                .iter()
+                .filter_map(|lock| Some(lock.time_held()?.since))
+                .collect(),
+            Self::Waits => {
+                let step = line.waiters.len().div_ceil(MAX_MARKS).max(1);
+                line.waiters
+                    .iter()
+                    .step_by(step)
+                    .map(|waiter| waiter.created)
+                    .collect()
+            }
+        }
+    }
+
+    /// Reactive.
+    fn level(self, state: LockState) -> Level {
+        let blame = state.blame.read();
+        match self {
+            Self::Holds => blame.severity.map_or(Level::Ok, level_of),
+            Self::Waits if blame.are_waiters_blocked => Level::Warn,
+            Self::Waits => Level::Ok,
+        }
+    }
+}
+
+pub(super) fn distributions(state: LockState) -> AnyView {
+    view! {
+        <section class="panel distributions">
+            {distribution(state, Quantity::Holds)}
+            {distribution(state, Quantity::Waits)}
+        </section>
+    }
+    .into_any()
+}
+
+fn distribution(state: LockState, quantity: Quantity) -> AnyView {
+    let recorded = Memo::new(move |_| {
+        let recorded = state
+            .timeline
+            .last_value(|timeline| quantity.recorded(&timeline.durations));
+        recorded.unwrap_or_default()
+    });
+
+    let (class, testid) = match quantity {
+        Quantity::Holds => ("distribution of-holds", "hold-times"),
+        Quantity::Waits => ("distribution of-waits", "wait-times"),
+    };
+    let title = move || match quantity {
+        Quantity::Holds => state.words().hold_time,
+        Quantity::Waits => state.words().wait_time,
+    };
+
+    let period = move || {
+        let range = state.range.get().fitted(Some(state.recorded_since.get()?));
+        Some(
+            match state.ends_at_line() && state.clock.moment.get().is_none() {
+                true => format!("Last {}", format_duration(range.span_ms().unsigned_abs())),
+                false => text::time_range(range, utc_offset_minutes(range.from)),
+            },
+        )
+    };
+
+    let figure = move |name: &'static str, value: fn(&Percentiles) -> u64| {
+        let text = move || {
+            or_unknown(
+                recorded
+                    .read()
+                    .0
+                    .map(|all| percentile_text(&all, value(&all))),
+            )
+        };
+        view! { <div><dt>{name}</dt><dd class="num">{text}</dd></div> }
+    };
+
+    view! {
+        <div class=class data-testid=testid>
+            <header><h2>{title}</h2> <span class="quiet num">{period}</span></header>
+            <dl>
+                {figure("p50", |all| all.p50_ms)}
+                {figure("p95", |all| all.p95_ms)}
+                {figure("p99", |all| all.p99_ms)}
+            </dl>
+            {histogram(state, quantity, Memo::new(move |_| recorded.read().1.clone()))}
+        </div>
+    }
+    .into_any()
+}
+
+/// A lower bound is rounded down, so that it does not look like a second duration of the present hold.
+fn percentile_text(all: &Percentiles, millis: u64) -> String {
+    if all.lower_bounds_from_ms.is_none_or(|from| millis < from) {
+        return format_latency(millis);
+    }
+
+    let rounded = match millis {
+        ..1_000 => format_latency(millis),
+        1_000..10_000 => text::round_duration(millis),
+        10_000..60_000 => text::round_duration(millis - millis % 10_000),
+        60_000..7_200_000 => text::round_duration(millis - millis % 60_000),
+        _ => text::round_duration(millis - millis % 3_600_000),
+    };
+    format!("≥\u{202f}{rounded}")
+}
+
+fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> AnyView {
+    let present = Memo::new(move |_| {
+        let line = state.line.read();
+        let line = line.as_ref().filter(|_| state.ends_at_line());
+        let starts = line.map(|line| quantity.starts(line)).unwrap_or_default();
+
+        let now = state.now();
+        starts
+            .iter()
+            .map(|start| start.millis_until(now))
+            .collect::<Vec<u64>>()
+    });
+    let longest = Memo::new(move |_| present.read().iter().copied().max());
+    let scale = Memo::new(move |_| HistogramScale::new(&counts.read(), longest.get().unwrap_or(0)));
+
+    // These must be memos. An effect misses the change of a memo that it reads after an unchanged one derived from it.
+    let bars = Memo::new(move |_| vec![("buckets", scale.get().bars(&counts.read()))]);
+    let marks = Memo::new(move |_| {
+        let line = |millis: &u64| format!("M{:.1} 20V2", scale.get().position(*millis));
+        vec![(
+            "present",
+            present.read().iter().map(line).collect::<String>(),
+        )]
+    });
+    let caption_at = Memo::new(move |_| Some(scale.get().position(longest.get()?)));
+
+    let caption = move || {
+        let at = caption_at.get()?.clamp(130.0, CHART_WIDTH - 130.0);
+        let text = match quantity {
+            Quantity::Holds => "This hold",
+            Quantity::Waits => "Waiting now",
+        };
+        Some(
+            view! { <span class="present-label" style:left=percent(at) data-testid="present-mark">{text}</span> },
+        )
+    };
+    let labels = move || {
+        let label = |(at, text): (f64, &'static str)| view! { <span class="scale-label" style:left=percent(at)>{text}</span> };
+        scale.get().labels().into_iter().map(label).collect_view()
+    };
+
+    view! {
+        <div class=move || format!("histogram level-{}", level_class(quantity.level(state))) aria-hidden="true">
+            {time_shapes(Vec::new, move || bars.get(), move || marks.get())}
+            {dynamic(caption)}
+            {dynamic(labels)}
+        </div>
+    }
+    .into_any()
+}

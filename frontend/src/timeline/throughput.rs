@@ -1,0 +1,160 @@
+//! The acquisitions of a lock per minute, averaged over recorded time only.
+
+use std::fmt::Write as _;
+
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{LockThroughput, RecordingGap};
+
+use crate::timeline::shapes::HEIGHT;
+use crate::timeline::{Shape, Span, TimeRange, without_gaps};
+
+/// The same as for the live rate of a lock, so that the line ends at that figure.
+const WINDOW_MS: u64 = 30_000;
+
+/// A trailing average.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Throughput {
+    pub window_ms: u64,
+    /// The recorded part of each column, and the rate at its end. `None` if nothing of the column is recorded.
+    columns: Vec<Option<(Span, f64)>>,
+}
+
+impl Throughput {
+    /// Only the time within `known` and outside the gaps counts. Columns beyond those of `counts` have no acquisitions.
+    pub fn new(counts: &LockThroughput, known: Span, gaps: &[RecordingGap]) -> Self {
+        const MAX_COLUMNS: u64 = 1_000;
+
+        let column_ms = counts.column_ms.max(1);
+        let window = (WINDOW_MS / column_ms).max(1) as usize;
+        let column_count = counts
+            .from
+            .millis_until(known.1)
+            .div_ceil(column_ms)
+            .min(MAX_COLUMNS);
+
+        let recorded = |column: u64| {
+            let start = counts.from.0 + (column * column_ms) as i64;
+            let end = Timestamp(start + column_ms as i64).min(known.1);
+            let mut parts = without_gaps((Timestamp(start).max(known.0), end), gaps);
+            parts.retain(|(start, end)| start < end);
+            parts
+        };
+        let recorded: Vec<Vec<Span>> = (0..column_count).map(recorded).collect();
+
+        let column = |(last, parts): (usize, &Vec<Span>)| {
+            let span = (parts.first()?.0, parts.last()?.1);
+
+            // At the beginning the window looks ahead, because an average of a few seconds would only show noise.
+            let first = (last + 1).saturating_sub(window);
+            let length = (last + 1 - first).max(window / 3);
+            let parts = recorded.iter().skip(first).take(length).flatten();
+            let millis: u64 = parts.map(|(start, end)| start.millis_until(*end)).sum();
+            let count: u64 = counts.acquisitions.iter().skip(first).take(length).sum();
+
+            Some((span, count as f64 * 60_000.0 / millis.max(1) as f64))
+        };
+
+        Self {
+            window_ms: window as u64 * column_ms,
+            columns: recorded.iter().enumerate().map(column).collect(),
+        }
+    }
+
+    /// `None` if that time is not recorded.
+    pub fn rate_at(&self, at: Timestamp) -> Option<f64> {
+        let mut columns = self.columns.iter().flatten();
+        let (_, rate) = columns.find(|((start, end), _)| (*start..=*end).contains(&at))?;
+        Some(*rate)
+    }
+
+    /// `None` if the last column is not recorded.
+    pub fn last_rate(&self) -> Option<f64> {
+        self.columns.last()?.map(|(_, rate)| rate)
+    }
+
+    /// The mean of the rates until a time. `None` if nothing is recorded before it.
+    pub fn mean_before(&self, at: Timestamp) -> Option<f64> {
+        let earlier = self
+            .columns
+            .iter()
+            .flatten()
+            .filter(|((_, end), _)| *end <= at);
+        let count = earlier.clone().count();
+        (count > 0).then(|| earlier.map(|(_, rate)| rate).sum::<f64>() / count as f64)
+    }
+
+    /// An area and its line, on a scale from zero. Both break where nothing is recorded.
+    pub fn shapes(&self, range: TimeRange) -> Vec<Shape> {
+        let rates = self.columns.iter().flatten().map(|(_, rate)| *rate);
+        let top = rates.fold(f64::MIN_POSITIVE, f64::max);
+        let y = |rate: f64| HEIGHT * (1.0 - rate / top);
+
+        let mut lines = String::new();
+        let mut areas = String::new();
+        for run in self.columns.split(Option::is_none) {
+            let mut visible = run
+                .iter()
+                .flatten()
+                .filter(|((_, end), _)| *end > range.from)
+                .peekable();
+            let Some(((start, _), rate)) = visible.peek() else {
+                continue;
+            };
+
+            let left = range.position(*start);
+            let mut line = format!("M{left:.1} {:.2}", y(*rate));
+            for ((_, end), rate) in visible {
+                // Writing to a string never fails.
+                let _ = write!(line, "L{:.1} {:.2}", range.position(*end), y(*rate));
+            }
+
+            let _ = write!(areas, "{line}V{HEIGHT}H{left:.1}z");
+            lines.push_str(&line);
+        }
+
+        vec![("area", areas), ("line", lines)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::fact::Statement;
+    use zooscope_protocol::gap::GapCauseCode;
+
+    use super::*;
+
+    fn counts(acquisitions: Vec<u64>) -> LockThroughput {
+        LockThroughput {
+            from: Timestamp(0),
+            column_ms: 10_000,
+            acquisitions,
+        }
+    }
+
+    #[test]
+    fn unrecorded_time_is_not_zero() {
+        let gap = RecordingGap {
+            since: Timestamp(20_000),
+            until: Some(Timestamp(30_000)),
+            cause: Statement::without_fact(GapCauseCode::Disconnected, String::new()),
+        };
+        let known = (Timestamp(10_000), Timestamp(40_000));
+        let throughput = Throughput::new(&counts(vec![0, 10, 0, 10]), known, &[gap]);
+
+        let rates = [5_000, 15_000, 25_000, 35_000].map(|at| throughput.rate_at(Timestamp(at)));
+        assert_eq!(rates, [None, Some(60.0), None, Some(60.0)]);
+
+        let shapes = throughput.shapes(TimeRange::ending_at(known.1, 40_000));
+        assert_eq!(shapes[1].1.matches('M').count(), 2);
+    }
+
+    #[test]
+    fn recorded_standstill_is_zero() {
+        let known = (Timestamp(0), Timestamp(50_000));
+        let throughput = Throughput::new(&counts(vec![10, 10]), known, &[]);
+
+        assert_eq!(throughput.last_rate(), Some(0.0));
+        assert_eq!(throughput.mean_before(Timestamp(20_000)), Some(60.0));
+        assert_eq!(throughput.mean_before(Timestamp(0)), None);
+    }
+}
