@@ -53,6 +53,11 @@ async fn application_shows_its_leader_members_and_backlog() {
     check_appearance(&browser, "overview-applications").await;
 
     open_screen(&browser, console, "locks").await;
+    browser
+        .wait_for_text("[data-testid=lock-group]", "All have a leader")
+        .await;
+    assert_eq!(browser.count("[data-testid=lock-row]").await, 0);
+    browser.click("fold-elections").await;
     wait_for_rows(&browser, "lock", &["/events/controller"]).await;
 
     open_screen(&browser, console, "applications").await;

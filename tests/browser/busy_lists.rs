@@ -148,7 +148,8 @@ async fn busy_list_is_reordered_once_a_second() {
         create_contender(&client, lock, lock).await;
     }
 
-    open_screen(&browser, &fixture.console, "locks").await;
+    // Without a filter, the locks would be one row.
+    open_screen(&browser, &fixture.console, "locks?q=/busy/&sort=waiting").await;
     browser.find(&row_selector("lock", &lock_path(0))).await;
     browser.script(RECORD_ROWS).await;
 

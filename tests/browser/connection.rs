@@ -59,10 +59,14 @@ async fn lost_connection_is_shown_and_recovers() {
         "{reason}"
     );
 
-    let shown = browser.text(&row_selector("lock", LOCK)).await;
-    assert!(
-        shown.contains("ann") && shown.contains("bob"),
-        "the last known state is still shown: {shown}"
+    let cell = |name: &str| format!("{} [data-testid={name}]", row_selector("lock", LOCK));
+    assert_eq!(
+        [
+            browser.text(&cell("blocker")).await,
+            browser.text(&cell("waiter-count")).await
+        ],
+        ["ann", "1"],
+        "the last known state is still shown"
     );
     assert_eq!(
         browser.count(".app.stale").await,

@@ -31,9 +31,7 @@ async fn lock_is_released_by_keyboard() {
     open_places_with_finder(&browser).await;
 
     browser.type_keys("gl").await;
-    browser
-        .wait_until_text("h1", "the locks", |text| text.starts_with("Locks"))
-        .await;
+    browser.find_id("locks-page").await;
     browser.type_keys("/").await;
     wait_for_focus(&browser, "[data-testid=filter]").await;
     browser.type_keys("/keyboard/").await;
@@ -97,9 +95,7 @@ async fn main_action_is_that_of_the_open_lock() {
         close_plan_by_keyboard(&browser).await;
     };
 
-    let screen = format!("lock?path={OPEN}&q=/dot-key/&sort=path");
-    open_screen(&browser, &fixture.console, &screen).await;
-    browser.find(&row_selector("lock", FIRST)).await;
+    open_screen(&browser, &fixture.console, &format!("lock?path={OPEN}")).await;
     expect_release_of_open_lock().await;
     browser
         .find("[data-testid=waiter] [data-testid=watch]")
@@ -147,7 +143,7 @@ async fn open_screens_by_key(browser: &Browser) {
     ] {
         browser.type_keys(&format!("g{key}")).await;
         browser
-            .wait_until_text("h1", title, |text| text.starts_with(title))
+            .wait_for_script("return document.title.split(' · ')[0]", title.into())
             .await;
         assert!(browser.location().await.contains(&format!("/{screen}")));
     }

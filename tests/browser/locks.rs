@@ -1,7 +1,7 @@
 //! The list of locks.
 
 use harness::browser::Browser;
-use harness::{Peer, zookeeper};
+use harness::{Fixture, Peer, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
@@ -50,24 +50,12 @@ async fn lock_list_is_live_filtered_and_sorted() {
     // Healthy locks are sorted by path.
     wait_for_rows(&browser, "lock", &[BUSY, CALM, FREE]).await;
 
-    for (lock, holder, waiters, next) in [
-        (BUSY, "ann", "2", "bob"),
-        (CALM, "bob", "1", "cid"),
-        (FREE, "cid", "0", "–"),
-    ] {
-        for (cell, expected) in [("holder", holder), ("waiters", waiters), ("next", next)] {
-            let cell = format!("{} .c-{cell}", row_selector("lock", lock));
+    for (lock, holder, waiters) in [(BUSY, "ann", "2"), (CALM, "bob", "1"), (FREE, "cid", "0")] {
+        for (cell, expected) in [("blocker", holder), ("waiter-count", waiters)] {
+            let cell = format!("{} [data-testid={cell}]", row_selector("lock", lock));
             browser.wait_for_exact_text(&cell, expected).await;
         }
     }
-
-    assert!(
-        browser
-            .text(&row_selector("lock", BUSY))
-            .await
-            .contains("kazoo"),
-        "the recipe"
-    );
 
     let wait = browser
         .text(&format!("{} .c-wait", row_selector("lock", FREE)))
@@ -103,6 +91,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
     );
 
     check_new_waiters(&browser, &kazoo).await;
+    check_family(&browser, fixture, &kazoo).await;
     browser.close().await;
 }
 
@@ -157,21 +146,25 @@ async fn lock_of_one_znode_says_that_its_waiters_are_unknown() {
     open_screen(&browser, &fixture.console, &format!("lock?path={LEASE}")).await;
     let text = browser.wait_for_text("main", "cannot see whether").await;
     assert!(!text.contains("No waiters"), "{text}");
+
+    open_screen(&browser, &fixture.console, "locks?q=/one-znode/").await;
+    browser
+        .wait_for_exact_text("[data-testid=waiter-count]", "–")
+        .await;
     browser.close().await;
 }
 
 async fn sort_and_filter(browser: &Browser) {
-    let segment = |position: usize| format!(".segments .segment:nth-child({position})");
-    browser.click_selector(&segment(4)).await;
+    browser.click_selector(".head .c-path .sort").await;
     wait_for_rows(browser, "lock", &[BUSY, CALM, FREE]).await;
-    browser.click_selector(&segment(2)).await;
+    browser.click_selector(".head .c-held .sort").await;
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
     assert!(browser.location().await.contains("sort=held"));
 
     browser.reload().await;
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
     browser
-        .wait_for_attribute(&segment(2), "aria-pressed", "true")
+        .wait_for_attribute(".head .c-held", "aria-sort", "descending")
         .await;
 
     browser.fill("filter", "locks/ca").await;
@@ -188,7 +181,7 @@ async fn sort_and_filter(browser: &Browser) {
 
 /// The list counts each new waiter.
 async fn check_new_waiters(browser: &Browser, kazoo: &Peer) {
-    let cell = format!("{} .c-waiters > :first-child", row_selector("lock", BUSY));
+    let cell = format!("{} [data-testid=waiter-count]", row_selector("lock", BUSY));
     let count = format!("return document.querySelector({cell:?})?.textContent ?? null");
     kazoo.connect_client("crowd").await;
 
@@ -200,4 +193,49 @@ async fn check_new_waiters(browser: &Browser, kazoo: &Peer) {
             .wait_for_script(&count, json!(waiters.to_string()))
             .await;
     }
+}
+
+/// A family is one row that opens to its contended locks. The filter and its page find the others.
+async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
+    const PATTERN: &str = "/orders/order-*";
+    const CONTENDED: &str = "/orders/order-9";
+    const HELD: &str = "/orders/order-3";
+
+    let observer = fixture.client().await;
+    for number in 0..9 {
+        let path = format!("/orders/order-{number}");
+        kazoo.create("crowd", &path, "Lock", &path, json!({})).await;
+        kazoo.hold(&path).await;
+    }
+    kazoo
+        .queue_for_lock(&observer, CONTENDED, &["dan", "eve"])
+        .await;
+
+    // Other tests have locks, too.
+    open_screen(browser, &fixture.console, "locks?attention=closed").await;
+    let family = row_selector("family", PATTERN);
+    browser
+        .wait_for_texts(&family, &["10 locks", "10 held, 1 contended"])
+        .await;
+    assert_eq!(browser.count(&row_selector("lock", HELD)).await, 0);
+
+    browser.click_selector(&format!("{family} .c-holder")).await;
+    wait_for_rows(browser, "family-member", &[CONTENDED]).await;
+    browser.reload().await;
+    browser
+        .wait_for_text("[data-testid=other-members]", "9 more with no waiters")
+        .await;
+    check_appearance(browser, "locks-family").await;
+
+    browser.click_selector(&format!("{family} a")).await;
+    browser.find_id("family-page").await;
+    browser
+        .wait_for_attribute("[data-testid=lock-row]", "data-path", CONTENDED)
+        .await;
+    check_appearance(browser, "family").await;
+    browser.fill("filter", "order-3").await;
+    wait_for_rows(browser, "lock", &[HELD]).await;
+
+    open_screen(browser, &fixture.console, "locks?q=order-3").await;
+    wait_for_rows(browser, "lock", &[HELD]).await;
 }

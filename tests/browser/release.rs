@@ -216,7 +216,10 @@ async fn release_from_list(browser: &Browser, connect: &str) {
         .await;
 
     let lock = row_selector("lock", OTHER);
-    browser.wait_for_texts(&lock, &["one", "two"]).await;
+    browser.wait_for_text(&lock, "one").await;
+    browser
+        .wait_for_exact_text(&format!("{lock} [data-testid=waiter-count]"), "1")
+        .await;
     browser
         .click_selector(&format!("{lock} [data-testid=release-button]"))
         .await;

@@ -15,7 +15,7 @@ const SCREEN_STATE: &str = "
         titles: texts('h1', title => title.textContent.replace(/[0-9\\u202f]+$/, '')),
         rows: texts('[data-row]', row => row.dataset.path + ' ' + row.matches('.chosen'))
             .filter(row => !row.startsWith('/') || row.startsWith('/addresses')),
-        pressed: texts('main [aria-pressed=true]', button => button.textContent),
+        pressed: texts('main :is([aria-pressed=true], [aria-sort])', button => button.textContent),
         filters: texts('main input', input => input.value),
         panels: texts('main [data-testid$=-page], main [data-testid$=-panel], main [data-testid=peek]',
             panel => panel.dataset.testid),
@@ -55,10 +55,7 @@ async fn url_restores_its_screen() {
             "locks?q=/addresses/&sort=path",
             "/addresses/a b true|/addresses/a b false",
         ),
-        (
-            &format!("lock?path={path}&q=/addresses/&sort=held"),
-            "/addresses/ü&=?# true",
-        ),
+        (&format!("lock?path={path}"), "lock-page"),
         ("queues?q=/addresses/&sort=depth", "/addresses/queue false"),
         (
             &format!("queue?path=/addresses/queue&item={item}&q=/addresses/"),

@@ -31,6 +31,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters",
     "/api/v1/clusters/{cluster}/locks",
     "/api/v1/clusters/{cluster}/locks/at",
+    "/api/v1/clusters/{cluster}/locks/families",
     "/api/v1/clusters/{cluster}/queues",
     "/api/v1/clusters/{cluster}/queues/at",
     "/api/v1/clusters/{cluster}/queues/items",

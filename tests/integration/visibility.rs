@@ -130,6 +130,7 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters",
         "/clusters/test/locks",
         "/clusters/test/locks?q=canary",
+        "/clusters/test/locks/families",
         "/clusters/test/locks/at?path=/masked/lock",
         "/clusters/test/queues",
         "/clusters/test/queues/at?path=/masked/queue",

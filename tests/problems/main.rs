@@ -2,6 +2,7 @@
 
 mod damaged_files;
 mod demo;
+mod families;
 mod files;
 mod findings;
 mod history;

@@ -85,12 +85,13 @@ pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Clie
 
 /// In milliseconds.
 pub async fn time_cold_load(console: &Console, browser: &Browser, count: usize) -> f64 {
+    // Without a filter, the locks would be one row.
     browser
-        .open(&console.url(&format!("/c/{CLUSTER}/locks")))
+        .open(&console.url(&format!("/c/{CLUSTER}/locks?q=lock-")))
         .await;
     let listed = format!(
         "document.querySelectorAll('[data-testid=lock-row]').length >= 10 && \
-         (document.querySelector('main h1')?.parentElement?.textContent ?? '').replace(/\\D/g, '') === '{count}'"
+         (document.querySelector('[data-testid=fold-other]')?.textContent ?? '').replace(/\\D/g, '') === '{count}'"
     );
     browser.time_since_navigation(&listed).await
 }

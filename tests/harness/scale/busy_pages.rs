@@ -111,7 +111,8 @@ async fn visit_pages(
     let overview = main_thread_share("overview", "[data-testid=contention-row]").await;
     let lock_screen = format!("lock?path={}", lock_path(0));
     let lock_page = main_thread_share(&lock_screen, "[data-testid=lock-page]").await;
-    let list = main_thread_share("locks", LOCK_ROW).await;
+    // Without a filter, the locks would be one row.
+    let list = main_thread_share("locks?q=/contended/", LOCK_ROW).await;
 
     let heap_before = browser.heap_bytes().await;
     let frames = browser.measure_frames(span, "").await;

@@ -156,24 +156,23 @@ impl Subscription {
 mod tests {
     use super::*;
     use crate::delta::RowChanges;
-    use crate::view::LockList;
+    use crate::view::{LockList, SectionCounts};
     use crate::{Delta, lock::LockSort};
 
     fn list(total: u32) -> Content {
         Content::Locks(LockList {
             sort: LockSort::Path,
             total,
-            rows: Vec::new(),
+            ..LockList::default()
         })
     }
 
     fn delta(total: u32) -> Delta {
         Delta::Locks {
             total,
-            rows: RowChanges {
-                remove: Vec::new(),
-                upsert: Vec::new(),
-            },
+            rows: RowChanges::between(&[], &[]),
+            families: RowChanges::between(&[], &[]),
+            counts: SectionCounts::default(),
         }
     }
 

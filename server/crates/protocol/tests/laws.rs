@@ -13,7 +13,7 @@ use zooscope_protocol::operation::{Operation, OperationState};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
 use zooscope_protocol::view::{
-    ChildList, Journal, LockDetail, LockList, QueueDetail, QueueList, SessionList,
+    ChildList, Journal, LockDetail, LockList, QueueDetail, QueueList, SectionCounts, SessionList,
 };
 use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::*;
@@ -190,6 +190,16 @@ fn rows<T: Row + std::fmt::Debug>(
     })
 }
 
+prop_compose! {
+    fn family()(
+        pattern in path(),
+        waiting_since in option::of(time()),
+        contended_members in vec(lock(), 0..2),
+    ) -> LockFamily {
+        LockFamily { pattern, waiting_since, contended_members, ..LockFamily::default() }
+    }
+}
+
 fn lock_list() -> impl Strategy<Value = LockList> {
     select(&[
         LockSort::Worst,
@@ -198,8 +208,19 @@ fn lock_list() -> impl Strategy<Value = LockList> {
         LockSort::Path,
     ])
     .prop_flat_map(|sort| {
-        let rows = rows(lock(), move |a, b| a.order(b, sort));
-        (rows, 0..20_u32).prop_map(move |(rows, total)| LockList { sort, total, rows })
+        let locks = rows(lock(), move |a, b| a.order_by_section(b, sort));
+        let families = rows(family(), move |a, b| a.order(b, sort));
+
+        (locks, families, 0..20_u32).prop_map(move |(rows, families, total)| LockList {
+            sort,
+            total,
+            rows,
+            families,
+            counts: SectionCounts {
+                other: total,
+                ..SectionCounts::default()
+            },
+        })
     })
 }
 

@@ -68,7 +68,8 @@ fn one_second_later(revision: Revision) -> Revision {
 fn long_held_lock_is_reported_by_thresholds() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1]);
-    let alone = zk.revision();
+    // The first minute measures its rate.
+    let alone = tick_after(&zk.revision(), 60);
     assert_eq!(
         alone
             .tick(Timestamp(alone.at.0 + 900_000))

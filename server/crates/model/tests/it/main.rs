@@ -13,6 +13,7 @@ mod compare;
 mod dead_letters;
 mod declared;
 mod failed_attempts;
+mod families;
 mod findings;
 mod fixture;
 mod foreign_children;

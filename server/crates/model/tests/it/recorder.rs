@@ -80,10 +80,20 @@ pub(crate) fn assert_same_views(live: &Revision, znodes: &Znodes, label: &str) {
     for view in all {
         assert_eq!(
             view_content(&rebuilt, &view),
-            view_content(live, &view),
+            without_rates(view_content(live, &view)),
             "{label}: {view:?}"
         );
     }
+}
+
+/// A recorded moment has no rates.
+fn without_rates(mut content: Content) -> Content {
+    match &mut content {
+        Content::Locks(list) => list.rows.iter_mut().for_each(|lock| lock.rate = None),
+        Content::Lock(detail) => detail.lock.iter_mut().for_each(|lock| lock.rate = None),
+        _ => {}
+    }
+    content
 }
 
 #[test]

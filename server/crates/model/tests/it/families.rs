@@ -1,0 +1,297 @@
+//! Families of locks, the groups of the list, and the rate of acquisitions.
+
+use std::sync::Arc;
+
+use zooscope_model::Revision;
+use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::view::LockList;
+use zooscope_protocol::{ClusterStatus, Content, Lock, Timestamp, View};
+
+use crate::recorder::{rebuild, recorded_znodes};
+use crate::restricted::NameRules;
+use crate::support::{at, info, live_revision, lock_at, overview, view_content};
+use crate::test_tree::{TestTree, hex};
+
+const PATTERN: &str = "/locks/order-*";
+
+/// A live console whose clock does not advance with each transaction.
+struct Run {
+    zk: TestTree,
+    now: Revision,
+}
+
+impl Run {
+    fn start(zk: TestTree) -> Self {
+        let now = live_revision(zk.tree.clone(), zk.now());
+        Self { zk, now }
+    }
+
+    /// Publishes the changes of the tree some seconds after the last revision.
+    fn publish(&mut self, seconds: i64) {
+        let time = Timestamp(self.now.at.0 + seconds * 1_000);
+        self.now = self
+            .now
+            .next(self.zk.tree.clone(), info(ClusterStatus::Live), time);
+    }
+
+    fn release(&mut self, lock: &str) {
+        self.zk.delete(&self.zk.nth_child(lock, 0));
+    }
+
+    /// A contender that comes and goes between two revisions.
+    fn pass(&mut self, lock: &str, number: u32) {
+        let contender = format!("{lock}/{}__lock__{number:010}", hex(number));
+        self.zk.ephemeral(&contender, 99);
+        self.zk.delete(&contender);
+    }
+}
+
+fn order(number: i64) -> String {
+    format!("/locks/order-{number}")
+}
+
+/// Each is held by a session of its own.
+fn orders(count: i64) -> TestTree {
+    let mut zk = TestTree::default();
+    (1..=count).for_each(|number| zk.go(&order(number), &[number]));
+    zk
+}
+
+fn list_of(revision: &Revision, view: &View) -> LockList {
+    match view_content(revision, view) {
+        Content::Locks(list) => list,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn list(revision: &Revision, query: &str) -> LockList {
+    let view = View::Locks {
+        query: query.to_owned(),
+        sort: LockSort::Worst,
+        limit: 100,
+    };
+    list_of(revision, &view)
+}
+
+fn paths(locks: &[Lock]) -> Vec<&str> {
+    locks.iter().map(|lock| lock.path.as_str()).collect()
+}
+
+#[test]
+fn ten_siblings_are_one_row_and_nine_are_not() {
+    let few = list(&orders(9).revision(), "");
+    assert_eq!((few.rows.len(), few.families.len()), (9, 0));
+
+    let revision = orders(10).revision();
+    let many = list(&revision, "");
+    let family = &many.families[0];
+    assert_eq!((many.total, many.rows.len()), (0, 0));
+    assert_eq!(
+        (family.pattern.as_str(), family.locks, family.held),
+        (PATTERN, 10, 10)
+    );
+
+    let overview = overview(&revision);
+    assert_eq!(
+        (overview.top_locks, overview.top_families),
+        (vec![], many.families)
+    );
+    assert_eq!(paths(&list(&revision, "order-7").rows), ["/locks/order-7"]);
+}
+
+#[test]
+fn member_with_a_problem_is_also_listed_by_itself() {
+    let mut zk = TestTree::default();
+    zk.go("/locks/order-98", &[91, 92]);
+    zk.advance(700);
+    (1..=10).for_each(|number| zk.go(&order(number), &[number]));
+    zk.go("/locks/order-97", &[93, 94, 95]);
+    let revision = zk.revision();
+
+    let list = list(&revision, "");
+    let family = &list.families[0];
+    assert_eq!(paths(&list.rows), ["/locks/order-98"]);
+    assert_eq!((family.contended, family.waiter_count), (2, 3));
+    assert_eq!(
+        paths(&family.contended_members),
+        ["/locks/order-98", "/locks/order-97"]
+    );
+
+    let overview = overview(&revision);
+    assert_eq!(paths(&overview.top_locks), ["/locks/order-98"]);
+    assert_eq!(
+        (overview.blocked, overview.blocking, overview.waiter_count),
+        (1, 1, 3)
+    );
+}
+
+#[test]
+fn family_lists_contended_then_held_then_free_locks() {
+    let mut zk = orders(2);
+    zk.go(&order(3), &[3, 4]);
+    let mut run = Run::start(zk);
+    run.release(&order(1));
+    run.publish(1);
+
+    let view = View::Family {
+        pattern: at(PATTERN),
+        query: String::new(),
+        sort: LockSort::Waiting,
+        limit: 10,
+    };
+    assert_eq!(paths(&list_of(&run.now, &view).rows), [3, 2, 1].map(order));
+}
+
+#[test]
+fn row_outlasts_the_removal_of_all_containers() {
+    let mut run = Run::start(orders(12));
+    for number in 1..=12 {
+        run.release(&order(number));
+        run.zk.delete(&order(number));
+    }
+    run.publish(1);
+    assert_eq!(list(&run.now, "").families[0].locks, 0);
+
+    run.zk.go(&order(13), &[1]);
+    run.publish(60);
+    assert_eq!(list(&run.now, "").rows, []);
+
+    run.publish(600);
+    assert_eq!(paths(&list(&run.now, "").rows), [order(13)]);
+}
+
+#[test]
+fn recreated_shards_do_not_add_up_to_a_family() {
+    let mut run = Run::start(TestTree::default());
+    for _ in 0..10 {
+        for shard in ["/shard-1", "/shard-2"] {
+            run.zk.go(shard, &[1]);
+            run.publish(1);
+            assert_eq!(list(&run.now, "").families, []);
+
+            run.release(shard);
+            run.zk.delete(shard);
+            run.publish(1);
+        }
+    }
+}
+
+#[test]
+fn rate_counts_holds_that_no_revision_shows() {
+    let mut run = Run::start(orders(10));
+    let start = run.zk.revision();
+    assert_eq!(list(&run.now, "").families[0].rate, None);
+    assert_eq!(overview(&run.now).rate, None);
+
+    for second in 1..=20 {
+        (0..3).for_each(|number| run.pass(&order(second * 100 + number), 0));
+        run.publish(1);
+    }
+
+    let family = list(&run.now, "").families.remove(0);
+    assert_eq!((family.locks, family.rate), (70, Some(3.0)));
+    assert_eq!(overview(&run.now).rate, Some(3.0));
+    assert_eq!(run.now.acquisitions_since(&start), [(at(PATTERN), 60)]);
+
+    let later = run.now.tick(Timestamp(run.now.at.0 + 40_000)).unwrap();
+    assert_eq!(overview(&later).rate, Some(0.0));
+}
+
+#[test]
+fn hold_that_was_seen_counts_once() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/lock", &[1, 2, 3]);
+    let start = zk.revision();
+    let mut run = Run::start(zk);
+
+    for _ in 0..3 {
+        run.release("/lock");
+        run.publish(1);
+    }
+    run.pass("/lock", 7);
+    run.publish(1);
+
+    assert_eq!(run.now.acquisitions_since(&start), [(at("/lock"), 4)]);
+}
+
+#[test]
+fn clients_that_give_up_acquire_nothing() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/stuck", &[1]);
+    zk.kazoo("/free", &[2]);
+    let mut run = Run::start(zk);
+    run.release("/free");
+    run.publish(0);
+
+    for number in 1..=20 {
+        run.pass("/stuck", number);
+        run.pass("/free", number);
+        run.publish(1);
+    }
+
+    assert_eq!(lock_at(&run.now, "/stuck").rate, Some(0.0));
+    assert_eq!(lock_at(&run.now, "/free").rate, Some(1.0));
+}
+
+#[test]
+fn recorded_family_has_its_locks_but_no_rate() {
+    let mut run = Run::start(orders(10));
+    run.release(&order(1));
+    run.publish(20);
+    assert!(list(&run.now, "").families[0].rate.is_some());
+
+    let past = rebuild(&run.now, &recorded_znodes(&run.now));
+    let family = list(&past, "").families.remove(0);
+    assert_eq!((family.locks, family.held, family.rate), (10, 9, None));
+}
+
+#[test]
+fn hidden_locks_are_in_no_count_pattern_or_rate() {
+    let mut run = Run::start(orders(30));
+    run.publish(20);
+    let full = Arc::new(run.now);
+    let without = |hidden| {
+        let rules = NameRules {
+            hidden,
+            ..NameRules::default()
+        };
+        Revision::restricted(&full, &rules, None)
+    };
+
+    let some = without("-1");
+    let family = list(&some, "").families.remove(0);
+    assert_eq!((family.locks, family.held, family.rate), (19, 19, None));
+    assert_eq!(overview(&some).rate, None);
+
+    for hidden in ["order", "locks"] {
+        assert_eq!(list(&without(hidden), ""), LockList::default(), "{hidden}");
+    }
+}
+
+#[test]
+fn only_known_elections_are_set_apart() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/a/leader", &[1, 2]);
+    zk.kazoo("/b/maybe", &[3, 4]);
+    let revision = zk.revision();
+
+    let list = list(&revision, "");
+    assert_eq!(paths(&list.rows), ["/b/maybe", "/a/leader"]);
+    assert_eq!((list.counts.other, list.counts.elections), (1, 1));
+    assert_eq!(paths(&overview(&revision).top_locks), ["/b/maybe"]);
+}
+
+#[test]
+fn waiters_of_a_lock_of_one_znode_are_unknown() {
+    let mut zk = TestTree::default();
+    zk.create(
+        "/backup-lease",
+        0,
+        br#"{"owner": "cron-2", "expires": 3900000000}"#,
+    );
+    zk.kazoo("/lock", &[1]);
+    let revision = zk.revision();
+
+    assert!(!lock_at(&revision, "/backup-lease").waiters_are_known());
+    assert!(lock_at(&revision, "/lock").waiters_are_known());
+}
