@@ -15,7 +15,7 @@ use zooscope_host::secret::Secret;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::event::EventNote;
-use zooscope_protocol::{Capabilities, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath};
 
 use crate::access::visibility::VisibleRevisions;
 use crate::access::{Authenticator, Authorizer, Permission, Principal};
@@ -206,6 +206,15 @@ impl MirroredCluster {
     /// Grows with each sample of the servers.
     pub fn ensemble_version(&self) -> u64 {
         self.unredacted.ensemble().version()
+    }
+
+    /// `HOST:PORT` of the client of a session, if a server has reported it.
+    pub fn client_address(&self, session: SessionId) -> Option<String> {
+        let revision = self.unredacted.mirror().current();
+        revision
+            .session_report
+            .client_address(session)
+            .map(str::to_owned)
     }
 
     /// Stops reporting the released holders of a lock.

@@ -33,7 +33,9 @@ use zooscope_protocol::audit::{
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::{Client, Statement, Verbatim};
 use zooscope_protocol::redact::{Masks, Redact as _};
-use zooscope_protocol::{Action, Plan, Refusal, RefusalCode, Step, Timestamp, ZnodePath};
+use zooscope_protocol::{
+    Action, Plan, Refusal, RefusalCode, SessionId, Step, Timestamp, ZnodePath,
+};
 
 pub use entry::{ALL_CLUSTERS, Author, new_action};
 pub use filter::{Filter, OutcomeFilter};
@@ -227,7 +229,11 @@ impl AuditLog {
     }
 
     /// The detail that names the client whose lock a plan takes. `None` for other plans.
-    pub fn release_detail(&self, plan: &Plan) -> Option<AuditDetail> {
+    pub fn release_detail(
+        &self,
+        plan: &Plan,
+        address_of: impl Fn(SessionId) -> Option<String>,
+    ) -> Option<AuditDetail> {
         let named = plan
             .work
             .deleted_znodes()
@@ -240,7 +246,8 @@ impl AuditLog {
             name.filter(|name| !name.is_empty()),
             holder.session,
         )
-        .with_name_sources(holder.name_sources.clone());
+        .with_name_sources(holder.name_sources.clone())
+        .with_address(holder.session.and_then(address_of).as_deref());
 
         match plan.work.action {
             Action::Release(_) => Some(AuditDetail::LockReleased {

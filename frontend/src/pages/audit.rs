@@ -42,19 +42,24 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     Column::new("c-kind", "Action", |entry| {
         view! { <span class="kind">{text::audit_kind(entry.kind)}</span> }.into_any()
     }),
-    Column::new("c-path mono", "Path", |entry| match lost_lock(&entry) {
-        Some(sentence) => {
-            view! { <span class="cut" title=sentence.clone()>{sentence.clone()}</span> }.into_any()
-        }
-        None => entry.path.as_deref().map(path_text).into_any(),
+    Column::new("c-path mono", "Path", |entry| {
+        entry.path.as_deref().map(path_text).into_any()
     }),
-    Column::new("c-why soft fill", "Reason", |entry| {
+    Column::new("c-why soft fill", "Details", |entry| {
         let ticket = entry.ticket.as_deref().map(|ticket| {
             view! { <span class="ticket mono">{escape_invisible(ticket)}</span> " " }
         });
 
         let detail = || Some(text::plain(&entry.detail.as_ref()?.to_string()));
-        let reason = entry.reason.clone().or_else(detail).unwrap_or_default();
+        let first_line = entry
+            .reason
+            .as_deref()
+            .and_then(|reason| reason.lines().next());
+        let reason = match (first_line, outcome_note(&entry)) {
+            (Some(reason), Some(note)) => format!("{note} Reason: {reason}"),
+            (Some(reason), None) => reason.to_owned(),
+            (None, note) => note.or_else(detail).unwrap_or_default(),
+        };
         let reason = escape_invisible(reason.lines().next().unwrap_or_default());
 
         view! { <span class="cut" title=reason.clone()>{ticket} {reason.clone()}</span> }.into_any()
@@ -64,14 +69,14 @@ const COLUMNS: &[Column<Arc<AuditEntry>>] = &[
     }),
 ];
 
-/// The lock and the client that lost it. The name of the holder's znode would show neither.
-fn lost_lock(entry: &AuditEntry) -> Option<String> {
+/// What the reason does not tell: the client that lost its lock, or the cause of a failure.
+fn outcome_note(entry: &AuditEntry) -> Option<String> {
     let detail = entry.detail.as_ref()?;
-    let names_client = matches!(
+    let is_outcome = matches!(
         detail.code(),
-        AuditDetailCode::LockReleased | AuditDetailCode::ClientEvicted
+        AuditDetailCode::LockReleased | AuditDetailCode::ClientEvicted | AuditDetailCode::Refused
     );
-    names_client.then(|| escape_invisible(&text::as_sentence(&detail.to_string())))
+    is_outcome.then(|| text::as_sentence(&text::plain(&detail.to_string())))
 }
 
 /// The pages that were loaded so far.

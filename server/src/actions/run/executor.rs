@@ -607,7 +607,10 @@ async fn record_result(
                 false => AuditDetail::HolderKeptLock,
             });
             let created = commit.created.first().map(|(_, new)| new);
-            let release = || app.audit.release_detail(plan?);
+            let release = || {
+                app.audit
+                    .release_detail(plan?, |session| cluster.client_address(session))
+            };
             (
                 Outcome::Done,
                 commit.caveat().or(gone).or_else(release),
