@@ -509,7 +509,7 @@ fn taken_by(item: Memo<Option<Item>>) -> impl IntoView {
     let taken_by = Memo::new(move |_| {
         item.read()
             .as_ref()
-            .and_then(|item| Some((item.taken_by?, item.owner.clone())))
+            .and_then(|item| Some((item.taken_by?, item.owner.clone().or(item.client.clone()))))
     });
 
     let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));

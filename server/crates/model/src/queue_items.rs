@@ -137,6 +137,7 @@ impl<'a> QueueItems<'a> {
             created: stat.ctime,
             taken_by,
             owner: taken_by.and_then(|_| self.job_owner(name)),
+            client: None,
             preview: Bytes(data[..data.len().min(Item::PREVIEW_BYTES)].to_vec()),
             czxid: stat.czxid,
             version: stat.version,

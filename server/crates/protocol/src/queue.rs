@@ -70,6 +70,8 @@ pub struct Item {
     pub taken_by: Option<SessionId>,
     /// The name of the consumer that has taken it, if the recipe stores one.
     pub owner: Option<String>,
+    /// The address of that consumer, if a server reported it.
+    pub client: Option<String>,
     /// The first bytes of its data, without the recipe's framing.
     pub preview: Bytes,
     /// The transaction that created it.

@@ -214,5 +214,13 @@ fn queue_items(
         .full()
         .items(queue)
         .and_then(|items| items.visible_in(&revision.tree));
-    Some(visible.map(|items| select(&items)).unwrap_or_default())
+    let mut items = visible.map(|items| select(&items)).unwrap_or_default();
+
+    for item in &mut items {
+        let address = item
+            .taken_by
+            .and_then(|session| revision.session_report.client_address(session));
+        item.client = address.map(str::to_owned);
+    }
+    Some(items)
 }
