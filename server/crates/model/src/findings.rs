@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use zooscope_protocol::finding::deadlocks::{LeakedContender, SelfWait};
 use zooscope_protocol::finding::directories::{LeftOverDirectories, SequenceEnd};
 use zooscope_protocol::finding::ensemble::ZxidWentBack;
 use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
@@ -44,6 +45,27 @@ const CHECKS: &[&[Check]] = &[
     &[left_over_directories, rollback],
 ];
 
+/// The findings of one directory are made without the names and addresses of sessions, which are known only here.
+fn name_client(state: &ClusterState, finding: &mut Finding) {
+    let client = || {
+        let (.., member) = state.contender(finding.members.first()?)?;
+        Some(state.client(&member))
+    };
+
+    let fact = match finding.statement.fact() {
+        Some(FindingFact::SelfWait(fact)) => FindingFact::from(SelfWait {
+            client: client(),
+            ..fact.clone()
+        }),
+        Some(FindingFact::LeakedContender(fact)) => FindingFact::from(LeakedContender {
+            client: client(),
+            ..fact.clone()
+        }),
+        _ => return,
+    };
+    finding.statement = fact.into();
+}
+
 /// All findings, the worst first.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
@@ -74,6 +96,7 @@ impl Findings {
         }
 
         for finding in &mut all {
+            name_client(state, finding);
             let notes = state.declarations().notes(finding.paths());
             finding.note = notes.into_iter().next().map(Box::new);
         }

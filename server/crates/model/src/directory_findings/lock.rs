@@ -73,6 +73,7 @@ fn self_wait_fact(
     if is_kazoo && kazoo_object(&holder.name) == kazoo_object(&waiter.name) {
         let fact = LeakedContender {
             session,
+            client: None,
             first: (&holder.path).into(),
             second: (&waiter.path).into(),
             is_holding: true,
@@ -91,6 +92,7 @@ fn self_wait_fact(
 
     let fact = SelfWait {
         session,
+        client: None,
         waiter: (&waiter.path).into(),
         predecessor,
     };
@@ -124,6 +126,7 @@ fn leaked_waiter(
         {
             let fact = LeakedContender {
                 session: *session,
+                client: None,
                 first: (&first.path).into(),
                 second: (&second.path).into(),
                 is_holding: false,

@@ -166,6 +166,7 @@ fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
         for (path, session) in phantoms.take(MAX_REPORTED) {
             let fact = PhantomWaiter {
                 session: *session,
+                client: Some(state.session_client(*session, path)),
                 watched: path.into(),
             };
             let members = vec![path.clone()];

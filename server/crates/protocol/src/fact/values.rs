@@ -184,6 +184,16 @@ impl Client {
         self.label_among(&[])
     }
 
+    /// [`Self::text`] for a fact that may only have the session.
+    pub(crate) fn text_or_session(client: Option<&Self>, session: SessionId) -> String {
+        client.map_or_else(|| format!("Session {session}"), Self::text)
+    }
+
+    /// [`Self::label`] for a fact that may only have the session.
+    pub(crate) fn label_or_session(client: Option<&Self>, session: SessionId) -> String {
+        client.map_or_else(|| format!("Session {session}"), Self::label)
+    }
+
     /// Its name alone, unless that is unknown or masked, or another session in the sentence has it, too.
     pub(crate) fn label_among(&self, clients: &[&Self]) -> String {
         let is_namesake = |other: &&Self| {

@@ -235,6 +235,9 @@ fact!(
     /// A session holds a lock and waits for it.
     pub struct SelfWait {
         pub session: SessionId,
+        /// The client of that session, for its name or address.
+        #[serde(default)]
+        pub client: Option<Client>,
         pub waiter: FactPath,
         /// The contender of another session that is right before the waiter.
         pub predecessor: Option<OwnedZnode>,
@@ -274,26 +277,24 @@ impl FindingType for SelfWait {
         };
 
         format!(
-            "Session {} holds this lock and is also waiting for it, as {}. {consequence}",
-            self.session,
+            "{} holds this lock and is also waiting for it, as {}. {consequence}",
+            Client::text_or_session(self.client.as_ref(), self.session),
             self.waiter.name()
         )
     }
 
     fn summary(&self) -> impl Into<Summary> {
-        let session = self.session;
-        format!("Session {session} holds this lock and is also waiting for it.")
+        let client = Client::label_or_session(self.client.as_ref(), self.session);
+        format!("{client} holds this lock and is also waiting for it.")
     }
 
     fn past(&self) -> Past {
-        let session = self.session;
-        Past::brief(format!(
-            "Session {session} held this lock and also waited for it."
-        ))
+        let client = Client::label_or_session(self.client.as_ref(), self.session);
+        Past::brief(format!("{client} held this lock and also waited for it."))
     }
 
     fn blocker(&self) -> Option<String> {
-        Some(self.session.to_string())
+        Some(Client::label_or_session(self.client.as_ref(), self.session))
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -304,6 +305,7 @@ impl FindingType for SelfWait {
     fn examples() -> Vec<Self> {
         let example = |predecessor| Self {
             session: session(),
+            client: Some(client()),
             waiter: path(WAITER),
             predecessor,
         };
@@ -328,6 +330,9 @@ fact!(
     /// One `Lock` object of kazoo has created two contenders (kazoo#732).
     pub struct LeakedContender {
         pub session: SessionId,
+        /// The client of that session, for its name or address.
+        #[serde(default)]
+        pub client: Option<Client>,
         pub first: FactPath,
         pub second: FactPath,
         /// Whether the first one holds the lock.
@@ -356,7 +361,7 @@ impl FindingType for LeakedContender {
         instead.";
 
     fn sentence(&self) -> String {
-        let session = self.session;
+        let client = Client::text_or_session(self.client.as_ref(), self.session);
         let consequence = if self.is_holding {
             ", so the other will stay until the session ends. Restart that client, or release the \
              holder if it is not doing any work."
@@ -366,7 +371,7 @@ impl FindingType for LeakedContender {
         };
 
         format!(
-            "Session {session} created both {} and {} for one lock object, because a reply was \
+            "{client} created both {} and {} for one lock object, because a reply was \
              lost. Its client only knows about one of them{consequence}",
             self.first.name(),
             self.second.name()
@@ -374,19 +379,17 @@ impl FindingType for LeakedContender {
     }
 
     fn summary(&self) -> impl Into<Summary> {
-        let session = self.session;
-        format!("Session {session} has created two znodes for one lock object.")
+        let client = Client::label_or_session(self.client.as_ref(), self.session);
+        format!("{client} has created two znodes for one lock object.")
     }
 
     fn past(&self) -> Past {
-        let session = self.session;
-        Past::brief(format!(
-            "Session {session} created two znodes for one lock object."
-        ))
+        let client = Client::label_or_session(self.client.as_ref(), self.session);
+        Past::brief(format!("{client} created two znodes for one lock object."))
     }
 
     fn blocker(&self) -> Option<String> {
-        Some(self.session.to_string())
+        Some(Client::label_or_session(self.client.as_ref(), self.session))
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -397,6 +400,7 @@ impl FindingType for LeakedContender {
     fn examples() -> Vec<Self> {
         let example = |is_holding| Self {
             session: session(),
+            client: Some(client()),
             first: path(HOLDER),
             second: path(WAITER),
             is_holding,

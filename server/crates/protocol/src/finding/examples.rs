@@ -6,7 +6,7 @@ use crate::wording::tests::{CLIENT_NAME, DATA_TIME};
 pub(super) use crate::wording::tests::{client, excerpt, path, session, znode};
 use crate::{SessionId, Timestamp};
 
-pub(super) const SINCE: Timestamp = Timestamp(1_798_247_826_000);
+pub(crate) const SINCE: Timestamp = Timestamp(1_798_247_826_000);
 pub(crate) const OTHER_SESSION: SessionId = SessionId(0x0100_0000_0000_002b);
 pub(super) const HOLDER: &str = "locks/pay/lock-0000000007";
 pub(crate) const WAITER: &str = "locks/pay/lock-0000000009";

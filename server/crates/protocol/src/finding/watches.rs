@@ -295,6 +295,9 @@ fact!(
     /// A session watches a contender, but has no znode in the lock.
     pub struct PhantomWaiter {
         pub session: SessionId,
+        /// The client of that session, for its name or address.
+        #[serde(default)]
+        pub client: Option<Client>,
         pub watched: FactPath,
     }
 );
@@ -319,9 +322,9 @@ impl FindingType for PhantomWaiter {
         client: go-zookeeper would take the lock without a znode.";
 
     fn sentence(&self) -> String {
-        let session = self.session;
+        let client = Client::text_or_session(self.client.as_ref(), self.session);
         format!(
-            "Session {session} is watching {} but has no znode here. Most likely it gave up after \
+            "{client} is watching {} but has no znode here. Most likely it gave up after \
              a timeout, or it is only monitoring the lock. If its znode was deleted while it was \
              waiting, then on waking up it will either rejoin at the back of the line or take the \
              lock without a znode (go-zookeeper).",
@@ -330,23 +333,23 @@ impl FindingType for PhantomWaiter {
     }
 
     fn summary(&self) -> impl Into<Summary> {
-        let session = self.session;
+        let client = Client::label_or_session(self.client.as_ref(), self.session);
         format!(
-            "Session {session} is watching {} but has no znode in this lock.",
+            "{client} is watching {} but has no znode in this lock.",
             self.watched.name()
         )
     }
 
     fn past(&self) -> Past {
-        let session = self.session;
+        let client = Client::label_or_session(self.client.as_ref(), self.session);
         Past::brief(format!(
-            "Session {session} watched {} but had no znode in this lock.",
+            "{client} watched {} but had no znode in this lock.",
             self.watched.name()
         ))
     }
 
     fn blocker(&self) -> Option<String> {
-        Some(self.session.to_string())
+        Some(Client::label_or_session(self.client.as_ref(), self.session))
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -357,6 +360,7 @@ impl FindingType for PhantomWaiter {
     fn examples() -> Vec<Self> {
         vec![Self {
             session: session(),
+            client: Some(client()),
             watched: path(HOLDER),
         }]
     }
