@@ -378,7 +378,8 @@ impl DirtyPaths {
         if queue.paths.len() >= Self::MAX_PATHS || queue.bytes >= Self::MAX_BYTES {
             *queue = DirtyQueue::default();
             self.set_incomplete(Error::Client(
-                "the tree changes faster than the console may read it".to_owned(),
+                "updates are delayed, because the tree changes faster than the read limit allows"
+                    .to_owned(),
             ));
         }
 
