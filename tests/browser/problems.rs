@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use harness::browser::Browser;
+use harness::console::CLUSTER;
 use harness::zookeeper::options;
 use harness::{Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
-use zooscope_protocol::{FindingCode, LockKind};
+use zooscope_protocol::{FindingCode, LockKind, Timestamp};
 
 use crate::appearance::check_appearance;
 use crate::helpers::{PLAN_DIALOG, close_plan, confirm_plan, open_screen, plan_text, row_paths};
@@ -69,6 +70,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .wait_for_texts(ANSWER, &["ann", "bob", "are deadlocked"])
         .await;
     browser.wait_for_texts(BLOCKER, &["ann", "bob"]).await;
+    assert_has_cycle(&browser).await;
     browser.wait_for_text(PAGE, "Symptoms").await;
     browser.wait_for_text(STEPS, "Detected").await;
 
@@ -132,6 +134,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .click_selector(&format!("{deadlock} [data-testid=problem-link]"))
         .await;
     browser.wait_for_text(ANSWER, "were deadlocked").await;
+    assert_has_cycle(&browser).await;
     browser.wait_for_text(STEPS, "Resolved").await;
     assert_eq!(browser.count(TO_DO).await, 0);
 
@@ -149,6 +152,16 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     let steps = browser.wait_for_texts(STEPS, &["ann ", "bob "]).await;
     assert!(!steps.contains("Resolved"), "{steps}");
     browser.close().await;
+}
+
+async fn assert_has_cycle(browser: &Browser) {
+    const CYCLE: &str = "[data-testid=problem-cycle]";
+
+    browser
+        .wait_for_texts(CYCLE, &["ann", "bob", "index", "mail"])
+        .await;
+    assert_eq!(browser.count(&format!("{CYCLE} .wait-edge")).await, 2);
+    assert_eq!(browser.count("[data-testid=problem-timeline]").await, 0);
 }
 
 /// Each cell has one line, and all cells are beside each other.
@@ -201,6 +214,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
         .await;
     assert!(!banner.contains("normal"), "{banner}");
 
+    let stuck_at = Timestamp(browser.script_as("return Date.now()").await);
     browser.click_selector(&release).await;
     assert!(plan_text(&browser).await.contains("my-identifier"));
     confirm_plan(&browser, "the holder hangs", "mylockpath").await;
@@ -257,7 +271,71 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .wait_until_gone(&format!("{note}[data-state=open]"))
         .await;
+
+    assert_figures_agree(&browser, &fixture, stuck_at).await;
     browser.close().await;
+}
+
+/// At a past moment, the page of `/mylockpath`, the list of locks and its problem have the same figures, and no other running duration.
+async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestamp) {
+    const FIGURES: [&str; 4] = ["blocker", "waiter-count", "held-for", "longest-wait"];
+    const SCREENS: [&str; 3] = [
+        "lock?path=/mylockpath&",
+        "locks?",
+        "problem?key=lock:/mylockpath&",
+    ];
+    /// The times of day are in `time` elements too.
+    const DURATIONS: &str = r"
+        const sentences = 'main :is(time, .headline, .headline-detail, .finding, [data-testid=lock-headline])';
+        return [...document.querySelectorAll(sentences)].flatMap(element =>
+            element.textContent.match(/([≤≥≈] |up to )?\b(\d+m( \d+s)?|[\d.]+ s)\b(?! ago)/g) ?? [])";
+
+    let mut screens: Vec<Vec<String>> = Vec::new();
+    for screen in SCREENS {
+        browser
+            .open(
+                &fixture
+                    .console
+                    .url(&format!("/c/{CLUSTER}/{screen}at={at}")),
+            )
+            .await;
+
+        let mut figures = Vec::new();
+        for id in FIGURES {
+            figures.push(only_text(browser, id).await);
+        }
+
+        let durations: Vec<String> = browser.script_as(DURATIONS).await;
+        assert!(!durations.is_empty(), "{screen}");
+        for duration in durations {
+            assert!(
+                figures.contains(&duration),
+                "{screen}: {duration}, {figures:?}"
+            );
+        }
+        screens.push(figures);
+    }
+
+    assert_eq!(screens[0][..2], ["my-identifier", "1"]);
+    assert_eq!(screens[0], screens[1]);
+    assert_eq!(screens[0], screens[2]);
+}
+
+/// Waits until all elements with this ID have one text, and its value is known.
+async fn only_text(browser: &Browser, id: &str) -> String {
+    let script = format!(
+        "return [...new Set([...document.querySelectorAll('main [data-testid={id}]')].map(element => element.textContent.trim()))]"
+    );
+
+    browser
+        .wait_for(&format!("`{id}` has one value"), async || {
+            let texts: Vec<String> = browser.script_as(&script).await;
+            match texts.as_slice() {
+                [text] if !["", "–"].contains(&text.as_str()) => Ok(text.clone()),
+                _ => Err(texts),
+            }
+        })
+        .await
 }
 
 #[tokio::test]

@@ -1,115 +1,27 @@
-//! The charts of a lock and of a queue, from the recording. Each is loaded again when its range changes: let a range that
+//! The charts of a queue and the trends of locks, from the recording. Each is loaded again when its range changes: let a range that
 //! follows the present end at [`Rewind::recent`].
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use leptos::prelude::*;
 use serde::de::DeserializeOwned;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
-use zooscope_protocol::history::{LockTimeline, QueueHistory};
-use zooscope_protocol::request::{LockTimelineRequest, QueueHistoryRequest, Request};
-use zooscope_protocol::{Timestamp, ZnodePath};
+use zooscope_protocol::history::QueueHistory;
+use zooscope_protocol::request::{QueueHistoryRequest, Request};
 
-use crate::browser::sleep;
 use crate::components::{
-    BarLane, ChartData, ChartMark, Panel, Plot, Quantity, Series, Trend, Unit, chart, dynamic,
-    prose, trend_chart, trend_shapes,
+    ChartData, ChartMark, Panel, Plot, Quantity, Series, Trend, Unit, chart, dynamic, prose,
+    trend_chart, trend_shapes,
 };
 use crate::format::{format_number, or_unknown};
 use crate::pages::heat::waiter_trend;
 use crate::router::Router;
-use crate::state::{ClusterState, Fetch, Rewind, Stream, use_fetch};
-use crate::timeline::{
-    Steps, TimeRange, bars, gap_sides, hold_names, holds, waiter_steps, worst_hold,
-};
+use crate::state::{Fetch, Rewind, use_fetch};
+use crate::timeline::{Steps, TimeRange, gap_sides};
 use crate::{api, text};
 
-const MAX_CONTENDERS: u32 = 1_000;
-/// The debounce delay for panning and zooming.
-const LOAD_DELAY: Duration = Duration::from_millis(150);
 const ROW_KEY_STEPS: usize = 60;
-
-pub(super) struct LockHistory {
-    pub(super) timeline: LockTimeline,
-    /// The bars of current contenders end at this time.
-    pub(super) received_at: Timestamp,
-}
-
-pub(super) fn use_lock_history(path: String, range: Memo<TimeRange>) -> Fetch<LockHistory> {
-    let router = expect_context::<Router>();
-    let clock = expect_context::<Stream>().clock;
-
-    // Only the cluster tells whether the present is the end of some files.
-    let info = expect_context::<ClusterState>().info;
-    let knows_present = move || info.read().is_some() || clock.files().is_some();
-
-    let request = move || {
-        let TimeRange { from, to } = range.get();
-        let request = LockTimelineRequest {
-            path: ZnodePath::parse(&path).ok()?,
-            from: Some(from),
-            to: Some(to),
-            limit: Some(MAX_CONTENDERS),
-        };
-        knows_present().then(|| (router.cluster(), request))
-    };
-
-    use_fetch(request, move |(cluster, request)| async move {
-        sleep(LOAD_DELAY).await;
-        let timeline = api::read(&cluster, &request).await?;
-        Ok(LockHistory {
-            timeline,
-            received_at: untrack(|| clock.present()),
-        })
-    })
-}
-
-/// The holders and the number of waiters. Elections and outages are added to `marks`.
-pub(super) fn lock_chart_data(
-    history: &LockHistory,
-    range: TimeRange,
-    mut marks: Vec<ChartMark>,
-) -> ChartData {
-    let LockHistory {
-        timeline,
-        received_at,
-    } = history;
-
-    let is_long = |millis: u64| {
-        timeline
-            .long_wait_ms
-            .is_some_and(|threshold| millis >= threshold)
-    };
-    let worst = worst_hold(timeline, *received_at).filter(|worst| is_long(worst.length_ms()));
-
-    let mut shapes = vec![("held", bars(range, &holds(timeline, *received_at)))];
-    shapes.extend(worst.map(|worst| ("worst", bars(range, &[worst.span]))));
-    let lane = BarLane {
-        name: "Holder",
-        shapes,
-        names: hold_names(timeline, range, *received_at),
-    };
-
-    let waiters = Panel {
-        title: None,
-        unit: Unit::Count,
-        series: vec![Series {
-            name: "Waiting".to_owned(),
-            class: "series-1",
-            steps: waiter_steps(timeline, *received_at),
-        }],
-        note: (timeline.left_out > 0).then(|| "without the shortest waits".to_owned()),
-    };
-
-    marks.extend(timeline.marks.iter().rev().map(ensemble_mark));
-    ChartData {
-        lane: Some(lane),
-        panels: vec![waiters],
-        gaps: gap_sides(range, &timeline.gaps),
-        marks,
-    }
-}
 
 pub(super) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
     ChartMark {
@@ -121,24 +33,6 @@ pub(super) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
             MarkKind::Outage => "critical",
         },
     }
-}
-
-/// The user's zoom replaces `range`.
-pub(super) fn lock_chart(
-    path: String,
-    range: Signal<TimeRange>,
-    marks: Signal<Vec<ChartMark>>,
-) -> AnyView {
-    let range = zoomed(range);
-    let label = format!("Holders and waiters of {path}");
-    let history = use_lock_history(path, range);
-
-    let data = Memo::new(move |_| {
-        let data = history.last_value(|history| lock_chart_data(history, range.get(), marks.get()));
-        data.unwrap_or_default()
-    });
-
-    view! { {chart(label, range, data)} {chart_note(history)} }.into_any()
 }
 
 pub(super) fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {

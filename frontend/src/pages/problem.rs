@@ -20,13 +20,14 @@ use zooscope_protocol::{FindingCode, Timestamp, View};
 pub(super) use self::banner::problem_banner;
 use self::cycle::cycle_panel;
 use self::figures::{figures, time_between};
+pub(super) use self::headline::session_headline;
 use self::headline::{headline, headline_detail};
 use self::mute::mute_control;
 pub(crate) use self::parts::copy_report;
 pub(super) use self::parts::queue_fix;
 use self::parts::{
-    ProblemMemo, copy_text, fix, page_of, problem_blocker, problem_name, problem_part,
-    problem_subject, report_button, scope_link, scope_page, state_pill,
+    ProblemMemo, copy_text, election_marks, fix, fix_actions, page_of, problem_blocker,
+    problem_name, problem_part, problem_subject, report_button, scope_link, scope_page, state_pill,
 };
 use crate::browser::{find_element, set_focus};
 use crate::components::{
@@ -204,7 +205,10 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     };
 
     problem_part(problem, state, move |(state, level)| match state {
-        ProblemState::Open => to_do(level, dynamic(advice).into_any(), fix(problem)),
+        ProblemState::Open => {
+            let buttons = view! { {election_marks(problem)} <span class="main-fix" data-main-action="">{fix_actions(problem)}</span> };
+            to_do(level, dynamic(advice).into_any(), buttons.into_any())
+        }
         ProblemState::Unconfirmed => footnote(text::PROBLEM_UNCONFIRMED),
         ProblemState::Unwatched => footnote(text::PROBLEM_UNWATCHED),
         ProblemState::Resolved => ().into_any(),

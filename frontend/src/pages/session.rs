@@ -1,20 +1,22 @@
 //! One session: its locks, and the znodes that are deleted when it ends.
 
 use leptos::prelude::*;
+use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::view::{LockMembership, SessionDetail};
 use zooscope_protocol::{
     ClientInfo, Session, SessionId, SessionSource, SourceKind, View, ZnodePath, notice,
 };
 
 use crate::components::{
-    CopyButton, DetailState, Icon, absence_note, absence_state, config_line, countdown, dynamic,
-    elapsed, error_state, evict_button, figure, icon, keyed_rows, latest, level_mark,
-    loading_state, lower_bound_sign, path_text, prose, release_membership, section, show_more,
-    text_of, unknown_mark, wrapping_path,
+    CopyButton, DetailState, Icon, absence_note, absence_state, config_line, countdown, duration,
+    dynamic, elapsed, error_state, evict_button, figure, icon, keyed_rows, latest, level_mark,
+    loading_state, path_text, prose, release_membership, section, show_more, text_of, unknown_mark,
+    wrapping_path,
 };
 use crate::format::{Level, format_duration_seconds, format_number, identity_name, or_unknown};
 use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::detail_head;
+use crate::pages::problem::session_headline;
 use crate::router::{Page, Router};
 use crate::state::{Stream, capabilities, shows_files, use_view};
 use crate::text;
@@ -44,6 +46,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
             absence_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY)
         }
         DetailState::Found => view! {
+            {session_headline(session_id)}
             {release_note(session)}
             {session_figures(session)}
             {membership_section(Relation::Holds, session_id, holds)}
@@ -273,11 +276,21 @@ fn membership_row(
             .then(|| view! { <span class="num tail">{text::waiters(kind, count)}</span> })
     };
 
-    let has_no_stat = move || {
+    let time = move || {
         let membership = membership.read();
-        membership
-            .as_ref()
-            .is_some_and(|membership| !membership.member.has_stat())
+        let LockMembership {
+            member, time_held, ..
+        } = membership.as_ref()?;
+        let bound = if member.has_stat() {
+            Bound::Exact
+        } else {
+            Bound::AtLeast
+        };
+
+        match holding {
+            true => *time_held,
+            false => Some(Elapsed::running(member.created, bound)),
+        }
     };
 
     let button = holding.then(|| release_membership(membership));
@@ -295,10 +308,8 @@ fn membership_row(
             {dynamic(facts)}
             {dynamic(blocked)}
             <span class="queued soft">
-                {if holding { "queued" } else { "waiting for" }} " "
-                {lower_bound_sign(has_no_stat)}
-                {elapsed(move || membership.read().as_ref().map(|membership| membership.member.created))}
-                {holding.then_some(" ago")}
+                {if holding { "held for" } else { "waiting for" }} " "
+                {duration(time, || Level::Ok)}
             </span>
             {button}
         </li>

@@ -2,14 +2,13 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{EffectCode, ExpectedZnode};
+use zooscope_protocol::lock::HoldStart;
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Member, Plan};
 
 use super::Dialog;
 use super::plan_view::is_folded;
-use crate::components::{
-    Icon, dynamic, elapsed_with_level, icon, latest, level_class, lock_level, prose,
-};
+use crate::components::{Icon, duration, dynamic, icon, latest, level_class, lock_level, prose};
 use crate::format::{Level, identity_name, member_name};
 use crate::state::{ActionReview, Stage, ViewHandle};
 
@@ -57,13 +56,14 @@ fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle) -> AnyView {
     };
 
     // The lock knows only when its first holder acquired it. The znode tells when its client queued.
-    let held_since = target.select(move |detail: &LockDetail| {
-        let index = detail
-            .holders
-            .iter()
-            .position(|holder| holder.czxid == czxid)?;
-        let acquired = detail.lock.as_ref()?.held_since.filter(|_| index == 0);
-        acquired.or(Some(detail.holders.get(index)?.created))
+    let time_held = target.select(move |detail: &LockDetail| {
+        let mut holders = detail.holders.iter().enumerate();
+        let (index, holder) = holders.find(|(_, holder)| holder.czxid == czxid)?;
+        let lock = detail.lock.as_ref()?;
+
+        let first_since = lock.held_since.filter(|_| index == 0);
+        let start = HoldStart::new(first_since.is_some() && lock.held_seen, holder.has_stat());
+        start.time_held(first_since.unwrap_or(holder.created))
     });
 
     let worst = target.select(|detail: &LockDetail| detail.lock.as_deref().map(lock_level));
@@ -73,8 +73,7 @@ fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle) -> AnyView {
             .filter(|level| *level >= Level::Warn)
             .unwrap_or(Level::Ok)
     };
-    let held_for =
-        move || (!is_gone.get()).then(|| elapsed_with_level(move || held_since.get(), level));
+    let held_for = move || (!is_gone.get()).then(|| duration(move || time_held.get(), level));
 
     view! {
         <div class="party" data-testid="plan-holder">

@@ -52,7 +52,7 @@ pub(crate) fn problem_banner() -> AnyView {
                 <div class="banner-trend">{problem_trend(worst)}</div>
                 <div class="problem-tools banner-tools">
                     <a class="button small" href=href data-testid="problem-open">"Open"</a>
-                    <span class="banner-fix">{main_action(worst)}</span>
+                    <span class="main-fix">{main_action(worst)}</span>
                 </div>
                 {next_problems(problems)}
             </section>

@@ -49,9 +49,7 @@ fn open_lock(problem: &ProblemRow) -> Option<ZnodePath> {
 }
 
 fn lock_figures(path: ZnodePath) -> AnyView {
-    let view = use_view(move || View::Lock {
-        path: path.clone(),
-    });
+    let view = use_view(move || View::Lock { path: path.clone() });
     let lock = view.select(|detail: &LockDetail| {
         let lock = detail.lock.as_deref()?.clone();
 

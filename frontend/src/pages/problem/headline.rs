@@ -1,13 +1,16 @@
 //! The headline of a problem and the sentence below it. Their durations run with the clock of the page.
 
 use leptos::prelude::*;
+use zooscope_protocol::SessionId;
 use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::summary::Phrase;
 
-use crate::components::{duration, problem_level, prose, wrapping_path};
-use crate::format::{Level, escape_invisible, format_number};
-use crate::pages::problem::parts::{ProblemMemo, problem_part};
+use crate::components::{duration, level_mark, problem_level, prose, when, wrapping_path};
+use crate::format::{Level, format_number};
+use crate::pages::problem::parts::{ProblemMemo, page_of, problem_part};
+use crate::router::Router;
+use crate::state::OpenProblems;
 
 /// The name of the problem, unless it has a headline of its own.
 pub(super) fn headline(problem: ProblemMemo) -> AnyView {
@@ -24,6 +27,35 @@ pub(super) fn headline_detail(problem: ProblemMemo) -> AnyView {
     view! { <p class="headline-detail">{sentence(problem, phrases)}</p> }.into_any()
 }
 
+/// The open problem that a session causes, for the page of that session.
+pub(crate) fn session_headline(session: SessionId) -> AnyView {
+    let router = expect_context::<Router>();
+    let problems = expect_context::<OpenProblems>();
+
+    // The page has a note of its own about a release.
+    let is_cause = move |problem: &ProblemRow| {
+        let blocker = problem
+            .blocking_client
+            .as_ref()
+            .and_then(|client| client.session);
+        let is_in_cycle = problem.cycle.iter().any(|wait| wait.session == session);
+        is_in_cycle || blocker == Some(session) && problem.has_holders()
+    };
+    let problem = Memo::new(move |_| problems.find(is_cause));
+    let href = move || Some(router.href(page_of(problem.read().as_ref()?)));
+
+    let content = move || {
+        view! {
+            <div class="session-problem" data-testid="session-problem">
+                {problem_part(problem, problem_level, |level| level_mark(level).into_any())}
+                <div class="problem-answer">{headline(problem)} {headline_detail(problem)}</div>
+                <a class="button small" href=href>"Open problem"</a>
+            </div>
+        }
+    };
+    when(move || problem.read().is_some(), content).into_any()
+}
+
 /// Whether the summary already shows the lock or queue.
 pub(super) fn names_path(problem: &ProblemRow) -> bool {
     let mut phrases = problem.summary.phrases();
@@ -37,22 +69,19 @@ fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> Any
             .into_any()
     };
 
-    let render = move |phrase: Phrase| {
-        match phrase {
+    let render = move |phrase: Phrase| match phrase {
         Phrase::Text(text) => prose(&text).into_any(),
-        Phrase::Blocker(name) => {
-            view! { <strong data-testid="blocker">{escape_invisible(&name)}</strong> }.into_any()
-        }
+        Phrase::Blocker(name) => view! { <strong data-testid="blocker">{name}</strong> }.into_any(),
         Phrase::Path(path) => {
-            view! { <span class="headline-path mono">{wrapping_path(&escape_invisible(&path))}</span> }.into_any()
+            view! { <span class="headline-path mono">{wrapping_path(&path)}</span> }.into_any()
         }
         Phrase::WaiterCount(count) => {
-            view! { <span data-testid="waiter-count">{format_number(count.into())}</span> }.into_any()
+            view! { <span data-testid="waiter-count">{format_number(count.into())}</span> }
+                .into_any()
         }
         Phrase::TimeHeld(elapsed) => time("held-for", elapsed),
         Phrase::LongestWait(elapsed) => time("longest-wait", elapsed),
         Phrase::Fix(text) => view! { <strong class="ok">{text}</strong> }.into_any(),
-    }
     };
 
     problem_part(problem, select, move |phrases| {

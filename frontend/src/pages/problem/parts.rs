@@ -154,6 +154,10 @@ pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
 
 /// The buttons that end the problem: its action, and a mark for each lock that may be an election.
 pub(crate) fn fix(problem: ProblemMemo) -> AnyView {
+    (election_marks(problem), fix_actions(problem)).into_any()
+}
+
+pub(super) fn election_marks(problem: ProblemMemo) -> AnyView {
     let elections = |problem: &ProblemRow| {
         let label = match problem.harm.level {
             HarmLevel::Deadlock => ElectionLabel::WithLockName,
@@ -162,10 +166,13 @@ pub(crate) fn fix(problem: ProblemMemo) -> AnyView {
         (problem.possible_elections.clone(), label)
     };
 
-    let marks = problem_part(problem, elections, |(locks, label)| {
+    problem_part(problem, elections, |(locks, label)| {
         election_buttons(&locks, label).into_any()
-    });
-    (marks, fix_action(problem), left_over_action(problem)).into_any()
+    })
+}
+
+pub(super) fn fix_actions(problem: ProblemMemo) -> AnyView {
+    (fix_action(problem), left_over_action(problem)).into_any()
 }
 
 fn left_over_action(problem: ProblemMemo) -> AnyView {

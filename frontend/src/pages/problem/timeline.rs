@@ -1,16 +1,16 @@
-//! The chart of a problem's locks or queue, with its steps as marks.
+//! The lanes of a problem's lock or the chart of its queue, with its steps as marks.
 
 use leptos::prelude::*;
 use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemStep, StepKind};
 use zooscope_protocol::{FindingCode, FindingScope, Timestamp};
 
-use crate::components::{ChartMark, path_text, reset_zoom_button, when};
-use crate::pages::charts::{depth_sparkline, lock_chart, queue_chart, waiter_sparkline};
+use crate::components::{ChartMark, reset_zoom_button, when};
+use crate::pages::charts::{depth_sparkline, queue_chart, waiter_sparkline};
+use crate::pages::lanes::lock_lanes_in;
 use crate::pages::problem::parts::{ProblemMemo, problem_part};
 use crate::state::{Fetch, Rewind, Stream};
 use crate::timeline::{HOUR_MS, TimeRange};
 
-const MAX_LOCKS: usize = 3;
 const MIN_MARGIN_MS: i64 = 15_000;
 
 /// A lock or queue whose history is recorded.
@@ -20,30 +20,25 @@ enum Subject {
     Queue(String),
 }
 
-/// Empty for servers and other directories, of which nothing is recorded.
-fn subjects(problem: &ProblemRow) -> Vec<Subject> {
+/// `None` for servers and other directories, of which nothing is recorded. For a deadlock, its first lock.
+fn subject(problem: &ProblemRow) -> Option<Subject> {
     let finding = &problem.finding;
 
     match &finding.about {
-        FindingScope::Queue(path) => vec![Subject::Queue(path.to_string())],
+        FindingScope::Queue(path) => Some(Subject::Queue(path.to_string())),
         FindingScope::Directory(path) if finding.code() == FindingCode::ReleasedHolderAlive => {
-            vec![Subject::Lock(path.to_string())]
+            Some(Subject::Lock(path.to_string()))
         }
-        _ => {
-            let locks = finding.locks().into_iter().take(MAX_LOCKS);
-            locks.map(|lock| Subject::Lock(lock.to_string())).collect()
-        }
+        _ => Some(Subject::Lock(finding.locks().first()?.to_string())),
     }
 }
 
-/// The waiters of the first lock, or the depth of the queue.
+/// The waiters of the lock, or the depth of the queue.
 pub(crate) fn problem_trend(problem: ProblemMemo) -> AnyView {
-    problem_part(problem, subjects, |subjects| {
-        match subjects.into_iter().next() {
-            Some(Subject::Lock(path)) => waiter_sparkline(path),
-            Some(Subject::Queue(path)) => depth_sparkline(path),
-            None => ().into_any(),
-        }
+    problem_part(problem, subject, |subject| match subject {
+        Some(Subject::Lock(path)) => waiter_sparkline(path),
+        Some(Subject::Queue(path)) => depth_sparkline(path),
+        None => ().into_any(),
     })
 }
 
@@ -71,30 +66,23 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     let can_reset = move || rewind.zoom.read().is_some() && clock.moment.get().is_none();
 
     // A deadlock shows its cycle instead.
-    let subjects = |problem: &ProblemRow| match problem.cycle.is_empty() {
-        true => subjects(problem),
-        false => Vec::new(),
-    };
+    let subject = |problem: &ProblemRow| subject(problem).filter(|_| problem.cycle.is_empty());
 
-    problem_part(problem, subjects, move |subjects| {
-        let has_several = subjects.len() > 1;
-
-        let panel = |subject: Subject| {
-            let (Subject::Lock(path) | Subject::Queue(path)) = &subject;
-            let name = has_several.then(|| path_text(path));
-            let chart = match subject {
-                Subject::Lock(path) => lock_chart(path, range.into(), marks.into()),
-                Subject::Queue(path) => queue_chart(path, range.into(), marks.into()),
-            };
-
-            view! {
-                <section class="panel" data-testid="problem-timeline">
-                    <header class="panel-head"><h2>"Timeline"</h2> <span class="problem-path mono">{name}</span> <span class="spacer"></span> {when(can_reset, reset_zoom_button)}</header>
-                    <div class="panel-body">{chart}</div>
-                </section>
-            }
-        };
-        subjects.into_iter().map(panel).collect_view().into_any()
+    problem_part(problem, subject, move |subject| {
+        match subject {
+        None => ().into_any(),
+        Some(Subject::Lock(path)) => {
+            view! { <div data-testid="problem-timeline">{lock_lanes_in(path, range.into(), marks.into())}</div> }
+                .into_any()
+        }
+        Some(Subject::Queue(path)) => view! {
+            <section class="panel" data-testid="problem-timeline">
+                <header class="panel-head"><h2>"Timeline"</h2> <span class="spacer"></span> {when(can_reset, reset_zoom_button)}</header>
+                <div class="panel-body">{queue_chart(path, range.into(), marks.into())}</div>
+            </section>
+        }
+        .into_any(),
+    }
     })
 }
 

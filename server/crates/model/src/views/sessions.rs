@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::finding::HarmLevel;
+use zooscope_protocol::lock::HoldStart;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
@@ -210,6 +212,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
         memberships.push(LockMembership {
             waiter_count: revision.waiter_count(&lock_path, lock),
             kind: revision.kind_of(&lock_path, lock).0,
+            time_held: time_held(revision, &lock_path, &member),
             lock: lock_path,
             member,
         });
@@ -237,6 +240,18 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
         })
     };
     memberships.into_iter().filter_map(visible).collect()
+}
+
+/// Only the first holder has a tenure. The others count from their request.
+fn time_held(revision: &Revision, lock: &ZnodePath, member: &Member) -> Option<Elapsed> {
+    if member.state != MemberState::Holding {
+        return None;
+    }
+
+    let tenure = revision.observations.tenures.get(lock);
+    let tenure = tenure.filter(|tenure| tenure.holder == member.path);
+    let start = HoldStart::new(tenure.is_some_and(|tenure| tenure.seen), member.has_stat());
+    start.time_held(tenure.map_or(member.created, |tenure| tenure.since))
 }
 
 fn matches(session: &Session, query: &str) -> bool {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::duration::Elapsed;
 use crate::redact::{Reader, Redact};
 use crate::session::{Session, SessionSource};
 use crate::{LockKind, Member, SessionId, ZnodePath};
@@ -59,6 +60,8 @@ pub struct LockMembership {
     pub member: Member,
     /// The number of contenders that wait for the lock.
     pub waiter_count: u32,
+    /// How long the contender has held the lock. `None` for a waiter, and if that is unknown.
+    pub time_held: Option<Elapsed>,
 }
 
 /// The restricted revision has removed hidden znodes and masked data.
