@@ -61,10 +61,8 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
     browser.move_mouse(&busy, [0.4, 0.5], false).await;
     browser.find(&other_cursor).await;
 
-    open_screen(&browser, &fixture.console, "lock?path=/busy&view=timeline").await;
-    browser
-        .wait_for_exact_text("[data-testid=chart-peak]", "highest 3")
-        .await;
+    open_screen(&browser, &fixture.console, "lock?path=/busy").await;
+    browser.wait_for_count("[data-testid=waiter]", 3).await;
 
     // The click that ends a drag does not rewind.
     browser.move_mouse(CHART, [0.3, 0.9], true).await;
@@ -80,7 +78,7 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
     wait_for_parameter(&browser, "zoom", false).await;
     browser.press_key(Key::End).await;
     browser
-        .wait_for_text("[data-testid=chart-panel] .legend", "Waiting 3")
+        .wait_for_text("[data-testid=timeline-note]", "Waiting: 3 clients")
         .await;
 
     browser.move_mouse(CHART, [0.99, 0.99], true).await;

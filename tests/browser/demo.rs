@@ -38,7 +38,10 @@ const SCREENS: [(&str, &str); 22] = [
     ),
     ("locks", "[data-testid=lock-row]"),
     ("lock?path=/app/locks/billing", "[data-testid=waiter]"),
-    ("lock?path=/app/locks/billing&view=timeline", "main svg"),
+    (
+        "lock?path=/app/locks/billing&as=table",
+        "[data-testid=timeline-row]",
+    ),
     ("lock?path=/app/locks/account-a", "[data-testid=holder]"),
     ("lock?path=/app/semaphores/uploads", "[data-testid=holder]"),
     ("lock?path=/app/rw/catalog", "[data-testid=lock-page]"),

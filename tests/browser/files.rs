@@ -68,14 +68,10 @@ async fn incident_is_explored_in_files() {
         .wait_for_script(release_is_hidden, json!(true))
         .await;
 
-    open(
-        &browser,
-        &format!("{pages}/lock?path={LOCK}&view=timeline&as=table"),
-    )
-    .await;
+    open(&browser, &format!("{pages}/lock?path={LOCK}&as=table")).await;
     browser
         .wait_for_text(
-            "[data-testid=timeline]",
+            "[data-testid=recorded-holds]",
             &format!("deleted by session {OPERATOR}"),
         )
         .await;

@@ -162,7 +162,7 @@ async fn timeline_names_who_released_a_lock() {
     browser.click_selector(RELEASE_BUTTON).await;
     confirm_plan(&browser, "the worker hangs", "billing").await;
 
-    open_screen(&browser, &fixture.console, &format!("{lock}&view=timeline")).await;
+    open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;
     browser
         .wait_for_texts(
             "[data-testid=worst-hold]",
@@ -211,15 +211,39 @@ async fn timeline_and_map_show_who_blocked() {
     })
     .await;
 
-    let lock = format!("lock?path={}&view=timeline", encode_query(LOCK));
+    let lock = format!("lock?path={}", encode_query(LOCK));
     open_screen(&browser, &fixture.console, &lock).await;
-    let headline = "[data-testid=worst-hold]";
+    browser.wait_for_text("[data-testid=holder]", "bob").await;
     browser
-        .wait_for_texts(headline, &["ann held this lock for", "1 client waited"])
+        .wait_for_text("[data-testid=past-client]", "ann")
         .await;
-    browser.wait_for_texts(".t-lanes", &["ann", "bob"]).await;
+    browser.find("[data-testid=past-client] .past-hold").await;
+    browser
+        .find("[data-testid=hold-times] [data-testid=present-mark]")
+        .await;
     check_appearance(&browser, "timeline").await;
-    open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;
+
+    // At a past moment the lanes end in the line of that moment.
+    browser
+        .open(
+            &fixture
+                .console
+                .url(&format!("/c/{CLUSTER}/{lock}&at={moment}")),
+        )
+        .await;
+    browser.wait_for_text("[data-testid=holder]", "ann").await;
+    browser.wait_for_text("[data-testid=waiter]", "bob").await;
+
+    open_screen(&browser, &fixture.console, &lock).await;
+    browser
+        .click_selector("[data-testid=recorded-holds] summary")
+        .await;
+    browser
+        .wait_for_texts(
+            "[data-testid=worst-hold]",
+            &["ann held this lock for", "1 client waited"],
+        )
+        .await;
 
     let rows = "return [...document.querySelectorAll('[data-testid=timeline-row] .c-who')]
         .map(cell => cell.innerText.trim())";

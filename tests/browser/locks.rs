@@ -1,8 +1,9 @@
-//! The list of locks.
+//! The list of locks, and the page of one lock.
 
 use harness::browser::Browser;
-use harness::{Fixture, Peer, zookeeper};
+use harness::{Console, Fixture, Peer, zookeeper};
 use serde_json::json;
+use zookeeper_client::Client;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
@@ -11,6 +12,10 @@ use crate::helpers::{open_screen, row_selector, wait_for_rows};
 const BUSY: &str = "/locks/busy";
 const CALM: &str = "/locks/calm";
 const FREE: &str = "/locks/zero";
+const HEADLINE: &str = "[data-testid=lock-headline]";
+const HOLDER: &str = "[data-testid=holder]";
+const WAITER: &str = "[data-testid=waiter]";
+const DETAILS: &str = "[data-testid=client-details]";
 const NEW_WAITERS: usize = 3;
 
 #[tokio::test]
@@ -96,40 +101,110 @@ async fn lock_list_is_live_filtered_and_sorted() {
 }
 
 #[tokio::test]
-async fn lock_with_many_holders_can_show_them_all() {
-    const HOLDERS: &str = "[data-testid=chain] .member-row:not(.more)";
-    const MORE: &str = "[data-testid=chain] .more button";
-
+async fn lock_page_shows_each_kind_of_lock() {
     let fixture = FIXTURE.get().await;
     let kazoo = fixture.kazoo().await;
+    let client = fixture.client().await;
     let browser = Browser::start().await;
 
-    for number in 0..11 {
-        let name = format!("reader-{number}");
-        kazoo
-            .create_client(&name, "ReadLock", "/many/readers", json!({}))
-            .await;
-        kazoo.hold(&name).await;
+    let readers = ["reader-0", "reader-1"].map(|name| (name, "ReadLock"));
+    let read_write = [readers[0], readers[1], ("writer", "WriteLock")];
+    let semaphore = ["up-0", "up-1", "up-2"].map(|name| (name, "Semaphore"));
+    let election = ["lead-0", "lead-1", "lead-2"].map(|name| (name, "Election"));
+
+    for (path, contenders, holders, headline) in [
+        (
+            "/kinds/catalog",
+            read_write,
+            2,
+            "and 1 other hold this lock, 1 waiting",
+        ),
+        (
+            "/kinds/uploads",
+            semaphore,
+            2,
+            "and 1 other hold this lock, 1 waiting",
+        ),
+        (
+            "/kinds/election",
+            election,
+            1,
+            "lead-0 is the leader, 2 standbys",
+        ),
+    ] {
+        for (index, (name, recipe)) in contenders.into_iter().enumerate() {
+            let options = match recipe {
+                "Semaphore" => json!({"leases": holders}),
+                _ => json!({}),
+            };
+            kazoo.create_client(name, recipe, path, options).await;
+
+            match index < holders {
+                true => kazoo.hold(name).await,
+                false => kazoo.start_acquiring(name).await,
+            }
+        }
+
+        open_screen(&browser, &fixture.console, &format!("lock?path={path}")).await;
+        browser.wait_for_text(HEADLINE, headline).await;
+        assert_eq!(browser.count(HOLDER).await, holders, "{path}");
+        assert_eq!(
+            browser.count(WAITER).await,
+            contenders.len() - holders,
+            "{path}"
+        );
+        assert_eq!(browser.count("[data-testid=blocker]").await, 0, "{path}");
     }
 
-    open_screen(&browser, &fixture.console, "lock?path=/many/readers").await;
-    browser.wait_for_count(HOLDERS, 8).await;
+    // Each of several holders is released from its details.
+    open_screen(&browser, &fixture.console, "lock?path=/kinds/catalog").await;
+    browser.wait_for_texts(WAITER, &["writer", "write"]).await;
+    browser.click_selector(&format!("{HOLDER} button")).await;
     browser
-        .wait_for_texts(
-            "[data-testid=lock-headline]",
-            &[
-                "reader-0",
-                "has held this lock for",
-                "with 10 other holders",
-            ],
+        .wait_for_texts(DETAILS, &["reader-0", "Session"])
+        .await;
+    browser
+        .wait_until_enabled(&format!("{DETAILS} [data-testid=release-button]"), true)
+        .await;
+    check_appearance(&browser, "lock-many-holders").await;
+
+    reach_last_of_many_waiters(&browser, &fixture.console, &client).await;
+    browser.close().await;
+}
+
+async fn reach_last_of_many_waiters(browser: &Browser, console: &Console, client: &Client) {
+    const CROWD: &str = "/kinds/crowd";
+    const WAITERS: usize = 1_000;
+
+    zookeeper::put(client, CROWD, b"").await;
+    let mut writer = client.new_multi_writer();
+    for number in 0..=WAITERS {
+        let prefix = format!("{CROWD}/{number:032x}__lock__");
+        let name = format!("client-{number}");
+        writer
+            .add_create(&prefix, name.as_bytes(), &zookeeper::EPHEMERAL_SEQUENTIAL)
+            .unwrap();
+    }
+    writer.commit().await.unwrap();
+
+    open_screen(browser, console, &format!("lock?path={CROWD}")).await;
+    browser
+        .wait_for_exact_text("[data-testid=waiter-count]", "1\u{202f}000")
+        .await;
+    browser.wait_for_texts(WAITER, &["next"]).await;
+    assert!(
+        browser.count(WAITER).await < 50,
+        "only visible lanes are rendered"
+    );
+
+    browser
+        .script(
+            "const rows = document.querySelector('.lane-rows'); rows.scrollTop = rows.scrollHeight",
         )
         .await;
-    browser.wait_for_text(MORE, "3 more").await;
-    check_appearance(&browser, "lock-many-holders").await;
-    browser.click_selector(MORE).await;
-    browser.wait_for_count(HOLDERS, 11).await;
-    browser.wait_for_text("main", "No waiters").await;
-    browser.close().await;
+    browser
+        .find(&format!("{WAITER}[data-path*='{WAITERS:032x}__lock__']"))
+        .await;
 }
 
 #[tokio::test]
@@ -144,8 +219,10 @@ async fn lock_of_one_znode_says_that_its_waiters_are_unknown() {
     zookeeper::put(&client, LEASE, data).await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={LEASE}")).await;
-    let text = browser.wait_for_text("main", "cannot see whether").await;
-    assert!(!text.contains("No waiters"), "{text}");
+    browser.wait_for_text("main", "cannot see whether").await;
+    browser
+        .wait_for_exact_text("[data-testid=waiter-count]", "–")
+        .await;
 
     open_screen(&browser, &fixture.console, "locks?q=/one-znode/").await;
     browser

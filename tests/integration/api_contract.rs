@@ -198,7 +198,10 @@ async fn assert_history_bodies(console: &Console) {
     let timeline: Value = console
         .wait_for_json("/clusters/test/history/lock?path=/app/lock", |_| true)
         .await;
-    assert_has(&timeline, "path from to contenders left_out gaps durations");
+    assert_has(
+        &timeline,
+        "path from to contenders left_out gaps durations throughput",
+    );
     assert_has(
         &timeline["contenders"][0],
         "name mode session identity client joined acquired ended end observed",
