@@ -14,7 +14,7 @@ mod waits;
 
 use zooscope_protocol::action::{CreateMode, Step};
 use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{Confidence, LockKind, LockMode, MemberState, QueueKind};
+use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
 use crate::format::{format_duration, format_number};
 
@@ -63,8 +63,6 @@ pub const WAITERS_UNKNOWN: &str =
 pub const UNCERTAIN_LOCK: &str =
     "The recipe is uncertain. Choose “Declare this recipe” on its page to enable actions.";
 pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
-pub const HELD_NOT_SEEN: &str =
-    "An upper bound: the console did not see when the lock was acquired.";
 
 // Queues.
 pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Declare a queue to see it while it is empty.";
@@ -172,33 +170,6 @@ pub fn mode(mode: LockMode) -> Option<&'static str> {
         LockMode::Read => Some("read"),
         LockMode::Lease => Some("lease"),
         LockMode::Candidate => Some("candidate"),
-    }
-}
-
-pub fn holding_word(kind: LockKind) -> &'static str {
-    match kind {
-        LockKind::Election => "leads",
-        LockKind::Group => "present for",
-        LockKind::Barrier => "arrived",
-        _ => "held",
-    }
-}
-
-pub fn holder_word(kind: Option<LockKind>) -> &'static str {
-    match kind {
-        Some(LockKind::Election) => "leader",
-        Some(LockKind::Group) => "member",
-        Some(LockKind::Barrier) => "arrived",
-        _ => "holder",
-    }
-}
-
-pub fn member_position(index: usize, state: MemberState) -> String {
-    match state {
-        MemberState::Pending => "pending".to_owned(),
-        MemberState::Present => "member".to_owned(),
-        _ if index == 0 => "1 next".to_owned(),
-        _ => (index + 1).to_string(),
     }
 }
 

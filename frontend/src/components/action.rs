@@ -41,7 +41,7 @@ pub(crate) const RELEASE: ActionButton = ActionButton {
     permission: Permission::Release,
     shortcut: MAIN_ACTION,
 };
-pub(crate) const RELEASE_LOCK: ActionButton = ActionButton {
+const RELEASE_LOCK: ActionButton = ActionButton {
     label: "Release lock…",
     working: "Releasing…",
     testid: "release-button",

@@ -6,7 +6,7 @@ use leptos::html::Div;
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 
-use crate::components::plot::{bar_names, measured_width, percent};
+use crate::components::plot::{measured_width, percent};
 use crate::components::{Plot, dynamic, legend_entry, short_time, time_axis, time_shapes};
 use crate::format::{format_average, format_duration, format_latency, format_size, or_unknown};
 use crate::state::Rewind;
@@ -58,15 +58,6 @@ pub(crate) struct Panel {
     pub(crate) note: Option<String>,
 }
 
-/// A row of bars above the panels.
-#[derive(Clone, PartialEq)]
-pub(crate) struct BarLane {
-    pub(crate) name: &'static str,
-    pub(crate) shapes: Vec<Shape>,
-    /// The edges of the bars that are wide enough for a name.
-    pub(crate) names: Vec<((f64, f64), String)>,
-}
-
 /// A labelled line.
 #[derive(Clone, PartialEq)]
 pub(crate) struct ChartMark {
@@ -79,7 +70,6 @@ pub(crate) struct ChartMark {
 
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct ChartData {
-    pub(crate) lane: Option<BarLane>,
     pub(crate) panels: Vec<Panel>,
     /// The edges of the times without data.
     pub(crate) gaps: Vec<(f64, f64)>,
@@ -132,9 +122,8 @@ pub(crate) fn chart(label: String, range: Memo<TimeRange>, data: Memo<ChartData>
 
     let panels = move || {
         let data = data.read();
-        let lane = data.lane.clone().map(|lane| lane_view(lane, &data.gaps));
         let panel = |panel: &Panel| panel_view(panel.clone(), range.get(), &data.gaps);
-        (lane, data.panels.iter().map(panel).collect::<Vec<_>>())
+        data.panels.iter().map(panel).collect::<Vec<_>>()
     };
 
     let time = move || {
@@ -159,23 +148,6 @@ pub(crate) fn chart(label: String, range: Memo<TimeRange>, data: Memo<ChartData>
 fn still_shapes(gaps: &[(f64, f64)], shapes: Vec<Shape>) -> AnyView {
     let gaps = gaps.to_vec();
     time_shapes(move || gaps.clone(), move || shapes.clone(), Vec::new)
-}
-
-fn lane_view(lane: BarLane, gaps: &[(f64, f64)]) -> AnyView {
-    let BarLane {
-        name,
-        shapes,
-        names,
-    } = lane;
-
-    view! {
-        <div class="chart-lane">
-            <span class="chart-scale">{name}</span>
-            {still_shapes(gaps, shapes)}
-            {bar_names(move || names.clone())}
-        </div>
-    }
-    .into_any()
 }
 
 fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {

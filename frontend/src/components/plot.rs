@@ -19,9 +19,9 @@ use crate::state::{CHART_SPANS, Rewind, utc_offset_minutes};
 use crate::text;
 use crate::timeline::{CHART_WIDTH, Shape, TimeRange, mark_class};
 
-pub(crate) const ZOOM_FACTOR: f64 = 1.5;
+const ZOOM_FACTOR: f64 = 1.5;
 /// How far Page Up and Page Down move a chart, as a share of its width.
-pub(crate) const PAN_SHARE: f64 = 0.5;
+const PAN_SHARE: f64 = 0.5;
 /// The pixels that a label of the axis needs.
 const AXIS_LABEL_WIDTH: f64 = 84.0;
 const HATCH: &str = "hatch";
@@ -76,15 +76,6 @@ fn pointer_position(element: NodeRef<Div>, event: &web_sys::MouseEvent) -> Optio
     let bounds = element.get_untracked()?.get_bounding_client_rect();
     let share = (f64::from(event.client_x()) - bounds.left()) / bounds.width().max(1.0);
     Some(share.clamp(0.0, 1.0) * CHART_WIDTH)
-}
-
-/// Names in the bars of a chart. They are cut off where their bar ends.
-pub(super) fn bar_names(names: impl Fn() -> Vec<((f64, f64), String)> + Send + 'static) -> AnyView {
-    let name = |((left, right), name): ((f64, f64), String)| {
-        view! { <svg x=percent(left) width=percent(right - left)><text x="6" y="18">{name}</text></svg> }
-    };
-    let names = move || names().into_iter().map(name).collect_view();
-    view! { <svg class="bar-names" aria-hidden="true">{dynamic(names)}</svg> }.into_any()
 }
 
 /// The width of an element in pixels. 0 until it is measured.
@@ -287,7 +278,7 @@ impl Plot {
 }
 
 /// The cursor of the page's charts, and the moment that the page shows.
-pub(crate) fn cursor_lines(range: Memo<TimeRange>) -> AnyView {
+fn cursor_lines(range: Memo<TimeRange>) -> AnyView {
     let rewind = expect_context::<Rewind>();
 
     let line = move |class: &'static str, at: Option<Timestamp>| {

@@ -2,10 +2,10 @@
 
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::view::WaitEdge;
-use zooscope_protocol::{FindingCode, MemberState, SourceKind};
+use zooscope_protocol::{FindingCode, SourceKind};
 
 use crate::format::format_number;
-use crate::text::{clients_wait, lock_kind, many, queue_kind};
+use crate::text::{lock_kind, many, queue_kind};
 
 // Sessions.
 pub const NO_SESSIONS_BODY: &str =
@@ -66,18 +66,6 @@ pub fn blocked_count(count: u32) -> String {
     format!("{} blocked", format_number(u64::from(count)))
 }
 
-pub fn waiting_and_blocked(waiter_count: u32, blocked_total: u32) -> String {
-    if blocked_total > waiter_count {
-        format!(
-            "{}, {} blocked in total",
-            clients_wait(waiter_count),
-            format_number(u64::from(blocked_total))
-        )
-    } else {
-        clients_wait(waiter_count)
-    }
-}
-
 /// Has the placeholder `{age}`.
 pub fn deadlock_title(clients: usize) -> String {
     match clients {
@@ -125,15 +113,6 @@ pub fn node_label(name: &str, holds: usize, waits: usize) -> String {
 pub fn finding_count(code: FindingCode, count: u32) -> String {
     let names = code.names();
     many(u64::from(count), names.singular, names.plural)
-}
-
-pub fn state_word(state: MemberState) -> &'static str {
-    match state {
-        MemberState::Holding => "holds",
-        MemberState::Waiting => "waiting",
-        MemberState::Pending => "pending",
-        MemberState::Present => "present for",
-    }
 }
 
 pub fn recipe_kind(kind: RecipeKind) -> &'static str {
@@ -246,15 +225,6 @@ mod tests {
         assert!(
             protected_matches(2)
                 .starts_with("2 matches belong to other applications and are protected.")
-        );
-    }
-
-    #[test]
-    fn total_is_shown_only_if_higher() {
-        assert_eq!(waiting_and_blocked(3, 3), "3 clients are waiting");
-        assert_eq!(
-            waiting_and_blocked(3, 9),
-            "3 clients are waiting, 9 blocked in total"
         );
     }
 

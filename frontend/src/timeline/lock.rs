@@ -1,14 +1,13 @@
 //! The data of a lock's timeline. Contenders that still exist end `now`.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
 
 use crate::format::contender_name;
-use crate::timeline::{Span, Steps, TimeRange, without_gaps};
+use crate::timeline::{Span, TimeRange};
 
 /// The hold that caused the most total waiting time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,50 +56,6 @@ fn overlap((start, end): Span, (other_start, other_end): Span) -> u64 {
     length((start.max(other_start), end.min(other_end)))
 }
 
-/// All holds, sorted by their start.
-pub fn holds(timeline: &LockTimeline, now: Timestamp) -> Vec<Span> {
-    let holds = timeline
-        .contenders
-        .iter()
-        .filter_map(|contender| hold(contender, now));
-    let mut holds: Vec<Span> = holds
-        .flat_map(|hold| without_gaps(hold, &timeline.gaps))
-        .collect();
-    holds.sort_unstable();
-    holds
-}
-
-/// The number of waiters until `now`. Contenders that the timeline leaves out are missing.
-pub fn waiter_steps(timeline: &LockTimeline, now: Timestamp) -> Steps {
-    let end = timeline.to.min(now);
-    let mut changes = BTreeMap::from([(timeline.from, 0)]);
-
-    for contender in &timeline.contenders {
-        let (joined, left) = wait(contender, now);
-        *changes.entry(joined).or_default() += 1;
-        *changes.entry(left).or_default() -= 1;
-    }
-    for gap in &timeline.gaps {
-        for edge in [gap.since, gap.until.unwrap_or(end)] {
-            changes.entry(edge).or_default();
-        }
-    }
-
-    let mut waiters = 0;
-    let mut steps = Vec::new();
-    for (at, change) in changes.into_iter().take_while(|(at, _)| *at < end) {
-        waiters += change;
-        let is_known = !timeline.gaps.iter().any(|gap| gap.contains(at));
-        if at >= timeline.from {
-            steps.push((at, is_known.then_some(f64::from(waiters))));
-        }
-    }
-
-    // The last value includes the end itself.
-    steps.push((Timestamp(end.0 + 1), None));
-    Steps(steps)
-}
-
 /// When a user of the console took the lock from a holder, with the holder's name. The oldest first.
 pub fn forced_releases(timeline: &LockTimeline, range: TimeRange) -> Vec<(Timestamp, String)> {
     let release = |contender: &RecordedContender| {
@@ -115,22 +70,6 @@ pub fn forced_releases(timeline: &LockTimeline, range: TimeRange) -> Vec<(Timest
     let mut releases: Vec<_> = timeline.contenders.iter().filter_map(release).collect();
     releases.sort_unstable();
     releases
-}
-
-/// The edges and holder names of the bars that are wide enough for a label.
-pub fn hold_names(
-    timeline: &LockTimeline,
-    range: TimeRange,
-    now: Timestamp,
-) -> Vec<((f64, f64), String)> {
-    const MIN_WIDTH: f64 = 90.0;
-    let bar = |contender: &RecordedContender| {
-        let (start, end) = hold(contender, now)?;
-        let left = range.position(start);
-        let right = range.position(end);
-        (right - left >= MIN_WIDTH).then(|| ((left, right), contender_name(contender)))
-    };
-    timeline.contenders.iter().filter_map(bar).collect()
 }
 
 /// `None` if no client waited for a holder.
@@ -310,24 +249,6 @@ pub(super) mod tests {
         };
         assert_eq!(lock_at(&timeline, Timestamp(450)), None);
         assert!(lock_at(&timeline, Timestamp(500)).is_some());
-    }
-
-    #[test]
-    fn waiters_are_counted_over_time() {
-        let steps = waiter_steps(&timeline(), NOW);
-        let counts = [150, 250, 350, 750, 1_000].map(|at| steps.value_at(Timestamp(at)));
-        assert_eq!(counts, [0.0, 1.0, 2.0, 1.0, 0.0].map(Some));
-    }
-
-    #[test]
-    fn only_wide_bars_have_names() {
-        let range = TimeRange {
-            from: Timestamp(0),
-            to: NOW,
-        };
-        let names = hold_names(&timeline(), range, NOW);
-        let names: Vec<&str> = names.iter().map(|(_, name)| name.as_str()).collect();
-        assert_eq!(names, ["ann", "bob", "cid"]);
     }
 
     #[test]
