@@ -1,12 +1,15 @@
 //! The menu that turns off the alerts of a problem.
 
+use std::sync::Arc;
+
 use leptos::prelude::*;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::components::dynamic;
+use crate::format::Level;
 use crate::pages::problem::parts::ProblemMemo;
 use crate::router::Router;
-use crate::state::{Permissions, Toasts};
+use crate::state::{Permissions, ToastAction, Toasts};
 use crate::{api, text};
 
 struct Mute {
@@ -88,15 +91,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
         }
 
         let cluster = untrack(|| router.cluster());
-        toasts.run(async move {
-            api::mute_incident(&cluster, id, minutes).await?;
-
-            toasts.show_success(match minutes {
-                0 => "Alerts for this problem are unmuted.",
-                _ => "Alerts for this problem are muted.",
-            });
-            Ok(())
-        });
+        send_mute(toasts, cluster, id, minutes, is_muted.get_untracked());
     };
 
     view! {
@@ -113,4 +108,22 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
         </span>
     }
     .into_any()
+}
+
+/// Zero `minutes` unmute. Only the first mute has an undo, because the next one replaces its end.
+fn send_mute(toasts: Toasts, cluster: String, incident: u64, minutes: u32, was_muted: bool) {
+    toasts.run(async move {
+        api::mute_incident(&cluster, incident, minutes).await?;
+
+        let undo = ToastAction {
+            label: "Undo",
+            run: Arc::new(move || send_mute(toasts, cluster.clone(), incident, 0, true)),
+        };
+        let message = match minutes {
+            0 => "Alerts for this problem are unmuted.",
+            _ => "Alerts for this problem are muted.",
+        };
+        toasts.show(Level::Ok, message.to_owned(), (!was_muted).then_some(undo));
+        Ok(())
+    });
 }
