@@ -254,13 +254,14 @@ impl Recorder {
                     usual_holds,
                     ..moment
                 };
-                Arc::new(Revision::recorded(info, at, moment).with_thresholds(thresholds))
+                Revision::recorded(info, at, moment).with_thresholds(thresholds)
             }))
         });
 
         let Some(revision) = revision.await? else {
             return Ok(None);
         };
+        let revision = Arc::new(revision.with_families_of(newest));
 
         if is_final {
             self.add_to_cache(revision.clone());

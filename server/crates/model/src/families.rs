@@ -107,6 +107,24 @@ impl Families {
         }
     }
 
+    /// Lets the locks of a later state count for folding, as if they had just been removed. Linear in the number of families.
+    pub(crate) fn remember(&mut self, later: &Self, at: Timestamp) {
+        for (pattern, known) in &later.by_pattern {
+            let Some(family) = self.by_pattern.get_mut(pattern).map(Arc::make_mut) else {
+                continue;
+            };
+
+            let removed = known.removed.iter().map(|(_, path)| path);
+            let others = removed
+                .chain(&known.members)
+                .filter(|path| !family.members.contains(*path));
+            family.removed = others
+                .take(MIN_FOLDED)
+                .map(|path| (at, path.clone()))
+                .collect();
+        }
+    }
+
     /// Adds to the acquisitions of a lock's family. The first call starts its measurement.
     pub(crate) fn count(&mut self, path: &ZnodePath, count: u32, at: Timestamp) {
         let pattern = family_pattern(path);

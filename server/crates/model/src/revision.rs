@@ -76,6 +76,15 @@ impl Revision {
         self
     }
 
+    /// For a recorded revision, which lacks the locks that were removed before it. A family that is one row in `present` is one
+    /// here, too, however few of its locks existed at that moment.
+    pub fn with_families_of(mut self, present: &Self) -> Self {
+        let at = self.at;
+        let families = &mut self.state.observations.families;
+        families.remember(&present.observations.families, at);
+        self
+    }
+
     /// The same revision with a tree that it does not examine. This lets a stored revision free its tree: it is valid again when
     /// it has got back an equal one.
     pub fn with_tree_swapped(&self, tree: Tree) -> Self {

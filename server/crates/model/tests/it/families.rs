@@ -246,6 +246,22 @@ fn recorded_family_has_its_locks_but_no_rate() {
 }
 
 #[test]
+fn family_of_the_present_is_one_row_in_the_past() {
+    let then = orders(3).revision();
+    let rows_beside = |present: TestTree| {
+        let past = rebuild(&then, &recorded_znodes(&then)).with_families_of(&present.revision());
+        let list = list(&past, "");
+        (
+            list.rows.len(),
+            list.families.first().map(|family| family.locks),
+        )
+    };
+
+    assert_eq!(rows_beside(orders(10)), (0, Some(3)));
+    assert_eq!(rows_beside(orders(9)), (3, None));
+}
+
+#[test]
 fn hidden_locks_are_in_no_count_pattern_or_rate() {
     let mut run = Run::start(orders(30));
     run.publish(20);
