@@ -1,7 +1,7 @@
 //! The texts of the list of locks and of families.
 
 use zooscope_protocol::view::Overview;
-use zooscope_protocol::{Lock, LockFamily, LockKind, LockMode};
+use zooscope_protocol::{Lock, LockFamily, LockKind, LockMode, Severity};
 
 use super::{lock_kind, many, waiters};
 use crate::format::format_number;
@@ -44,6 +44,7 @@ pub fn problem_label(lock: &Lock) -> Option<String> {
     let worst = lock
         .findings
         .iter()
+        .filter(|finding| finding.severity >= Severity::Warn)
         .rev()
         .max_by_key(|finding| finding.severity);
     Some(worst.map_or_else(|| "Affected".to_owned(), |finding| finding.code().title()))

@@ -231,7 +231,8 @@ fn lock_name(lock: Row<Lock>) -> AnyView {
         recipe_title(&lock.recipe, text::lock_kind(lock.kind))
     });
     let symbol = move || match level.get() {
-        Level::Ok => {
+        // Notices come and go under load.
+        Level::Ok | Level::Info => {
             let symbol = if is_free.get() {
                 Icon::FREE_LOCK
             } else {
