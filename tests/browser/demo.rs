@@ -29,7 +29,7 @@ const FIND_CLIPPED: &str = "
             + `${element.textContent.slice(0, 80)} (${element.scrollWidth} px in ${element.clientWidth} px)`);";
 
 /// Each with an element that shows that it has loaded.
-const SCREENS: [(&str, &str); 22] = [
+const SCREENS: [(&str, &str); 23] = [
     ("overview", ".summary .path"),
     ("problems", "[data-testid=problem-row]"),
     (
@@ -58,6 +58,8 @@ const SCREENS: [(&str, &str); 22] = [
     ("ensemble", "[data-testid=server]"),
     ("recipes", ".catalogue"),
     ("audit", ".exports"),
+    // Last, because the orders become a family only after some seconds.
+    ("family?pattern=/locks/order-*", "[data-testid=lock-row]"),
 ];
 
 #[tokio::test]
