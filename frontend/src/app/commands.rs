@@ -11,8 +11,8 @@ use zooscope_protocol::{
 
 use super::FrameDialogs;
 use crate::app::cluster_switch::route_in;
-use crate::components::{recipe_disabled_reason, write_clipboard};
-use crate::format::{Level, parse_duration};
+use crate::components::{copy_page_link, recipe_disabled_reason};
+use crate::format::parse_duration;
 use crate::pages::problem::copy_report;
 use crate::pages::transfer::TransferDraft;
 use crate::pages::tree::TreeDialog;
@@ -310,22 +310,6 @@ impl Commands {
         };
         Some(Offer::new(label, command))
     }
-}
-
-pub(super) fn copy_page_link(toasts: Toasts) {
-    let url = window().location().href().unwrap_or_default();
-
-    toasts.run(async move {
-        if write_clipboard(&url).await {
-            toasts.show_success("Copied the link.");
-        } else {
-            toasts.show_message(
-                Level::Warn,
-                "The browser refused to copy the link.".to_owned(),
-            );
-        }
-        Ok(())
-    });
 }
 
 fn problem_offer(problem: &ProblemRow, query: &str) -> Option<Offer> {

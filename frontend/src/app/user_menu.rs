@@ -6,12 +6,11 @@ use zooscope_protocol::api::{SignInSession, UserBody};
 use zooscope_protocol::request::SignInsRequest;
 
 use super::FrameDialogs;
-use crate::app::commands::copy_page_link;
 use crate::app::dropdown::{Dropdown, dropdown};
 use crate::app::freeze::{FreezeChange, FreezeDialogState, freeze_disabled_reason};
 use crate::components::{
-    Icon, card_dialog, dynamic, error_message, form_footer, icon, segmented_control, skeleton,
-    step_up_form, when,
+    Icon, card_dialog, copy_page_link, dynamic, error_message, form_footer, icon,
+    segmented_control, skeleton, step_up_form, when,
 };
 use crate::format::{browser_name, format_duration};
 use crate::router::sign_in_url;

@@ -11,7 +11,9 @@ use zooscope_protocol::request::NodeRequest;
 use crate::browser::{closest_target, open_dialog, set_focus};
 use crate::components::path_field::{PathCompletion, PathSyntax};
 use crate::components::{Icon, dynamic, icon};
+use crate::format::Level;
 use crate::router::{Router, UrlOption};
+use crate::state::Toasts;
 use crate::{api, text};
 
 /// Bound to a query parameter.
@@ -354,6 +356,20 @@ pub(crate) fn shell_quote(word: &str) -> String {
     } else {
         format!("'{}'", word.replace('\'', r"'\''"))
     }
+}
+
+/// Shows a toast with the confirmation, or says that the browser has refused.
+pub(crate) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
+    let (level, message) = match write_clipboard(text).await {
+        true => (Level::Ok, confirmation),
+        false => (Level::Warn, "The browser did not allow this page to copy."),
+    };
+    toasts.show_message(level, message.to_owned());
+}
+
+pub(crate) fn copy_page_link(toasts: Toasts) {
+    let url = window().location().href().unwrap_or_default();
+    spawn_local(async move { copy_text(toasts, &url, "Copied the link.").await });
 }
 
 /// On plain HTTP the clipboard API is missing, so a hidden field is selected and copied.

@@ -26,14 +26,14 @@ use self::mute::mute_control;
 pub(crate) use self::parts::copy_report;
 pub(super) use self::parts::queue_fix;
 use self::parts::{
-    ProblemMemo, copy_text, election_marks, fix, fix_actions, page_of, problem_blocker,
-    problem_name, problem_part, problem_subject, report_button, scope_link, scope_page, state_pill,
+    ProblemMemo, election_marks, fix, fix_actions, page_of, problem_blocker, problem_name,
+    problem_part, problem_subject, report_button, scope_link, scope_page, state_pill,
 };
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    CopyButton, Icon, dynamic, error_state, evidence_links, finding_list, finding_note, footnote,
-    guarded_button, icon, level_class, level_mark, local_and_utc, local_seconds, problem_level,
-    prose, short_time, skeleton, when,
+    CopyButton, Icon, copy_page_link, dynamic, error_state, evidence_links, finding_list,
+    finding_note, footnote, guarded_button, icon, level_class, level_mark, local_and_utc,
+    local_seconds, problem_level, prose, short_time, skeleton, when,
 };
 use crate::format::{Level, format_preview};
 use crate::pages::deadlocks::session_link;
@@ -109,14 +109,7 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
 
 fn link_button() -> AnyView {
     let toasts = expect_context::<Toasts>();
-
-    let copy = move || {
-        let url = window().location().href().unwrap_or_default();
-        toasts.run(async move {
-            copy_text(toasts, &url, "Copied the link.").await;
-            Ok(())
-        });
-    };
+    let copy = move || copy_page_link(toasts);
     guarded_button("problem-copy-link", "Copy link", || None, copy)
 }
 

@@ -7,8 +7,8 @@ use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
 use crate::components::{
-    Icon, duration, dynamic, fix_button, guarded_button, icon, level_pill, name_text, path_text,
-    problem_level, text_of, write_clipboard,
+    Icon, copy_text, duration, dynamic, fix_button, guarded_button, icon, level_pill, name_text,
+    path_text, problem_level, text_of,
 };
 use crate::format::{Level, UNKNOWN, format_number, identity_name};
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
@@ -258,12 +258,4 @@ pub(crate) fn copy_report(router: Router, toasts: Toasts, key: String) {
         copy_text(toasts, &markdown, "Copied the report as Markdown.").await;
         Ok(())
     });
-}
-
-pub(super) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
-    let (level, message) = match write_clipboard(text).await {
-        true => (Level::Ok, confirmation),
-        false => (Level::Warn, "The browser did not allow this page to copy."),
-    };
-    toasts.show_message(level, message.to_owned());
 }
