@@ -9,6 +9,7 @@ pub(super) mod parts;
 pub(super) mod timeline;
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::problem::{
     ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow, ProblemState, ProblemStep,
@@ -199,7 +200,12 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
 
     problem_part(problem, state, move |(state, level)| match state {
         ProblemState::Open => {
-            let buttons = view! { {election_marks(problem)} <span class="main-fix" data-main-action="">{fix_actions(problem)}</span> };
+            // "Dismiss" has no dialog, so a stray key must not trigger it.
+            let main_action = move || {
+                let kind = problem.read().as_ref()?.fix.as_ref().map(|fix| fix.kind);
+                (kind != Some(FixKind::Dismiss)).then_some("")
+            };
+            let buttons = view! { {election_marks(problem)} <span class="main-fix" data-main-action=main_action>{fix_actions(problem)}</span> };
             to_do(level, dynamic(advice).into_any(), buttons.into_any())
         }
         ProblemState::Unconfirmed => footnote(text::PROBLEM_UNCONFIRMED),
