@@ -91,6 +91,10 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     assert_is_copied(&browser, "report", &["ann", "bob", "/app/mail"]).await;
     assert_is_copied(&browser, "link", &["/problem?key=deadlock:/app/index"]).await;
 
+    browser.type_keys(".").await;
+    assert!(plan_text(&browser).await.contains("/app/"));
+    close_plan(&browser).await;
+
     browser
         .click_selector(&format!("{PAGE} [data-key=Escape]"))
         .await;
