@@ -149,7 +149,7 @@ async fn busy_list_is_reordered_once_a_second() {
     }
 
     // Without a filter, the locks would be one row.
-    open_screen(&browser, &fixture.console, "locks?q=/busy/&sort=waiting").await;
+    open_screen(&browser, &fixture.console, "locks?q=/busy/").await;
     browser.find(&row_selector("lock", &lock_path(0))).await;
     browser.script(RECORD_ROWS).await;
 

@@ -38,6 +38,7 @@ pub(crate) struct ListHandle {
     pub(crate) range: RwSignal<Range<usize>>,
     /// Whether the pointer or the focus is in the list.
     paused: RwSignal<bool>,
+    has_groups: bool,
 }
 
 impl ListHandle {
@@ -47,6 +48,15 @@ impl ListHandle {
             row_height: RwSignal::new(ONE_LINE_HEIGHT),
             range: RwSignal::new(0..0),
             paused: RwSignal::new(false),
+            has_groups: false,
+        }
+    }
+
+    /// For a list in which some rows are headings.
+    pub(crate) fn with_groups() -> Self {
+        Self {
+            has_groups: true,
+            ..Self::new()
         }
     }
 
@@ -73,6 +83,7 @@ impl ListHandle {
                 keys: keys.as_slice(),
                 source,
                 paused,
+                has_groups: self.has_groups,
                 is_page_busy: stream.is_busy(),
                 visible,
                 now,

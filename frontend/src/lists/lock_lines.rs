@@ -4,10 +4,10 @@ use std::collections::HashMap;
 
 use zooscope_protocol::lock::LockSection;
 use zooscope_protocol::view::{LockList, SectionCounts};
-use zooscope_protocol::{Lock, ZnodePath};
+use zooscope_protocol::{Lock, LockFamily, ZnodePath};
 
 /// In the order of the list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LockGroup {
     Attention,
     Families,
@@ -18,15 +18,19 @@ pub enum LockGroup {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LockLine {
     Heading(LockGroup),
-    Lock(LockGroup, ZnodePath),
+    /// Without its group, so that a change of group is a reordering like any other.
+    Lock(ZnodePath),
     Family(ZnodePath),
     /// A contended member of the open family.
-    Member {
-        family: ZnodePath,
-        lock: ZnodePath,
-    },
+    Member(ZnodePath),
     /// Stands for the other members of the open family.
     OtherMembers(ZnodePath),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LockLayout {
+    pub lines: Vec<LockLine>,
+    groups: HashMap<ZnodePath, LockGroup>,
 }
 
 /// The parts of the list that are open.
@@ -63,106 +67,78 @@ impl LockGroup {
     }
 }
 
-impl LockLine {
-    fn group(&self) -> LockGroup {
-        match self {
-            Self::Heading(group) | Self::Lock(group, _) => *group,
-            Self::Family(_) | Self::Member { .. } | Self::OtherMembers(_) => LockGroup::Families,
-        }
-    }
-}
-
-/// A lock that is among the `pinned` lines stays in its group, so that it does not move away under the pointer.
-pub fn lock_lines(list: &LockList, open: &OpenParts, pinned: &[LockLine]) -> Vec<LockLine> {
-    let pinned: HashMap<&ZnodePath, LockGroup> = pinned
-        .iter()
-        .filter_map(|line| match line {
-            LockLine::Lock(group, path) => Some((path, *group)),
-            _ => None,
-        })
-        .collect();
-
-    let line_of = |lock: &Lock| {
-        let group = pinned.get(&lock.path).copied();
-        LockLine::Lock(group.unwrap_or(LockGroup::of(lock)), lock.path.clone())
-    };
-    let mut lines: Vec<LockLine> = list.rows.iter().map(line_of).collect();
-
-    for family in &list.families {
-        lines.push(LockLine::Family(family.pattern.clone()));
-        if open.family.as_ref() == Some(&family.pattern) {
-            lines.extend(
-                family
-                    .contended_members
-                    .iter()
-                    .map(|lock| LockLine::Member {
-                        family: family.pattern.clone(),
-                        lock: lock.path.clone(),
-                    }),
-            );
-            lines.push(LockLine::OtherMembers(family.pattern.clone()));
-        }
-    }
-
-    // A group has a heading even if none of its rows is loaded yet.
-    let is_unloaded = |group: LockGroup| loaded(list, group) < group.size(list.counts) as usize;
-    let headings: Vec<LockLine> = LockGroup::ALL
-        .into_iter()
-        .filter(|group| is_unloaded(*group) || lines.iter().any(|line| line.group() == *group))
-        .map(LockLine::Heading)
-        .collect();
-
-    lines.retain(|line| open.groups.contains(&line.group()));
-    lines.extend(headings);
-    grouped(&lines)
-}
-
-/// Moves each line to its group and each member to its family, and otherwise keeps the order.
-pub fn grouped(lines: &[LockLine]) -> Vec<LockLine> {
-    let positions: HashMap<&ZnodePath, usize> = lines
-        .iter()
-        .enumerate()
-        .filter_map(|(index, line)| match line {
-            LockLine::Family(pattern) => Some((pattern, index)),
-            _ => None,
-        })
-        .collect();
-
-    let mut lines = lines.to_vec();
-    lines.sort_by_cached_key(|line| {
-        let (family, rank) = match line {
-            LockLine::Heading(_) => (None, 0),
-            LockLine::Lock(..) => (None, 1),
-            LockLine::Family(family) => (positions.get(family), 1),
-            LockLine::Member { family, .. } => (positions.get(family), 2),
-            LockLine::OtherMembers(family) => (positions.get(family), 3),
+impl LockLayout {
+    /// A lock of the `pinned` layout stays in its group, so that it does not move away under the pointer.
+    pub fn of(list: &LockList, open: &OpenParts, pinned: Option<&Self>) -> Self {
+        let group_of = |lock: &Lock| {
+            let pinned = pinned.and_then(|layout| layout.groups.get(&lock.path));
+            pinned.copied().unwrap_or(LockGroup::of(lock))
         };
-        (line.group(), family, rank)
-    });
+
+        let mut lines = Vec::new();
+        for group in LockGroup::ALL {
+            let rows: Vec<LockLine> = if group == LockGroup::Families {
+                let families = list.families.iter();
+                families
+                    .flat_map(|family| family_lines(family, open))
+                    .collect()
+            } else {
+                let locks = list.rows.iter().filter(|lock| group_of(lock) == group);
+                locks
+                    .map(|lock| LockLine::Lock(lock.path.clone()))
+                    .collect()
+            };
+
+            if !rows.is_empty() || has_unloaded(list, group) {
+                lines.push(LockLine::Heading(group));
+            }
+            if open.groups.contains(&group) {
+                lines.extend(rows);
+            }
+        }
+
+        let groups = list
+            .rows
+            .iter()
+            .map(|lock| (lock.path.clone(), group_of(lock)));
+        Self {
+            lines,
+            groups: groups.collect(),
+        }
+    }
+}
+
+fn family_lines(family: &LockFamily, open: &OpenParts) -> Vec<LockLine> {
+    let pattern = &family.pattern;
+    let mut lines = vec![LockLine::Family(pattern.clone())];
+
+    if open.family.as_ref() == Some(pattern) {
+        let members = family.contended_members.iter();
+        lines.extend(members.map(|lock| LockLine::Member(lock.path.clone())));
+        lines.push(LockLine::OtherMembers(pattern.clone()));
+    }
     lines
 }
 
 /// Whether an open group has more rows than the list contains.
 pub fn has_unloaded_rows(list: &LockList, open: &OpenParts) -> bool {
-    let mut groups = open.groups.iter();
-    groups.any(|group| loaded(list, *group) < group.size(list.counts) as usize)
+    open.groups.iter().any(|group| has_unloaded(list, *group))
 }
 
-fn loaded(list: &LockList, group: LockGroup) -> usize {
-    match group {
+fn has_unloaded(list: &LockList, group: LockGroup) -> bool {
+    let locks = list.rows.iter();
+    let loaded = match group {
         LockGroup::Families => list.families.len(),
-        _ => list
-            .rows
-            .iter()
-            .filter(|lock| LockGroup::of(lock) == group)
-            .count(),
-    }
+        _ => locks.filter(|lock| LockGroup::of(lock) == group).count(),
+    };
+
+    loaded < group.size(list.counts) as usize
 }
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::LockKind;
     use zooscope_protocol::finding::HarmLevel;
-    use zooscope_protocol::{LockFamily, LockKind};
 
     use super::LockGroup::{Attention, Elections, Families, Other};
     use super::*;
@@ -210,26 +186,19 @@ mod tests {
         }
     }
 
-    fn member(lock: &str) -> LockLine {
-        LockLine::Member {
-            family: path("/o-*"),
-            lock: path(lock),
-        }
-    }
-
     #[test]
     fn stuck_member_is_listed_by_itself_and_in_its_family() {
         assert_eq!(
-            lock_lines(&list(), &open(Some("/o-*")), &[]),
+            LockLayout::of(&list(), &open(Some("/o-*")), None).lines,
             [
                 LockLine::Heading(Attention),
-                LockLine::Lock(Attention, path("/o-1")),
+                LockLine::Lock(path("/o-1")),
                 LockLine::Heading(Families),
                 LockLine::Family(path("/o-*")),
-                member("/o-1"),
+                LockLine::Member(path("/o-1")),
                 LockLine::OtherMembers(path("/o-*")),
                 LockLine::Heading(Other),
-                LockLine::Lock(Other, path("/calm")),
+                LockLine::Lock(path("/calm")),
                 LockLine::Heading(Elections),
             ]
         );
@@ -237,19 +206,14 @@ mod tests {
 
     #[test]
     fn pinned_lock_keeps_its_group() {
-        let pinned = [LockLine::Lock(Other, path("/o-1"))];
-        let lines = lock_lines(&list(), &open(None), &pinned);
+        let before = LockLayout::of(&list(), &open(None), None);
+        let mut list = list();
+        list.rows[1].harm_level = HarmLevel::Critical;
+        list.counts.attention = 2;
+        list.counts.other = 0;
 
-        assert!(lines.contains(&pinned[0]), "{lines:?}");
-        assert!(!lines.contains(&LockLine::Heading(Attention)), "{lines:?}");
-    }
-
-    #[test]
-    fn new_member_follows_the_shown_ones() {
-        let mut lines = lock_lines(&list(), &open(Some("/o-*")), &[]);
-        lines.push(member("/o-0"));
-
-        assert_eq!(grouped(&lines)[4..6], [member("/o-1"), member("/o-0")]);
+        assert_eq!(LockLayout::of(&list, &open(None), Some(&before)), before);
+        assert_ne!(LockLayout::of(&list, &open(None), None).lines, before.lines);
     }
 
     #[test]

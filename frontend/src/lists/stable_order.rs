@@ -23,6 +23,8 @@ pub struct OrderInput<'a, K, S> {
     /// If the source changes, the rows are reordered immediately.
     pub source: S,
     pub paused: bool,
+    /// Whether some keys are headings. A new row then belongs below its own, not at the end.
+    pub has_groups: bool,
     pub is_page_busy: bool,
     pub visible: Range<usize>,
     pub now: i64,
@@ -63,6 +65,7 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
             keys: new_keys,
             source,
             paused,
+            has_groups,
             is_page_busy,
             visible,
             now,
@@ -88,15 +91,17 @@ impl<K: Clone + Eq + Hash, S: PartialEq> StableOrder<K, S> {
             );
         };
 
-        let keys = merge_order(&before.keys, new_keys);
+        let merge = if has_groups {
+            merge_in_place
+        } else {
+            merge_order
+        };
+        let keys = merge(&before.keys, new_keys);
         if paused || keys == new_keys {
             return finished(keys, before.last_change);
         }
 
-        let target = before
-            .target
-            .as_ref()
-            .map(|target| merge_order(target, new_keys));
+        let target = before.target.as_ref().map(|target| merge(target, new_keys));
         let last = before.last_change;
 
         let wait = match target {
@@ -174,6 +179,24 @@ fn merge_order<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
     remaining.chain(added).cloned().collect()
 }
 
+/// Existing rows keep their order; each new row follows the row that precedes it in `new_keys`.
+fn merge_in_place<K: Clone + Eq + Hash>(old_keys: &[K], new_keys: &[K]) -> Vec<K> {
+    let old: HashSet<&K> = old_keys.iter().collect();
+
+    // Each run is a remaining row with the new rows after it. Only the first may begin with a new row.
+    let runs = new_keys.chunk_by(|_, next| !old.contains(next));
+    let runs: HashMap<Option<&K>, &[K]> = runs
+        .map(|run| (run.first().filter(|key| old.contains(key)), run))
+        .collect();
+
+    let starts = std::iter::once(None).chain(old_keys.iter().map(Some));
+    starts
+        .filter_map(|start| runs.get(&start).copied())
+        .flatten()
+        .cloned()
+        .collect()
+}
+
 /// Returns the target order, but lets at most [`MAX_ENTERING_ROWS`] rows enter the visible part. The others swap
 /// places with rows that should leave it.
 fn step_towards<K: Clone + Eq + Hash>(shown: &[K], target: &[K], visible: Range<usize>) -> Vec<K> {
@@ -216,6 +239,7 @@ mod tests {
             keys,
             source: 0,
             paused: false,
+            has_groups: false,
             is_page_busy: false,
             visible: 0..10,
             now,
@@ -225,6 +249,14 @@ mod tests {
 
     fn reversed(keys: &[u32]) -> Vec<u32> {
         keys.iter().rev().copied().collect()
+    }
+
+    #[test]
+    fn new_row_of_a_group_follows_its_predecessor() {
+        assert_eq!(
+            merge_in_place(&[3, 2, 1], &[9, 1, 7, 8, 3, 6]),
+            [9, 3, 6, 1, 7, 8]
+        );
     }
 
     #[test]

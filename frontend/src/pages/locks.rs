@@ -15,7 +15,7 @@ use crate::components::{
     lock_level, no_matches, nothing_detected, span_control, tiles, when,
 };
 use crate::format::{Level, format_number, format_rate, member_name, or_unknown};
-use crate::lists::{LockGroup, LockLine, OpenParts, grouped, has_unloaded_rows, lock_lines};
+use crate::lists::{LockGroup, LockLayout, LockLine, OpenParts, has_unloaded_rows};
 use crate::pages::heat::{rate_trend, waiter_trend};
 use crate::pages::list::{ListData, MAX_ROWS, PRELOAD_ROWS, RowCount, truncated_note, use_list};
 use crate::router::{Router, UrlOption};
@@ -146,7 +146,7 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
 fn grouped_list(data: ListData) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, query, .. } = data;
-    let handle = ListHandle::new();
+    let handle = ListHandle::with_groups();
     let open = Memo::new(move |_| OpenParts {
         groups: LockGroup::ALL
             .into_iter()
@@ -157,18 +157,19 @@ fn grouped_list(data: ListData) -> AnyView {
 
     let source = Memo::new(move |_| (view.source(), open.get()));
     let last_source = StoredValue::new(None);
-    let lines = Memo::new(move |before: Option<&Vec<LockLine>>| {
+    let layout = Memo::new(move |before: Option<&LockLayout>| {
         let source = Some(source.get());
         let is_same = last_source.with_value(|last| *last == source);
         last_source.set_value(source);
 
         let pinned = before.filter(|_| handle.is_paused() && is_same);
-        let pinned = pinned.map_or(&[][..], Vec::as_slice);
-        view.read(|list: &LockList| lock_lines(list, &open.read(), pinned))
+        view.read(|list: &LockList| LockLayout::of(list, &open.read(), pinned))
             .unwrap_or_default()
     });
+
+    let lines = Memo::new(move |_| layout.read().lines.clone());
     let ordered = handle.stable_order(lines, move || source.get());
-    let shown = Memo::new(move |_| grouped(&ordered.read().keys));
+    let shown = Memo::new(move |_| ordered.read().keys.clone());
 
     let needs_more = view.select(move |list: &LockList| has_unloaded_rows(list, &open.read()));
     load_near_end(data, handle, move || {
@@ -177,9 +178,9 @@ fn grouped_list(data: ListData) -> AnyView {
 
     let row = move |line, index| match line {
         LockLine::Heading(group) => heading_row(view, group, open, index),
-        LockLine::Lock(_, path) => lock_row(view, path, index),
+        LockLine::Lock(path) => lock_row(view, path, index),
         LockLine::Family(pattern) => family_row(view, pattern, open, index),
-        LockLine::Member { lock, .. } => member_row(view, lock, index),
+        LockLine::Member(lock) => member_row(view, lock, index),
         LockLine::OtherMembers(pattern) => other_members_row(view, pattern, index),
     };
 
