@@ -22,7 +22,7 @@ pub fn queue_state(queue: &Queue) -> String {
             )
         }
         _ if queue.depth == 0 => "Empty".to_owned(),
-        (Some(_), Some(_)) => "No change in the last minute".to_owned(),
+        (Some(_), Some(_)) => "No recent change".to_owned(),
         _ => "Measuring its rates".to_owned(),
     }
 }
