@@ -81,8 +81,6 @@ pub const NOT_READABLE: &str =
     "The console is not allowed to read this znode. Its data and children are unknown.";
 
 pub const STAT_WITHHELD: &str = "Unknown. Without READ permission, ZooKeeper withholds the times, versions, size and owner too.";
-pub const FIRST_SEEN: &str =
-    "A lower bound: the console cannot read the znode, and only knows when it first saw it.";
 
 // Editor.
 pub const MEMBER_NOT_EDITABLE: &str =

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::duration::{Bound, Elapsed};
 
-use crate::components::{level_class, when, wrapping_path};
+use crate::components::{level_class, wrapping_path};
 use crate::format::{
     Level, TextPart, format_countdown, format_time, format_timestamp, or_unknown, polyline_points,
     split_timestamps,
@@ -30,15 +30,6 @@ pub(crate) fn with_age(sentence: &str, moment: Timestamp) -> AnyView {
     let after = (!after.is_empty()).then(|| after.to_owned());
 
     view! { {before} {age(moment)} {after} }.into_any()
-}
-
-/// Precedes the age of a znode whose stat ZooKeeper withholds.
-pub(crate) fn lower_bound_sign(is_shown: impl Fn() -> bool + Send + Sync + 'static) -> AnyView {
-    when(
-        is_shown,
-        || view! { <span title=text::FIRST_SEEN>"≥\u{a0}"</span> },
-    )
-    .into_any()
 }
 
 /// The server decides which durations are too long.
@@ -92,7 +83,9 @@ fn tooltip(elapsed: Elapsed) -> String {
         Bound::AtMost => Some(
             "At most: the console did not see the acquisition, so this counts from the request.",
         ),
-        Bound::AtLeast => Some("At least: the console did not see the start or the end."),
+        Bound::AtLeast => {
+            Some("At least: the console does not know the start, or did not see the end.")
+        }
         Bound::About => Some("Roughly: the console saw neither the acquisition nor the end."),
     };
     let end = elapsed

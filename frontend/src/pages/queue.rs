@@ -7,8 +7,10 @@ mod selection_bar;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
+use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::request::NodeRequest;
+use zooscope_protocol::summary::Phrase;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{
     Action, DeadLetterOrigin, Finding, Item, Queue, Target, Timestamp, View, ZnodePath,
@@ -18,14 +20,14 @@ use crate::browser::{has_modifier, is_narrow};
 use crate::components::{
     ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, Lines, ListHandle, ListState, REPLAY,
     REQUEUE, absence_state, age, application_chip, countdown, date_and_time, detection_note,
-    dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button, latest,
-    level_class, level_mark, level_of, live_data_text, loading_state, local_and_utc,
-    lower_bound_sign, name_text, no_matches, path_links, path_suffix, problem_level, prose,
-    protection_note, recipe_disabled_reason, recipe_facts, span_control, text_of, when,
-    worst_level,
+    duration, dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button,
+    latest, level_class, level_mark, level_of, live_data_text, loading_state, local_and_utc,
+    name_text, no_matches, path_links, path_suffix, problem_level, prose, protection_note,
+    recipe_disabled_reason, recipe_facts, span_control, text_of, when, worst_level,
 };
 use crate::format::{
-    UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size, or_unknown,
+    Level, UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size,
+    or_unknown,
 };
 use crate::pages::charts::queue_chart;
 use crate::pages::deadlocks::session_link;
@@ -275,6 +277,21 @@ fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
             .map(|queue| worst_level(&queue.findings))
     });
 
+    let problems = expect_context::<OpenProblems>();
+    let clock = expect_context::<Stream>().clock;
+    let state = move || {
+        let queue = queue.read();
+        let queue = queue.as_ref()?;
+        let problem = problems.find(|problem| problem.finding.about.path() == Some(&queue.path));
+
+        Some(match problem.map(|problem| problem.summary.headline) {
+            Some(headline) if !headline.is_empty() => {
+                Phrase::join(&headline, Timestamp(clock.now()))
+            }
+            _ => text::queue_state(queue),
+        })
+    };
+
     // The average of a minute hides that consumers have stopped.
     let stalled_since = move || queue.read().as_ref()?.stalled_since;
     let stall = move || figure("Nothing out for", None, elapsed(stalled_since));
@@ -291,7 +308,7 @@ fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
     view! {
         <div class="queue-head">
             <h2 data-testid="queue-state">
-                {dynamic(move || level.get().map(level_mark))} {text_of(queue, text::queue_state)}
+                {dynamic(move || level.get().map(level_mark))} {dynamic(state)}
             </h2>
             <dl class="figures">
                 {figure("Items", None, text_of(queue, |queue| format_number(u64::from(queue.depth))))}
@@ -416,8 +433,7 @@ fn item_row(
                 {dynamic(move || item.read().as_ref().map(item_chips))}
             </span>
             <span class="c-age right" role="gridcell">
-                {lower_bound_sign(move || item.read().as_ref().is_some_and(|item| !item.has_stat()))}
-                {elapsed(move || item.read().as_ref().map(|item| item.created))}
+                {duration(move || item.read().as_ref().map(item_age), || Level::Ok)}
                 <span class="only-narrow quiet">" ago"</span>
             </span>
             <span class="c-size right num" role="gridcell">{text_of(item, size)}</span>
@@ -502,6 +518,16 @@ fn item_chips(item: &Item) -> impl IntoView + use<> {
     });
 
     view! { {taken} {priority} {delay} {from} }
+}
+
+/// Without a stat, the console only knows when it first saw the item.
+fn item_age(item: &Item) -> Elapsed {
+    let bound = if item.has_stat() {
+        Bound::Exact
+    } else {
+        Bound::AtLeast
+    };
+    Elapsed::running(item.created, bound)
 }
 
 /// The consumer of an item, or the age of a dead letter.

@@ -35,7 +35,7 @@ pub(super) fn cycle_panel(problem: ProblemMemo) -> AnyView {
             <section class="panel problem-cycle" data-testid="problem-cycle">
                 <header class="panel-head">
                     <h2>"Cycle"</h2>
-                    <span class="soft">"Each arrow leads from the holder of a lock to its waiter"</span>
+                    <span class="soft">"Each arrow points from a waiter to the holder"</span>
                 </header>
                 {wait_graph_view(graph, selected)}
                 {dynamic(omitted_note)}

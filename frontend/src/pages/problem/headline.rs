@@ -7,7 +7,7 @@ use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::summary::Phrase;
 
 use crate::components::{duration, level_mark, problem_level, prose, when, wrapping_path};
-use crate::format::{Level, format_number};
+use crate::format::{Level, TextPart, format_number, split_timestamps};
 use crate::pages::problem::parts::{ProblemMemo, page_of, problem_part};
 use crate::router::Router;
 use crate::state::OpenProblems;
@@ -70,8 +70,10 @@ fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> Any
     };
 
     let render = move |phrase: Phrase| match phrase {
-        Phrase::Text(text) => prose(&text).into_any(),
-        Phrase::Blocker(name) => view! { <strong data-testid="blocker">{name}</strong> }.into_any(),
+        Phrase::Text(text) => words(&text),
+        Phrase::Blocker(name) => {
+            view! { <strong class="hyphenated" data-testid="blocker">{name}</strong> }.into_any()
+        }
         Phrase::Path(path) => {
             view! { <span class="headline-path mono">{wrapping_path(&path)}</span> }.into_any()
         }
@@ -87,4 +89,23 @@ fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> Any
     problem_part(problem, select, move |phrases| {
         phrases.into_iter().map(render).collect_view().into_any()
     })
+}
+
+/// Keeps a name such as `worker-1` on one line. A text with a timestamp is left to `prose`.
+fn words(text: &str) -> AnyView {
+    if split_timestamps(text) != [TextPart::Text(text)] {
+        return prose(text).into_any();
+    }
+
+    let word = |(index, word): (usize, &str)| {
+        let space = (index > 0).then_some(" ");
+        let class = word.contains('-').then_some("hyphenated");
+        let word = word.to_owned();
+        view! { {space} <span class=class>{word}</span> }
+    };
+    text.split(' ')
+        .enumerate()
+        .map(word)
+        .collect_view()
+        .into_any()
 }

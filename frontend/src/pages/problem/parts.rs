@@ -101,7 +101,7 @@ pub(super) fn scope_page(about: &FindingScope) -> (Page, &'static str) {
         FindingScope::Lock(path) => (Page::Lock(path.to_string()), "Open lock"),
         FindingScope::Queue(path) => (Page::Queue(path.to_string()), "Open queue"),
         FindingScope::Directory(path) => (Page::Tree(Some(path.to_string())), "Open znode"),
-        FindingScope::Sessions(_) => (Page::Waits, "Open Waits"),
+        FindingScope::Sessions(_) => (Page::Waits, "Open wait graph"),
         FindingScope::Ensemble | FindingScope::Server(_) => (Page::Ensemble, "Open Ensemble"),
     }
 }

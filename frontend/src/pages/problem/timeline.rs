@@ -55,7 +55,7 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
             .max(last_step.flatten().unwrap_or_default());
 
         let now = clock.moment.get().unwrap_or(recent);
-        range_around(problem.read().as_ref(), now)
+        range_around(problem.read().as_ref(), rewind.start(), now)
     });
     let marks = Memo::new(move |_| {
         let marks = detail.last_value(|detail| marks(&detail.steps));
@@ -87,7 +87,11 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
 }
 
 /// The problem with a margin on both sides. A lock may have been held for days before anybody waited, so that time is cut.
-fn range_around(problem: Option<&ProblemRow>, now: Timestamp) -> TimeRange {
+fn range_around(
+    problem: Option<&ProblemRow>,
+    recorded_since: Option<Timestamp>,
+    now: Timestamp,
+) -> TimeRange {
     let (began, since, until) = problem.map_or((None, None, None), |problem| {
         (problem.began, problem.since, problem.until)
     });
@@ -97,7 +101,12 @@ fn range_around(problem: Option<&ProblemRow>, now: Timestamp) -> TimeRange {
     let start = began.map_or(earliest, |began| began.0.max(earliest));
     let margin = ((end - start) / 5).max(MIN_MARGIN_MS);
 
-    TimeRange::between(Timestamp(start - margin), Timestamp(end + margin).min(now))
+    // A margin from before the recording would be empty.
+    let from = recorded_since.map_or(i64::MIN, |since| since.0.min(start));
+    TimeRange::between(
+        Timestamp(from.max(start - margin)),
+        Timestamp(end + margin).min(now),
+    )
 }
 
 /// The actions come first, because labels without room are left out.

@@ -37,9 +37,8 @@ impl FindingType for HeldLong {
         behind it. To change the limits, set `thresholds.held_s` and \
         `thresholds.waiting_s`.";
     const FIX: &str = "\
-        Check the holder's process, and let it finish if it is still making progress. Otherwise, \
-        stop it: the lock is released when its session ends. Force-release the lock only if you \
-        cannot stop the process, because the holder may keep running.";
+        Check the holder's process, and stop it if it is hung. Release the lock only if you cannot \
+        stop it, because the holder may keep running.";
 
     fn sentence(&self) -> String {
         let hold = &self.hold;

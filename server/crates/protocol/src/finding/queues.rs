@@ -133,7 +133,12 @@ impl FindingType for QueueGrows {
     }
 
     fn summary(&self) -> impl Into<Summary> {
-        format!("This queue is growing by {}.", self.rate())
+        let (growth, flow) = self.growth_and_flow();
+
+        Summary {
+            headline: vec![format!("Growing by {growth}").into()],
+            detail: vec![format!("{flow}, averaged since {:#}.", self.since).into()],
+        }
     }
 
     fn past(&self) -> Past {
@@ -169,6 +174,11 @@ impl FindingType for QueueGrows {
 impl QueueGrows {
     /// `6 items per minute: 60 in, 54 out`, with a longer unit if the growth is slow.
     fn rate(&self) -> String {
+        let (growth, flow) = self.growth_and_flow();
+        format!("{growth}: {flow}")
+    }
+
+    fn growth_and_flow(&self) -> (String, String) {
         const DAY: (&str, u64) = ("day", 86_400_000);
         const UNITS: [(&str, u64); 2] = [("minute", 60_000), ("hour", 3_600_000)];
 
@@ -183,7 +193,10 @@ impl QueueGrows {
         let growth = rate(surplus, unit_ms);
         let out = rate(self.removed, unit_ms);
         let items = counted(growth, "item");
-        format!("{items} per {unit}: {} in, {out} out", out + growth)
+        (
+            format!("{items} per {unit}"),
+            format!("{} in, {out} out", out + growth),
+        )
     }
 }
 
