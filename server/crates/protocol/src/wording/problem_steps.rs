@@ -104,3 +104,64 @@ fn action_step(event: &Event) -> Option<ProblemStep> {
         ..step(event.at, step_kind, label)
     })
 }
+
+#[cfg(all(test, feature = "facts"))]
+mod tests {
+    use super::*;
+    use crate::EventKind;
+    use crate::action::refusal::ExecutionRefusal;
+    use crate::audit::{AuditDetail, AuditKind};
+
+    fn step_of(kind: AuditKind, outcome: AuditOutcome, detail: Option<AuditDetail>) -> ProblemStep {
+        let note = EventNote::Action {
+            kind,
+            user: Some(Verbatim::new("ann")),
+            outcome: Some(outcome),
+            reason: None,
+            detail: detail.map(Into::into),
+        };
+        let event = Event {
+            seq: 1,
+            at: Timestamp(0),
+            kind: EventKind::Action,
+            path: None,
+            zxid: None,
+            previous_zxid: None,
+            note: Some(Box::new(note.into())),
+        };
+
+        action_step(&event).unwrap()
+    }
+
+    #[test]
+    fn only_an_action_that_took_effect_counts() {
+        let kind = |kind, outcome| step_of(kind, outcome, None).kind;
+
+        assert_eq!(
+            kind(AuditKind::Release, AuditOutcome::Done),
+            StepKind::Action
+        );
+        assert_eq!(
+            kind(AuditKind::Release, AuditOutcome::Refused),
+            StepKind::Attempt
+        );
+        assert_eq!(
+            kind(AuditKind::Release, AuditOutcome::Unknown),
+            StepKind::Attempt
+        );
+        assert_eq!(
+            kind(AuditKind::Mute, AuditOutcome::Done),
+            StepKind::Administration
+        );
+    }
+
+    #[test]
+    fn failed_release_is_followed_by_its_cause() {
+        let refusal = ExecutionRefusal::AclForbids.into();
+        let cause = AuditDetail::Refused { refusal };
+
+        let step = step_of(AuditKind::Release, AuditOutcome::Refused, Some(cause));
+        assert_eq!(step.label, "Release failed");
+        assert!(step.note.unwrap().starts_with("the ACL does not allow"));
+    }
+}
