@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{ChildrenBody, LockBody, Page, QueueBody};
-use zooscope_protocol::duration::{format_duration, format_usual_hold};
+use zooscope_protocol::duration::{Elapsed, format_duration, format_usual_hold};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
@@ -303,21 +303,18 @@ fn locks(mut items: Vec<LockBody>) -> String {
                    longest_wait_ms,
                    ..
                }| {
-        // If the console has not seen the hand-over, the time includes the holder's wait.
-        let bound = if lock.held_seen { "" } else { "≤ " };
-
-        // Without a stat, the console only knows when it first saw a znode.
-        let is_known = lock.held_seen || lock.holders.iter().all(Member::has_stat);
-        let held_ms = if is_known { held_ms } else { None };
-        let held = cell(held_ms.map(|ms| format!("{bound}{}", format_duration(ms))));
-        let wait_bound = if lock.waiters.iter().all(Member::has_stat) {
-            ""
-        } else {
-            "≥ "
+        // The console has measured the lengths with its own clock.
+        let length = |elapsed: Option<Elapsed>, millis: Option<u64>| {
+            Some(format!(
+                "{}{}",
+                elapsed?.bound.sign(),
+                format_duration(millis?)
+            ))
         };
+        let held = cell(length(lock.time_held(), held_ms));
+        let longest_wait = cell(length(lock.longest_wait(), longest_wait_ms));
+
         let is_election = lock.kind == LockKind::Election;
-        let longest_wait =
-            cell(longest_wait_ms.map(|ms| format!("{wait_bound}{}", format_duration(ms))));
         let waiters = match lock.waiter_count {
             _ if !lock.waiters_are_known() => cell(()),
             count @ 1.. if is_election => format!("{count} on standby"),

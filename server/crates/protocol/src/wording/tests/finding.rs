@@ -7,9 +7,9 @@ use crate::finding::examples::{OTHER_SESSION, SINCE, WAITER, unnamed_client};
 use crate::finding::{Explanation, Names};
 use crate::recipe::DetectionReason;
 use crate::summary::{Phrase, Summary};
-use crate::{Finding, FindingCode, FindingFact, FindingScope, Severity};
+use crate::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 
-const NOW: crate::Timestamp = crate::Timestamp(SINCE.0 + 723_000);
+const NOW: Timestamp = Timestamp(SINCE.0 + 723_000);
 
 fn finding(fact: FindingFact) -> Finding {
     let about = FindingScope::Lock(znode("locks/pay"));
@@ -57,8 +57,7 @@ fn summaries_and_headlines_are_short() {
             let text = summary.text(NOW);
             assert!(text.split(' ').count() <= 25, "{text}");
 
-            // A client without a name is called by two words.
-            let headline = Phrase::join(&summary.headline, NOW).replace("ession 0x", "");
+            let headline = Phrase::join(&summary.headline, NOW);
             assert!(
                 headline.split(' ').count() <= Summary::MAX_HEADLINE_WORDS,
                 "{headline}"
