@@ -14,7 +14,7 @@ use crate::helpers::{PLAN_DIALOG, open_finder, wait_for_focus, wait_until_live};
 /// Text that is cut off, with or without an ellipsis. Two kinds of text have no limit and open with a click: the data of a znode,
 /// which needs room for 24 characters, and generated names such as those with a UUID, which keep their end.
 const FIND_CLIPPED: &str = "
-    const isClipped = element => element.checkVisibility() && element.clientWidth > 1
+    const isClipped = element => element.checkVisibility({opacityProperty: true}) && element.clientWidth > 1
         && element.scrollWidth > element.clientWidth + 1
         && ['hidden', 'clip'].includes(getComputedStyle(element).overflowX);
     const isData = element => element.closest('.c-preview, .c-value, .c-data') && element.clientWidth >= 180;
@@ -180,7 +180,7 @@ async fn hints_commands_and_completion_guide_the_user() {
         .find("[data-testid=tree-row][data-path='/app/config']")
         .await;
 
-    run_command(&browser, "events", "Events\nPage").await;
+    run_command(&browser, "events", "Events\nHistory").await;
     browser.find("[data-testid=event-row]").await;
     browser.fill("filter", "type:created path:/jobs/we").await;
     browser

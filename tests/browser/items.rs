@@ -8,7 +8,7 @@ use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
     CHANGED, EXECUTE, NEWEST_TOAST, click_in_row, close_plan, confirm_plan, open_screen, plan_text,
-    row_paths, row_selector, session_suffix, wait_for_focus, wait_for_rows,
+    row_paths, row_selector, wait_for_focus, wait_for_rows,
 };
 
 const QUEUE: &str = "/items/mail";
@@ -195,7 +195,7 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
     close_plan(browser).await;
 
     browser
-        .wait_for_text(&first, &session_suffix(consumer)[4..])
+        .find(&format!("{first} a[href*='{consumer}']"))
         .await;
     browser.wait_until_enabled(&button, false).await;
     browser

@@ -48,7 +48,7 @@ async fn recipe_is_tried_saved_changed_and_removed() {
     let names_conflict =
         |text: &str| text.contains("The configuration already has a recipe named ours");
     browser
-        .wait_until_text(".keep", "that the name exists", names_conflict)
+        .wait_until_text(".form-note", "that the name exists", names_conflict)
         .await;
     assert!(!browser.is_enabled(SAVE_BUTTON).await);
 

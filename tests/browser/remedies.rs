@@ -116,7 +116,7 @@ async fn revocable_holder_releases_on_request() {
 
     confirm_plan(&browser, "nobody answers", "listens").await;
     browser
-        .wait_for_text(NEWEST_TOAST, "plain, may still be running")
+        .wait_for_text(NEWEST_TOAST, "may still be running")
         .await;
     browser.wait_until_gone("[data-testid=remedies]").await;
     zookeeper::wait_for_children(&observer, lock, 0).await;
