@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 
 use crate::app::shortcuts::SHORTCUTS;
-use crate::components::{card_dialog, dynamic, level_mark, unknown_mark, wrapping_path};
+use crate::components::{card_dialog, dynamic, level_mark, unknown_mark, wrapping_code};
 use crate::connection_status::ConnectionStatus;
 use crate::format::Level;
 use crate::router::PAGES;
@@ -88,7 +88,7 @@ fn manual() -> AnyView {
     view! {
         <h3>"Manual"</h3>
         <p>"The package installs it, with the runbooks, on the console's machine:"</p>
-        <p class="mono">{wrapping_path(MANUAL)}</p>
+        <p class="mono">{wrapping_code(MANUAL)}</p>
         <p>"The command line has its own help:"</p>
         <p class="mono">"zooscope --help"</p>
         <ul class="help-versions quiet">{dynamic(versions)}</ul>

@@ -10,7 +10,7 @@ use zooscope_protocol::request::NodeRequest;
 
 use crate::browser::{closest_target, open_dialog, set_focus};
 use crate::components::path_field::{PathCompletion, PathSyntax};
-use crate::components::{Icon, dynamic, icon};
+use crate::components::{Icon, dynamic, icon, wrapping_code};
 use crate::format::Level;
 use crate::router::{Router, UrlOption};
 use crate::state::Toasts;
@@ -319,7 +319,7 @@ pub(crate) fn CopyButton(
 pub(crate) fn config_line(reason: &'static str, line: &str) -> AnyView {
     view! {
         <p class="config-line" data-testid="config-line">
-            {reason} " " <code>{line.to_owned()}</code> <CopyButton value=line.to_owned() what="line"/>
+            {reason} " " <code>{wrapping_code(line)}</code> <CopyButton value=line.to_owned() what="line"/>
         </p>
     }
     .into_any()

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::duration::{Bound, Elapsed};
 
-use crate::components::{level_class, wrapping_path};
+use crate::components::{level_class, wrapping_code};
 use crate::format::{
     Level, TextPart, format_countdown, format_time, format_timestamp, or_unknown, polyline_points,
     split_timestamps,
@@ -162,7 +162,7 @@ pub(crate) fn time_of_day(moment: Timestamp) -> impl IntoView + use<> {
 pub(crate) fn prose(sentence: &str) -> impl IntoView + use<> {
     let part = |(index, part): (usize, &str)| {
         if index % 2 == 1 {
-            return view! { <code>{wrapping_path(part)}</code> }.into_any();
+            return view! { <code>{wrapping_code(part)}</code> }.into_any();
         }
         with_local_times(part)
     };

@@ -8,7 +8,7 @@ use zooscope_protocol::{Finding, Lock, Member, Queue, SessionId, View, ZnodePath
 use crate::components::{
     DetailState, Icon, absence_state, dynamic, elapsed, finding_item, footnote, icon, keyed_rows,
     latest, level_class, level_mark, level_of, loading_state, lock_level, prose, section, text_of,
-    unknown_mark, when, worst_level, wrapping_path,
+    unknown_mark, when, worst_level, wrapping_code,
 };
 use crate::format::{
     Level, UNKNOWN, format_number, format_size, member_name, split_address, visible_name,
@@ -177,7 +177,7 @@ pub(crate) fn application_page(key: String) -> AnyView {
         Some(visible_name(known.root.as_str()))
     });
     let facts = view! {
-        {dynamic(move || known_root.get().map(|root| view! { <span class="mono">{wrapping_path(&root)}</span> }))}
+        {dynamic(move || known_root.get().map(|root| view! { <span class="mono">{wrapping_code(&root)}</span> }))}
         <span>{text_of(application, size)}</span>
     };
 
@@ -467,7 +467,7 @@ fn relative_path(path: Option<&ZnodePath>, root: &ZnodePath) -> AnyView {
 
     let (head, last) = relative.split_at(relative.rfind('/').map_or(0, |slash| slash + 1));
     view! {
-        <span class="mono" title=relative.clone()><span class="quiet">{wrapping_path(head)}</span> {last.to_owned()}</span>
+        <span class="mono" title=relative.clone()><span class="quiet">{wrapping_code(head)}</span> {last.to_owned()}</span>
     }
     .into_any()
 }

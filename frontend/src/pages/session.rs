@@ -11,7 +11,7 @@ use crate::components::{
     CopyButton, DetailState, Icon, absence_note, absence_state, config_line, countdown, duration,
     dynamic, elapsed, error_state, evict_button, figure, icon, keyed_rows, latest, level_mark,
     loading_state, path_text, prose, release_membership, section, show_more, text_of, unknown_mark,
-    wrapping_path,
+    wrapping_code,
 };
 use crate::format::{Level, format_duration_seconds, format_number, identity_name, or_unknown};
 use crate::pages::files::{ChangesOf, logged_changes};
@@ -114,7 +114,7 @@ fn release_note(session: Memo<Option<Session>>) -> impl IntoView {
                 {level_mark(Level::Warn)}
                 <span class="grow">
                     "Released from "
-                    <a class="link mono" href=router.live_href(Page::Lock(lock.clone()))>{wrapping_path(&lock)}</a>
+                    <a class="link mono" href=router.live_href(Page::Lock(lock.clone()))>{wrapping_code(&lock)}</a>
                     ". " {text::RELEASED_SESSION}
                 </span>
             </p>

@@ -242,7 +242,7 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
     let watch = Memo::new(move |_| row.watch());
     let watch_label = move || {
         let watch = watch.get()?;
-        Some(view! { <span class="bar-label" data-testid="watch">{watch}</span> })
+        Some(view! { <span class="lane-note" data-testid="watch">{watch}</span> })
     };
 
     let link = Memo::new(move |_| {
@@ -272,7 +272,7 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
 
     view! {
         <span class="lane-bar" style:left=move || left.get().unwrap_or_default()>
-            <span class="bar-label">{move || overdue.get()}</span>
+            <span class="lane-note">{move || overdue.get()}</span>
             {dynamic(watch_label)}
         </span>
         <span class=move || link.get()></span>

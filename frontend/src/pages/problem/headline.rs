@@ -6,7 +6,7 @@ use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::summary::Phrase;
 
-use crate::components::{duration, level_mark, problem_level, prose, when, wrapping_path};
+use crate::components::{duration, level_mark, problem_level, prose, when, wrapping_code};
 use crate::format::{Level, TextPart, format_number, split_timestamps};
 use crate::pages::problem::parts::{ProblemMemo, page_of, problem_part};
 use crate::router::Router;
@@ -75,7 +75,7 @@ fn sentence(problem: ProblemMemo, select: fn(&ProblemRow) -> Vec<Phrase>) -> Any
             view! { <strong class="hyphenated" data-testid="blocker">{name}</strong> }.into_any()
         }
         Phrase::Path(path) => {
-            view! { <span class="headline-path mono">{wrapping_path(&path)}</span> }.into_any()
+            view! { <span class="headline-path mono">{wrapping_code(&path)}</span> }.into_any()
         }
         Phrase::WaiterCount(count) => {
             view! { <span data-testid="waiter-count">{format_number(count.into())}</span> }
