@@ -157,7 +157,7 @@ impl Steps {
         run.map_or(Certainty::Gap, |(_, certainty)| *certainty)
     }
 
-    /// The last step whose tree is reliable. `None` if there is none.
+    /// The last step with a reliable tree, if any.
     pub(crate) fn last_reliable(&self) -> Option<usize> {
         let mut end = self.len();
         for (&start, &certainty) in self.certainties.iter().rev() {

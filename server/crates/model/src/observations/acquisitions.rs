@@ -21,7 +21,7 @@ const MAX_COMPARED_HOLDERS: usize = 16;
 /// A clone costs a pointer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Acquisitions {
-    /// Of all locks. `None` before the mirror is live, and for a reader from whom some may be hidden.
+    /// Summed over all locks. `None` until the mirror is live, or if the policy may hide locks from the caller.
     pub(crate) total: Option<RateMeter>,
     /// Only the locks whose acquisitions can be counted.
     pub(crate) by_lock: OrdMap<ZnodePath, Arc<LockMeter>>,
@@ -168,7 +168,7 @@ impl LockMeter {
     }
 }
 
-/// The directory that has one child for each hold. `None` if there is none, and for an election, whose terms are no work.
+/// The directory that has one child for each hold. `None` for an election, or if the recipe has no such directory.
 fn counted_directory(path: &ZnodePath, lock: &DetectedLock) -> Option<ZnodePath> {
     if lock.kind == LockKind::Election {
         return None;
