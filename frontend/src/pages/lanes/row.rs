@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::address::host_of;
 use zooscope_protocol::duration::{Bound, Elapsed};
-use zooscope_protocol::lock::HoldStart;
+use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::{Finding, Lock, LockKind, MemberState, SessionId, Severity};
 
 use crate::components::{

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::duration::{Bound, Elapsed};
 use crate::fact::{Client, NameSources, Statement};
+use crate::finding::holds::HoldStart;
 use crate::finding::{Harm, HarmLevel};
 use crate::kind::{Confidence, LockKind, RecipeNames};
 use crate::protection::Protection;
@@ -142,39 +143,6 @@ impl From<&Member> for Target {
             czxid: *czxid,
             version: *version,
             session: *session,
-        }
-    }
-}
-
-/// What the console knows about the start of a hold.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum HoldStart {
-    Acquired,
-    /// The holder queued. It may have acquired the lock later.
-    #[default]
-    Queued,
-    /// The console found its private znode. It may have acquired the lock earlier.
-    Found,
-}
-
-impl HoldStart {
-    /// `is_seen` tells whether the console saw the acquisition.
-    pub fn new(is_seen: bool, has_stat: bool) -> Self {
-        match (is_seen, has_stat) {
-            (true, _) => Self::Acquired,
-            (false, true) => Self::Queued,
-            (false, false) => Self::Found,
-        }
-    }
-
-    /// The duration of a hold that still lasts. `None` if the console only knows when it first saw the znode.
-    pub fn time_held(self, since: Timestamp) -> Option<Elapsed> {
-        match self {
-            Self::Acquired => Some(Elapsed::running(since, Bound::Exact)),
-            Self::Queued => Some(Elapsed::running(since, Bound::AtMost)),
-            Self::Found => None,
         }
     }
 }
@@ -369,4 +337,4 @@ impl Lock {
     }
 }
 
-nothing_to_redact!(HoldStart, LockMode);
+nothing_to_redact!(LockMode);

@@ -9,9 +9,9 @@ use crate::action::{Action, DeadLetter, GiveBack, ReturnPosition};
 use crate::duration::{Bound, Elapsed};
 use crate::fact::NameSources;
 use crate::finding::deadlocks::DeadlockWait;
+use crate::finding::holds::HoldStart;
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
-use crate::lock::HoldStart;
 use crate::redact::{Reader, Redact};
 use crate::summary::{Phrase, Summary};
 use crate::{

@@ -741,8 +741,8 @@ pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentReco
 mod tests {
     use zooscope_protocol::fact::{Client, NameSources, Statement};
     use zooscope_protocol::finding::holds::ContendersGiveUp;
+    use zooscope_protocol::finding::holds::HoldStart;
     use zooscope_protocol::finding::watches::Herd;
-    use zooscope_protocol::lock::HoldStart;
     use zooscope_protocol::problem::ProblemClient;
     use zooscope_protocol::{FindingCode, SessionId};
 

@@ -2,11 +2,11 @@
 
 use zooscope_protocol::fact::Excerpt;
 use zooscope_protocol::finding::holders::{HolderDisconnected, HolderWithoutSession};
+use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::holds::{
     ContendersGiveUp, HeldLong, HeldLongOrElection, LongHold, WaitingLong,
 };
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
-use zooscope_protocol::lock::HoldStart;
 use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
 
 use super::Check;

@@ -1,7 +1,7 @@
 //! The causes of a revision with their clients and their fixes.
 
+use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::{FindingRole, FixKind};
-use zooscope_protocol::lock::HoldStart;
 use zooscope_protocol::problem::{
     Blocker, Cause, CausesQuery, Fix, ProblemClient, ProblemItem, ProblemKey,
 };

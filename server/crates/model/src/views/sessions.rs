@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::lock::HoldStart;
+use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,

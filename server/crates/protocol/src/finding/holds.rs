@@ -1,5 +1,7 @@
 //! Locks that do not change hands: long holds and long waits.
 
+use serde::{Deserialize, Serialize};
+
 use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{SINCE, client, path};
@@ -7,7 +9,7 @@ use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold}
 use crate::Timestamp;
 use crate::duration::{Bound, Elapsed, format_usual_hold};
 use crate::fact::{Client, FactPath, counted, fact};
-use crate::lock::HoldStart;
+use crate::redact::nothing_to_redact;
 use crate::summary::{Phrase, Summary};
 
 fact!(
@@ -207,6 +209,41 @@ impl FindingType for HeldLongOrElection {
         }]
     }
 }
+
+/// What the console knows about the start of a hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum HoldStart {
+    Acquired,
+    /// The holder queued. It may have acquired the lock later.
+    #[default]
+    Queued,
+    /// The console found its private znode. It may have acquired the lock earlier.
+    Found,
+}
+
+impl HoldStart {
+    /// `is_seen` tells whether the console saw the acquisition.
+    pub fn new(is_seen: bool, has_stat: bool) -> Self {
+        match (is_seen, has_stat) {
+            (true, _) => Self::Acquired,
+            (false, true) => Self::Queued,
+            (false, false) => Self::Found,
+        }
+    }
+
+    /// The duration of a hold that still lasts. `None` if the console only knows when it first saw the znode.
+    pub fn time_held(self, since: Timestamp) -> Option<Elapsed> {
+        match self {
+            Self::Acquired => Some(Elapsed::running(since, Bound::Exact)),
+            Self::Queued => Some(Elapsed::running(since, Bound::AtMost)),
+            Self::Found => None,
+        }
+    }
+}
+
+nothing_to_redact!(HoldStart);
 
 fact!(
     /// A hold for which others wait.

@@ -4,7 +4,7 @@ use super::event::{action, changes_znodes};
 use crate::audit::AuditOutcome;
 use crate::event::EventNote;
 use crate::fact::Verbatim;
-use crate::lock::HoldStart;
+use crate::finding::holds::HoldStart;
 use crate::problem::{Blocker, HoldEnd, ProblemRow, ProblemState, ProblemStep, StepKind};
 use crate::{Event, Timestamp};
 
