@@ -39,7 +39,6 @@ pub(super) struct Alert {
     #[serde(default)]
     pub(super) is_unwatched: bool,
     /// Its durations are those of this time, however late it is delivered.
-    #[serde(default = "clock::now")]
     pub(super) raised_at: Timestamp,
 }
 

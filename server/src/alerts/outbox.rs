@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tokio::sync::mpsc;
 use zooscope_host::error_chain;
 use zooscope_host::schema::DocumentSchema;
@@ -15,7 +16,9 @@ use super::message::Alert;
 
 /// Each receiver has its own file.
 pub(crate) const FILES: &str = "alerts-*.json";
-pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
+    steps: &[add_raised_at],
+};
 pub(super) const QUEUE_LENGTH: usize = 1_000;
 /// Muted incidents are never resolved, so the oldest ones are forgotten.
 const MAX_UNRESOLVED: usize = 5_000;
@@ -122,6 +125,17 @@ impl Outbox {
             tracing::warn!(error, "cannot save the undelivered alerts");
         }
     }
+}
+
+/// Version 1 does not say when an alert was raised. The start of its incident is the closest time that it has.
+fn add_raised_at(mut state: Value) -> Value {
+    let pending = state.get_mut("pending").and_then(Value::as_array_mut);
+    let alerts = pending.into_iter().flatten();
+    for alert in alerts.filter_map(Value::as_object_mut) {
+        let since = alert.get("since").cloned().unwrap_or_default();
+        alert.insert("raised_at".to_owned(), since);
+    }
+    state
 }
 
 fn is_about(alert: &Alert, (cluster, incident): &(String, u64)) -> bool {
