@@ -231,7 +231,7 @@ async fn subtree_moves_to_another_cluster() {
 
     // The review names the environment of the target.
     browser
-        .wait_for_texts(PLAN_DIALOG, &["prod-us", "/moving/app in test"])
+        .wait_for_texts(PLAN_DIALOG, &["Prod-us", "/moving/app in test"])
         .await;
     run_job(&browser).await;
     browser.find_id("job-open").await;

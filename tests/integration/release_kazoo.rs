@@ -105,7 +105,7 @@ async fn released_lease_passes_to_next_request() {
                 "persistent_holder",
                 "unknown_application",
                 "no_waiters",
-                "no_waiters"
+                "waiters_unknown"
             ]
         );
         assert_eq!(

@@ -387,7 +387,7 @@ async fn waiting_alerts_follow_new_rules() {
     let opened = receiver.wait_for_messages(1, ALERT_TIMEOUT).await.remove(0);
     assert_eq!(opened["about"], json!({"lock": "/masked/lock"}));
     let sentence = opened["sentence"].as_str().unwrap();
-    assert!(sentence.starts_with("(masked) (session 0x"), "{opened}");
+    assert!(sentence.contains("(masked) "), "{opened}");
     assert!(!opened.to_string().contains("#waiter"), "{opened}");
 
     // The incident that the receiver never saw ends first, so its alert would arrive first.

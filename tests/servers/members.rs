@@ -252,7 +252,7 @@ async fn unreached_server_is_named_and_not_judged() {
     let warning = holder_warning(&console)
         .await
         .expect("the holder's server has not reported");
-    assert!(warning.contains("holds the lock"), "{warning}");
+    assert!(warning.contains("does not report its watches"), "{warning}");
 
     // The queries for the server's health have their own schedule.
     let mut received: BTreeSet<Vec<u8>> = std::iter::from_fn(|| requests.try_recv().ok()).collect();

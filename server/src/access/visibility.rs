@@ -448,7 +448,7 @@ mod tests {
         for number in 0..12_000 {
             put(
                 &mut tree,
-                &format!("/locks/{number}/{number:032x}__lock__0000000000"),
+                &format!("/shops/{number}/lock/{number:032x}__lock__0000000000"),
                 1,
                 b"",
             );

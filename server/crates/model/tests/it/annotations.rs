@@ -69,7 +69,7 @@ fn plans_say_that_the_application_is_unknown() {
 
     let eviction = try_plan(&now, &evict(1)).unwrap();
     let last = eviction.warnings.last().unwrap().to_string();
-    assert_contains(&last, "no client waiting for `/a` or for 1 other lock.");
+    assert_contains(&last, "no client waiting for `/a` or for 1 other lock,");
 }
 
 #[test]

@@ -44,7 +44,8 @@ proptest! {
 
             let queue = views::queue(&now, &at("/q")).unwrap();
             prop_assert_eq!(queue.depth as usize, items.len());
-            prop_assert_eq!(queue.trend.len(), second / 5 + 1);
+            let seconds_per_point = if second < 60 { 1 } else { 2 };
+            prop_assert_eq!(queue.trend.len(), second / seconds_per_point + 1);
             if second == 0 {
                 prop_assert_eq!((queue.in_rate, queue.out_rate), (None, None));
                 continue;
