@@ -52,6 +52,7 @@ pub(crate) struct Statistics {
     pub(crate) outstanding: Option<u64>,
     /// The number of requests since the last election or the start, including four-letter words.
     pub(crate) received: Option<u64>,
+    /// Without that of the query.
     pub(crate) connections: Option<u64>,
     pub(crate) watches: Option<u64>,
     pub(crate) znodes: Option<u64>,
@@ -119,8 +120,20 @@ impl Fields {
         }
     }
 
+    /// For a value of `srvr` or `mntr`.
     fn insert(&mut self, key: &str, value: &str) {
         self.values.insert(key.to_owned(), value.trim().to_owned());
+
+        // ZooKeeper counts the connection of the four-letter word itself. Keeper's version begins with `v`; its count is left alone.
+        let is_keeper =
+            (self.values.get("version")).is_some_and(|version| version.starts_with('v'));
+        if key == "num_alive_connections"
+            && !is_keeper
+            && let Some(count) = self.count(key)
+        {
+            let others = count.saturating_sub(1);
+            self.values.insert(key.to_owned(), others.to_string());
+        }
     }
 
     /// With the Prometheus provider, counters are floats too.
@@ -231,7 +244,7 @@ mod tests {
             found.outstanding,
             found.znodes,
         ];
-        assert_eq!(counts, [17, 2, 3, 5].map(Some));
+        assert_eq!(counts, [17, 1, 3, 5].map(Some));
         assert_eq!(
             (found.watches, found.uptime_ms, found.latencies),
             (None, None, None)
