@@ -117,6 +117,9 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .wait_for_count("[data-testid=deadlock-badge]", 2)
         .await;
     assert_eq!(row_paths(&browser, "lock").await[2], "/app/billing");
+    browser
+        .wait_for_text("[data-testid=tabs]", "1 deadlock")
+        .await;
 
     kazoo.release("ann/app/index").await.unwrap();
     kazoo

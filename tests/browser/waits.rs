@@ -50,10 +50,7 @@ async fn waits_match_api_and_open_sessions() {
     browser.type_keys("gw").await;
     browser.wait_for_exact_text("h1", "Wait graph").await;
     browser
-        .wait_for_texts(
-            "[data-testid=tabs] [aria-current]",
-            &["Wait graph", "1 deadlock"],
-        )
+        .wait_for_texts("[data-testid=tabs] [aria-current]", &["Wait graph"])
         .await;
     browser
         .wait_for("the edges of the API", async || {

@@ -7,7 +7,7 @@ use zooscope_protocol::request::InvitationsRequest;
 use crate::api;
 use crate::components::{
     CopyButton, Submission, button, card_dialog, dynamic, error_message, form_footer,
-    segmented_control, skeleton,
+    segmented_control, skeleton, wrapping_code,
 };
 use crate::format::format_duration;
 use crate::state::{Fetch, Load, Stream, use_fetch};
@@ -127,7 +127,7 @@ pub(crate) fn invitations_dialog(open: RwSignal<bool>) -> AnyView {
 fn link_view(link: String) -> impl IntoView {
     view! {
         <p class="invitation-link">
-            <span class="mono" data-testid="invite-link">{link.clone()}</span>
+            <span class="mono" data-testid="invite-link">{wrapping_code(&link)}</span>
             <CopyButton value=link what="link" class="icon-button"/>
         </p>
         <p class="soft">"Copy it now. It is not shown again."</p>

@@ -26,10 +26,10 @@ pub(crate) fn path_text(path: &str) -> impl IntoView + use<> {
     }
 }
 
-/// A path or a setting in running text. Lines break after `/`, `,` and `=` instead of inside a name.
+/// A path or a setting in running text. Lines break after `/`, `,`, `#` and `=` instead of inside a name.
 pub(crate) fn wrapping_code(path: &str) -> AnyView {
     let segment = |segment: &str| (segment.to_owned(), leptos::html::wbr());
-    let segments = path.split_inclusive(['/', ',', '=']).map(segment);
+    let segments = path.split_inclusive(['/', ',', '#', '=']).map(segment);
     segments.collect::<Vec<_>>().into_any()
 }
 

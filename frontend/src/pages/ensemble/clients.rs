@@ -20,6 +20,8 @@ use crate::state::{Load, use_fetch};
 const REFRESH_INTERVAL: Duration = Duration::from_secs(3);
 const FIRST_HOSTS: u32 = 4;
 const MAX_HOSTS: u32 = 500;
+/// More would not fit beside the address.
+const MAX_NAMES: usize = 2;
 const SORT: &str = "hosts";
 
 #[rustfmt::skip]
@@ -153,10 +155,13 @@ fn host_row(host: &ClientHost) -> AnyView {
     if host.has_console {
         names.insert(0, "this console".to_owned());
     }
-    if !names.is_empty() && host.sessions > names.len() as u64 {
-        names.push("…".to_owned());
-    }
-    let names = names.join(", ");
+    names.truncate(MAX_NAMES);
+
+    let others = host.sessions.saturating_sub(names.len() as u64);
+    let names = match names.join(", ") {
+        names if names.is_empty() || others == 0 => names,
+        names => format!("{names} +{}", format_number(others)),
+    };
 
     let applications: Vec<String> = host
         .applications

@@ -92,6 +92,9 @@ fn family_body(pattern: &str, family: Row<LockFamily>, data: ListData) -> AnyVie
             })
     });
     let worst = Memo::new(move |_| family.read().as_ref()?.contended_members.first().cloned());
+    let present_wait = move || {
+        view! { <span class="soft">"Longest wait now " <span data-testid="longest-wait">{longest_wait(worst)}</span></span> }
+    };
     let is_find_requested = !router.query("find").is_empty();
 
     view! {
@@ -99,7 +102,7 @@ fn family_body(pattern: &str, family: Row<LockFamily>, data: ListData) -> AnyVie
         <section class="panel family-contention" aria-label="Contention">
             <header class="panel-head">
                 <h2>"Contention"</h2>
-                <span class="soft">"Longest wait now " <span data-testid="longest-wait">{longest_wait(worst)}</span></span>
+                {when(move || worst.read().is_some(), present_wait)}
                 <span class="spacer"></span>
                 {heat_legend()}
             </header>
