@@ -67,6 +67,11 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         .map(|(_, lock)| &lock.recipe);
     let mut recipes = recipes.chain(revision.queues().map(|(_, queue)| &queue.recipe));
 
+    // Zero would be wrong if there are only locks that cannot be counted.
+    let acquisitions = &revision.observations.acquisitions;
+    let is_countable = others.is_empty() || !acquisitions.by_lock.is_empty();
+    let rate = revision.rate(acquisitions.total.as_ref());
+
     let query = FindingsQuery {
         code: None,
         limit: MAX_FINDINGS,
@@ -77,7 +82,7 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         locks: saturating_u32(elections.len() + others.len()),
         elections: saturating_u32(elections.len()),
         held: saturating_u32(held.count()),
-        rate: revision.rate(revision.observations.acquisitions.total.as_ref()),
+        rate: rate.filter(|rate| is_countable || *rate > 0.0),
         has_own_locks: recipes.any(|recipe| recipe.application.is_none()),
         contended: saturating_u32(contended.len()),
         waiter_count,

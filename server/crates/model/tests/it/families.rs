@@ -234,6 +234,23 @@ fn clients_that_give_up_acquire_nothing() {
 }
 
 #[test]
+fn overview_has_no_rate_if_no_lock_can_be_counted() {
+    let mut zk = TestTree::default();
+    zk.create(
+        "/backup-lease",
+        0,
+        br#"{"owner": "cron-2", "expires": 3900000000}"#,
+    );
+    let mut run = Run::start(zk);
+    run.publish(20);
+    assert_eq!(overview(&run.now).rate, None);
+
+    run.zk.kazoo("/lock", &[1]);
+    run.publish(20);
+    assert_eq!(overview(&run.now).rate, Some(0.0));
+}
+
+#[test]
 fn recorded_family_has_its_locks_but_no_rate() {
     let mut run = Run::start(orders(10));
     run.release(&order(1));
