@@ -59,9 +59,12 @@ pub(super) fn waiter_trend(name: Option<String>) -> Signal<Trend> {
 
 /// Without a name, of all locks.
 pub(super) fn rate_trend(name: Option<String>) -> Signal<Trend> {
-    map_trend(Quantity::Acquisitions, move |map| match &name {
-        Some(name) => Some(acquisition_rates(map, &map.row(name)?.acquisitions)),
-        None => Some(acquisition_rates(map, &map.acquisitions)),
+    map_trend(Quantity::Acquisitions, move |map| {
+        let acquisitions = match &name {
+            Some(name) => &map.row(name)?.acquisitions,
+            None => &map.acquisitions,
+        };
+        (!acquisitions.is_empty()).then(|| acquisition_rates(map, acquisitions))
     })
 }
 

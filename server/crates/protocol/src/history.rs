@@ -251,7 +251,8 @@ pub struct ContentionMap {
     pub recorded_ms: Vec<u64>,
     /// The sum of all waits in each column, in milliseconds, also of rows that are left out.
     pub total: Vec<u64>,
-    /// The acquisitions in each column, counted like the `rate` of a lock.
+    /// The acquisitions in each column, counted like the `rate` of a lock. Empty if they are unknown, for example because the policy may
+    /// hide locks from the caller.
     pub acquisitions: Vec<u64>,
     /// The number of items in all queues at the end of each column. `null` if it is unknown, or if the caller may not see all znodes.
     pub items: Vec<Option<u64>>,
@@ -303,6 +304,7 @@ pub struct ContentionRow {
     /// The sum of all waits in each column.
     pub columns: Vec<u64>,
     /// The acquisitions in each column. They are not counted for clients and sessions, and those of a large family only for the family.
+    /// Empty if they are unknown.
     pub acquisitions: Vec<u64>,
 }
 

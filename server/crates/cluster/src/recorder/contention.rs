@@ -425,7 +425,29 @@ pub(crate) fn contention_map(
 
     let folded = folded_families(places.values().flatten());
     add_rows(&mut map, rows, families, &folded, query.limit);
+    clear_partial_acquisitions(&mut map, query.family.as_ref(), filter);
     Ok(map)
+}
+
+/// The acquisitions of a large family are stored as one sum, which is dropped if it may include a hidden lock.
+fn clear_partial_acquisitions(
+    map: &mut ContentionMap,
+    family: Option<&ZnodePath>,
+    filter: &dyn PathFilter,
+) {
+    let is_complete = |pattern: Option<&ZnodePath>| {
+        let parent = pattern.and_then(ZnodePath::parent);
+        filter.can_see_subtree(&parent.unwrap_or_default())
+    };
+
+    if !is_complete(family) {
+        map.acquisitions.clear();
+    }
+    for row in &mut map.families {
+        if !is_complete(ZnodePath::parse(&row.name).ok().as_ref()) {
+            row.acquisitions.clear();
+        }
+    }
 }
 
 /// The members of large families have a limit of their own, so that they do not crowd out the other locks.
@@ -790,10 +812,14 @@ mod tests {
         };
         assert_eq!(store.read(&only_family, "").acquisitions, [150]);
         assert_eq!(store.read(&only_family, "/mail").acquisitions, [150]);
-        assert_eq!(
-            store.read(&only_family, "/locks/order-249").acquisitions,
-            [MAX_LOCKS_PER_FAMILY as u64 - 1]
-        );
+
+        let partial = store.read(&only_family, "/locks/order-249");
+        assert!(partial.acquisitions.is_empty());
+        assert!(partial.families[0].acquisitions.is_empty());
+
+        let without_mail = store.map(1_000, ContentionBy::Lock, "/mail");
+        assert!(without_mail.acquisitions.is_empty());
+        assert_eq!(without_mail.families[0].acquisitions, [150]);
     }
 
     #[test]
