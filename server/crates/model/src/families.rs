@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use imbl::ordset::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::{LockKind, Timestamp, ZnodePath};
 
@@ -164,15 +165,35 @@ impl Family {
         self.members.len() + recent.count() >= MIN_FOLDED
     }
 
-    /// The family without its hidden locks, and so without a rate. `None` if all are hidden. Linear in the number of members.
-    pub(crate) fn restricted(&self, is_visible: impl Fn(&ZnodePath) -> bool) -> Option<Self> {
+    /// The family without its hidden locks, and so without a rate. `None` if all are hidden.
+    ///
+    /// `earlier` is an earlier state of the family and its result. With it, only the members that differ are visited.
+    pub(crate) fn restricted(
+        &self,
+        earlier: Option<(&Self, Option<&Self>)>,
+        is_visible: impl Fn(&ZnodePath) -> bool,
+    ) -> Option<Self> {
         let mut family = Self {
             acquisitions: None,
             ..self.clone()
         };
         family.removed.retain(|(_, path)| is_visible(path));
-        for hidden in self.members.iter().filter(|path| !is_visible(path)) {
-            family.members.remove(hidden);
+
+        if let Some((before, visible)) = earlier {
+            family.members = visible
+                .map(|visible| visible.members.clone())
+                .unwrap_or_default();
+            for change in before.members.diff(&self.members) {
+                match change {
+                    DiffItem::Add(path) if is_visible(path) => family.members.insert(path.clone()),
+                    DiffItem::Add(_) => None,
+                    DiffItem::Remove(path) => family.members.remove(path),
+                };
+            }
+        } else {
+            for hidden in self.members.iter().filter(|path| !is_visible(path)) {
+                family.members.remove(hidden);
+            }
         }
 
         (!family.members.is_empty() || !family.removed.is_empty()).then_some(family)

@@ -634,8 +634,14 @@ fn restrict_families_and_rates(
             if !may_hide(rules, pattern.parent()?.segments()) {
                 return Some(Arc::clone(family));
             }
+
+            let earlier_family = earlier.and_then(|(full, visible)| {
+                let full = full.observations.families.by_pattern.get(pattern)?;
+                let visible = visible.observations.families.by_pattern.get(pattern);
+                Some((full.as_ref(), visible.map(Arc::as_ref)))
+            });
             family
-                .restricted(|lock| !hides(rules, lock.segments()))
+                .restricted(earlier_family, |lock| !hides(rules, lock.segments()))
                 .map(Arc::new)
         },
     );

@@ -302,6 +302,29 @@ fn hidden_locks_are_in_no_count_pattern_or_rate() {
 }
 
 #[test]
+fn restricted_family_follows_its_members() {
+    let rules = NameRules {
+        hidden: "-1",
+        ..NameRules::default()
+    };
+    let mut zk = orders(30);
+    let before = Arc::new(zk.revision());
+    let earlier = Revision::restricted(&before, &rules, None);
+
+    for number in [100, 200, 300] {
+        zk.go(&order(number), &[number]);
+    }
+    for lock in [1, 2].map(order) {
+        zk.delete(&zk.nth_child(&lock, 0));
+        zk.delete(&lock);
+    }
+    let after = Arc::new(before.next(zk.tree.clone(), info(ClusterStatus::Live), zk.now()));
+
+    let updated = Revision::restricted(&after, &rules, Some(&earlier));
+    assert_eq!(list(&updated, "").families[0].locks, 20);
+}
+
+#[test]
 fn only_known_elections_are_set_apart() {
     let mut zk = TestTree::default();
     zk.kazoo("/a/leader", &[1, 2]);
