@@ -236,8 +236,8 @@ pub enum ContentionBy {
 
 /// How long clients were blocked and how often they acquired locks, by time.
 ///
-/// Columns are between a second and an hour wide. Each names up to 100 locks with the longest waits, and at most 20 of one family.
-/// The others count only for their family and the totals.
+/// Columns are between a second and an hour wide. Each names up to 100 locks with the longest waits. If there are more, it names at
+/// most 20 of one family. The others count only for their family and the totals.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ContentionMap {
@@ -262,7 +262,7 @@ pub struct ContentionMap {
     pub families: Vec<ContentionRow>,
     /// The number of rows and families with waits that are beyond the limit.
     pub left_out: u32,
-    /// The same for the locks that have a `family`. They are not in `left_out`.
+    /// The same for the locks that have a `family`. They are not in `left_out`. At least 1 if a column has waits of unnamed members.
     pub members_left_out: u32,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,

@@ -137,6 +137,7 @@ fn limited(sums: Sums) -> Sums {
     let mut locks = Vec::from_iter(locks);
     locks.sort_by_cached_key(|(lock, sessions)| (Reverse(total(sessions)), lock.clone()));
 
+    let is_crowded = locks.len() > MAX_LOCKS;
     let mut lock_count = 0;
     let mut member_counts: HashMap<ZnodePath, usize> = HashMap::new();
     for (lock, mut sessions) in locks {
@@ -147,7 +148,7 @@ fn limited(sums: Sums) -> Sums {
             *count
         });
 
-        if lock_count >= MAX_LOCKS || member_count > Some(MAX_LOCKS_PER_FAMILY) {
+        if lock_count >= MAX_LOCKS || (is_crowded && member_count > Some(MAX_LOCKS_PER_FAMILY)) {
             *others.entry(pattern.unwrap_or_default()).or_default() += total(&sessions);
             continue;
         }
@@ -381,6 +382,7 @@ pub(crate) fn contention_map(
     let mut rows = Cells::new();
     let mut families = Cells::new();
     let mut places: HashMap<(i64, bool), Option<Place>> = HashMap::new();
+    let mut has_unnamed_members = false;
 
     let sql = "SELECT start, place, session, blocked_ms, acquisitions, client FROM wait WHERE width = ? AND start >= ? AND start < ?";
     let mut statement = connection.prepare_cached(sql)?;
@@ -420,11 +422,13 @@ pub(crate) fn contention_map(
         if let Some(pattern) = &place.family {
             let cells = families.entry(pattern.to_string()).or_default();
             cells.push((column, sum));
+            has_unnamed_members |= place.lock.is_none() && sum.blocked_ms > 0;
         }
     }
 
     let folded = folded_families(places.values().flatten());
     add_rows(&mut map, rows, families, &folded, query.limit);
+    map.members_left_out = map.members_left_out.max(u32::from(has_unnamed_members));
     clear_partial_acquisitions(&mut map, query.family.as_ref(), filter);
     Ok(map)
 }
@@ -820,6 +824,25 @@ mod tests {
         let without_mail = store.map(1_000, ContentionBy::Lock, "/mail");
         assert!(without_mail.acquisitions.is_empty());
         assert_eq!(without_mail.families[0].acquisitions, [150]);
+    }
+
+    #[test]
+    fn members_are_summed_up_only_in_a_crowded_column() {
+        let map_of = |count: usize| {
+            let store = Store::new();
+            let order = |number| wait(&format!("/locks/order-{number}"), 1, 10);
+            store.save(0, 0, &Vec::from_iter((0..count).map(order)));
+
+            let all = ContentionQuery {
+                limit: 1_000,
+                ..query(1_000, ContentionBy::Lock)
+            };
+            let map = store.read(&all, "");
+            (map.rows.len(), map.may_have_left_out("/locks/order-99"))
+        };
+
+        assert_eq!(map_of(MAX_LOCKS), (MAX_LOCKS, false));
+        assert_eq!(map_of(MAX_LOCKS + 1), (MAX_LOCKS_PER_FAMILY, true));
     }
 
     #[test]
