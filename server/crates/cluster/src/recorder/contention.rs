@@ -256,9 +256,10 @@ fn delete_columns(
     Ok(delete("DELETE FROM wait WHERE width = ? AND start < ?")? > 0)
 }
 
+/// The column that was running during the upgrade of the schema already counts as complete.
 fn insert_coverage(transaction: &Transaction<'_>, column: &Column) -> rusqlite::Result<()> {
     let sql = "INSERT INTO coverage (width, start, recorded_ms, items) VALUES (?, ?, ?, ?)
-               ON CONFLICT DO UPDATE SET recorded_ms = recorded_ms + excluded.recorded_ms, items = coalesce(excluded.items, items)";
+               ON CONFLICT DO UPDATE SET recorded_ms = min(recorded_ms + excluded.recorded_ms, width), items = coalesce(excluded.items, items)";
 
     transaction.prepare_cached(sql)?.execute(params![
         column.width,
@@ -375,6 +376,10 @@ pub(crate) fn contention_map(
     let mut map = empty_map(query, now);
     read_coverage(connection, &mut map)?;
     map.gaps.extend(lost_period(connection, map.from)?);
+
+    // Columns from before version 7 of the schema have neither items nor acquisitions.
+    let mut coverage = map.recorded_ms.iter().zip(&map.items);
+    let has_old_columns = coverage.any(|(millis, items)| *millis > 0 && items.is_none());
     if !filter.can_see_subtree(&ZnodePath::root()) {
         map.items.fill(None);
     }
@@ -430,6 +435,13 @@ pub(crate) fn contention_map(
     add_rows(&mut map, rows, families, &folded, query.limit);
     map.members_left_out = map.members_left_out.max(u32::from(has_unnamed_members));
     clear_partial_acquisitions(&mut map, query.family.as_ref(), filter);
+
+    if has_old_columns {
+        map.acquisitions.clear();
+        for row in map.rows.iter_mut().chain(&mut map.families) {
+            row.acquisitions.clear();
+        }
+    }
     Ok(map)
 }
 
@@ -779,6 +791,29 @@ mod tests {
         let older = store.map(300_000, ContentionBy::Lock, "");
         assert_eq!(older.column_ms, 5_000);
         assert_eq!(older.recorded_ms[..2], [2_000, 0]);
+    }
+
+    #[test]
+    fn upgraded_column_has_no_acquisitions_and_no_extra_time() {
+        let store = Store::new();
+        let upgraded = "INSERT INTO coverage (width, start, recorded_ms) VALUES (1000, ?, 1000)";
+        assert!(
+            store
+                .database
+                .write(|transaction| transaction.execute(upgraded, [START]).map(drop))
+        );
+        assert!(
+            store
+                .map(1_000, ContentionBy::Lock, "")
+                .acquisitions
+                .is_empty()
+        );
+
+        store.save(0, 0, &[]);
+        assert_eq!(
+            store.map(1_000, ContentionBy::Lock, "").recorded_ms,
+            [1_000]
+        );
     }
 
     #[test]
