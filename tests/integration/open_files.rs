@@ -263,6 +263,23 @@ async fn files_that_end_in_a_gap_open_before_it() {
 }
 
 #[tokio::test]
+async fn command_names_its_moment_if_files_end_in_a_gap() {
+    const NOTE: &str = "The files end in a gap. Using the last reliable moment";
+
+    let files = data_directory("incident-3.8");
+    let data = files.path().join("server/data/version-2");
+    let command = ["locks", "--from", data.to_str().unwrap()];
+    let (_, output) = run_command(&command).await;
+    assert!(!output.contains(NOTE), "{output}");
+
+    for name in ["log.69", "snapshot.67", "snapshot.fe"] {
+        std::fs::remove_file(data.join(name)).unwrap();
+    }
+    let (_, output) = run_command(&command).await;
+    assert!(output.contains(NOTE), "{output}");
+}
+
+#[tokio::test]
 async fn open_refuses_a_folder_without_zookeeper_files() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().to_str().unwrap();

@@ -20,7 +20,7 @@ pub(super) struct FilesFlags {
     /// Read ZooKeeper's snapshots and logs in this folder. Repeat it for a `dataLogDir` or other members.
     #[arg(long, value_name = "DIR")]
     pub(super) from: Vec<PathBuf>,
-    /// A moment in the files, such as 5m (before their end), 01:35 (local time), 2026-01-31T03:12:00Z or 0x1a4. Default: their end.
+    /// A moment in the files, such as 5m (before their end), 01:35 (local time), 2026-01-31T03:12:00Z or 0x1a4. Default: their last reliable moment.
     #[arg(long, value_name = "TIME|ZXID", value_parser = Moment::parse)]
     pub(super) at: Option<Moment>,
 }
@@ -40,6 +40,20 @@ impl FilesFlags {
         at: Option<&Moment>,
         lookback: Lookback,
     ) -> Result<Files, Failure> {
+        let files = self.read(at, lookback).await?;
+
+        if at.is_none() && files.until < files.directory.last() {
+            let step = files.directory.step(files.until);
+            note!(
+                "The files end in a gap. Using the last reliable moment before it: {} (zxid {:#x}).",
+                step.time,
+                step.zxid.0
+            );
+        }
+        Ok(files)
+    }
+
+    async fn read(&self, at: Option<&Moment>, lookback: Lookback) -> Result<Files, Failure> {
         let listing = DirectoryListing::find(&self.from)?;
         let at = at.cloned();
 
@@ -49,7 +63,7 @@ impl FilesFlags {
 
     /// For exports and comparisons, which lead to writes. Fails in a gap.
     pub(super) async fn load_known_tree(&self, at: Option<&Moment>) -> Result<Files, Failure> {
-        let files = self.load(at, Lookback::None).await?;
+        let files = self.read(at, Lookback::None).await?;
         let requested = at.map_or(files.directory.last(), |_| files.until);
         if files.directory.certainty(requested) == Certainty::Gap {
             return Err(Failure::runtime(
