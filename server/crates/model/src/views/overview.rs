@@ -19,6 +19,8 @@ use crate::saturating_u32;
 const MAX_FINDINGS: usize = 20;
 const MAX_ROWS: usize = 10;
 const MAX_FAMILIES: usize = 5;
+/// Shorter waits come and go too fast to decide which families are listed.
+const MIN_LASTING_WAIT_S: u64 = 5;
 
 impl Query for StatusQuery {
     type Answer = ClusterInfo;
@@ -142,14 +144,23 @@ fn top_locks(revision: &Revision, mut contended: Vec<(&ZnodePath, u32)>) -> Vec<
     top
 }
 
-/// Chosen by their rate, which changes more slowly than their waiters.
+/// Families with problems, then those with a lasting wait. The others are chosen by their rate, which changes more slowly than their waiters.
 fn top_families(revision: &Revision) -> Vec<LockFamily> {
     let rate = |family: &LockFamily| family.rate.unwrap_or_default();
+    let urgency = |family: &LockFamily| {
+        let waited_s = family
+            .waiting_since
+            .map_or(0, |since| revision.seconds_since(since));
+        (family.harm_level.rank(), waited_s < MIN_LASTING_WAIT_S)
+    };
 
     let mut families = folded_families(revision);
     families.sort_by(|first, second| {
         let by_rate = rate(second).total_cmp(&rate(first));
-        by_rate.then(second.locks.cmp(&first.locks))
+        let by_urgency = urgency(first).cmp(&urgency(second));
+        by_urgency
+            .then(by_rate)
+            .then(second.locks.cmp(&first.locks))
     });
     families.truncate(MAX_FAMILIES);
     families.sort_by(|first, second| first.pattern.cmp(&second.pattern));

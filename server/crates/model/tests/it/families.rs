@@ -126,6 +126,20 @@ fn member_with_a_problem_is_also_listed_by_itself() {
 }
 
 #[test]
+fn overview_prefers_a_family_with_a_lasting_wait() {
+    let mut zk = orders(9);
+    for name in ["a", "b", "c", "d", "e"] {
+        (1..=11).for_each(|number| zk.go(&format!("/locks/{name}-{number}"), &[number]));
+    }
+    zk.go(&order(10), &[91, 92]);
+    zk.advance(6);
+
+    let families = overview(&zk.revision()).top_families;
+    assert_eq!(families.len(), 5);
+    assert_eq!(families[4].pattern.as_str(), PATTERN);
+}
+
+#[test]
 fn family_lists_contended_then_held_then_free_locks() {
     let mut zk = orders(2);
     zk.go(&order(3), &[3, 4]);
