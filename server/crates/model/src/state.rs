@@ -73,7 +73,8 @@ impl ClusterState {
     }
 
     /// The holds that have ended since an earlier state of the same mirror, including those that no revision shows. They are
-    /// listed by pattern if [the family is one row](Self::family_of), and else by lock. Linear in the size of the difference.
+    /// listed by pattern if [the family is one row](Self::family_of), and else by lock. The last holds of other locks that
+    /// have been deleted are listed under the root. Linear in the size of the difference.
     pub fn acquisitions_since(&self, earlier: &Self) -> Vec<(ZnodePath, u32)> {
         let old = &earlier.observations;
         let new = &self.observations;
@@ -99,7 +100,15 @@ impl ClusterState {
             let count = u32::try_from(total(new).saturating_sub(total(old))).ok()?;
             (count > 0).then(|| (path.clone(), count))
         });
-        counts.collect()
+        let mut counts: Vec<(ZnodePath, u32)> = counts.collect();
+
+        // The meter of a lock is removed with its directory, so only the total has its last holds.
+        let all = total(new.acquisitions.total).saturating_sub(total(old.acquisitions.total));
+        let listed: u64 = counts.iter().map(|(_, count)| u64::from(*count)).sum();
+        if let Ok(others @ 1..) = u32::try_from(all.saturating_sub(listed)) {
+            counts.push((ZnodePath::root(), others));
+        }
+        counts
     }
 
     /// Acquisitions per second. `None` if they have not been measured.

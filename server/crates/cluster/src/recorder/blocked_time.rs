@@ -163,12 +163,8 @@ impl BlockedTime {
     fn add_acquisitions(&mut self, before: &Revision, after: &Revision) {
         for (path, count) in after.acquisitions_since(before) {
             // A real lock with such a name would only be hidden from more readers than necessary.
-            let is_family = path.name().contains('*');
-            let session = if is_family {
-                OTHER_LOCKS
-            } else {
-                OTHER_SESSIONS
-            };
+            let is_sum = path.name().contains('*') || path == ZnodePath::root();
+            let session = if is_sum { OTHER_LOCKS } else { OTHER_SESSIONS };
 
             let sum = self.running.sums.entry((path, session)).or_default();
             sum.acquisitions += u64::from(count);

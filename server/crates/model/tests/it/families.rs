@@ -229,6 +229,20 @@ fn hold_that_was_seen_counts_once() {
 }
 
 #[test]
+fn hold_counts_if_its_directory_is_deleted_with_it() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/lock", &[1]);
+    let start = zk.revision();
+    let mut run = Run::start(zk);
+
+    run.release("/lock");
+    run.zk.delete("/lock");
+    run.publish(1);
+
+    assert_eq!(run.now.acquisitions_since(&start), [(at("/"), 1)]);
+}
+
+#[test]
 fn clients_that_give_up_acquire_nothing() {
     let mut zk = TestTree::default();
     zk.kazoo("/stuck", &[1]);
