@@ -81,6 +81,10 @@ impl Read for LockTimelineRequest {
             records = recorder.lock_records(lock.clone(), from, to).await?;
         }
 
+        if !source.visible.visibility.can_see_children(&lock) {
+            records.redact_missed();
+        }
+
         let long_wait_s = source.unredacted.mirror().current().thresholds.waiting.warn;
 
         in_background(move || {

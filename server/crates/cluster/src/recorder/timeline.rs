@@ -22,7 +22,8 @@ pub struct LockRecords {
     contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
-    missed: Vec<(Timestamp, u64)>,
+    /// `None` if the caller may not know these counts.
+    missed: Option<Vec<(Timestamp, u64)>>,
 }
 
 impl LockRecords {
@@ -36,7 +37,7 @@ impl LockRecords {
             moment: RecordedMoment::default(),
             contenders: BTreeMap::new(),
             superseded: Vec::new(),
-            missed: Vec::new(),
+            missed: Some(Vec::new()),
         }
     }
 
@@ -58,7 +59,9 @@ impl LockRecords {
 
     /// Adds the records of the next file. `until` is the end of the one before.
     pub(super) fn add(&mut self, file: LockFile, until: Timestamp) {
-        self.missed.extend(file.missed);
+        if let Some(missed) = &mut self.missed {
+            missed.extend(file.missed);
+        }
 
         // A contender that is not in the next file ended between the two.
         for contender in self
@@ -114,6 +117,11 @@ impl LockRecords {
         }
     }
 
+    /// Removes the counts of contenders that were too short to record. They have no paths, so they may include hidden ones.
+    pub fn redact_missed(&mut self) {
+        self.missed = None;
+    }
+
     /// The lock with all its contenders, as if they had been there at the same time. It provides their identities.
     pub fn revision(&self) -> Revision {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
@@ -139,7 +147,7 @@ impl LockRecords {
 
         // The directory of a single znode also counts its siblings.
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
-        let missed = (!is_single_znode).then_some(missed.as_slice());
+        let missed = missed.as_deref().filter(|_| !is_single_znode);
 
         let visible = superseded
             .into_iter()
