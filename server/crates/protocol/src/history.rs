@@ -156,7 +156,7 @@ pub struct RecordedContender {
     /// Why it ended, if it is known.
     pub end: Option<ContenderEnd>,
     /// Whether the console saw its arrival and, if it acquired the lock, the acquisition. Otherwise the times are those at which
-    /// the console found it.
+    /// the console found it, except that a waiter has joined when its znode was created.
     pub observed: bool,
 }
 

@@ -209,16 +209,18 @@ fn continues(earlier: &ZnodeRecord, record: &ZnodeRecord) -> bool {
     !was_gone && !waits_again
 }
 
-fn tenure((record, member): &(ZnodeRecord, Member)) -> Tenure {
-    // A waiter that the console found has waited since its znode was created.
+/// A waiter that the console found has waited since its znode was created.
+fn joined(record: &ZnodeRecord, member: &Member) -> Timestamp {
     let was_found_waiting = !record.is_observed && record.acquired != Some(record.since);
-    let joined = match was_found_waiting && member.has_stat() {
+    match was_found_waiting && member.has_stat() {
         true => record.since.min(member.created),
         false => record.since,
-    };
+    }
+}
 
+fn tenure((record, member): &(ZnodeRecord, Member)) -> Tenure {
     Tenure {
-        joined,
+        joined: joined(record, member),
         acquired: record.acquired,
         ended: record.until,
         is_start_observed: record.is_observed,
@@ -228,12 +230,12 @@ fn tenure((record, member): &(ZnodeRecord, Member)) -> Tenure {
 
 fn recorded_contender(record: &ZnodeRecord, member: Member) -> RecordedContender {
     RecordedContender {
+        joined: joined(record, &member),
         name: member.name,
         mode: member.mode,
         session: member.session,
         identity: member.identity,
         client: member.client,
-        joined: record.since,
         acquired: record.acquired,
         ended: record.until,
         end: record.end,
