@@ -75,7 +75,7 @@ enum Command {
     Log(cli::log::LogFlags),
     /// Start a private ensemble, clients that use it, and the console.
     Demo(DemoFlags),
-    /// Run only the clients of the demo. They write below /app, /jobs and /locks, so use a ZooKeeper for tests.
+    /// Run only the clients of the demo. They write below /app, /jobs, /kafka and /locks, so use a ZooKeeper for tests.
     DemoClients {
         /// The ZooKeeper, as HOST:PORT.
         #[arg(long, value_name = "CONNECT")]

@@ -29,7 +29,7 @@ const FIND_CLIPPED: &str = "
             + `${element.textContent.slice(0, 80)} (${element.scrollWidth} px in ${element.clientWidth} px)`);";
 
 /// Each with an element that shows that it has loaded.
-const SCREENS: [(&str, &str); 23] = [
+const SCREENS: [(&str, &str); 25] = [
     ("overview", ".summary .path"),
     ("problems", "[data-testid=problem-row]"),
     (
@@ -51,6 +51,8 @@ const SCREENS: [(&str, &str); 23] = [
     ("queue?path=/jobs/webhooks", "main .figures"),
     ("waits", ".t-waits .path"),
     ("sessions", "[data-testid=session-row]"),
+    ("applications", "[data-testid=application-row] .known"),
+    ("application?key=Kafka/kafka", ".application-members a"),
     ("tree?path=/app/locks", "[data-testid=child-row]"),
     ("tree?path=/app/locks/billing", "[data-testid=child-row]"),
     ("search?q=billing", ".t-search .path"),
@@ -110,6 +112,9 @@ async fn assert_overview_is_above_the_fold(browser: &Browser, console: &Console)
     ] {
         browser.find(part).await;
     }
+
+    let kafka = "[data-testid=contention-row][data-path^='/kafka']";
+    assert_eq!(browser.count(kafka).await, 0);
 
     let bottom = "return document.querySelector('.overview-pair').getBoundingClientRect().bottom";
     let bottom: f64 = browser.script_as(bottom).await;
@@ -263,8 +268,8 @@ async fn wait_for_workload(console: &Console) -> String {
             let locks: Page<LockBody> = console.get_json("/clusters/demo/locks").await;
             let queues: Page<QueueBody> = console.get_json("/clusters/demo/queues").await;
             let deadlocks: Vec<Deadlock> = console.get_json("/clusters/demo/deadlocks").await;
-            let is_order = |body: &&LockBody| body.lock.path.as_str().starts_with("/locks/");
-            let single_locks = locks.items.iter().filter(|body| !is_order(body)).count();
+            let is_single = |body: &&LockBody| body.lock.path.as_str().starts_with("/app/");
+            let single_locks = locks.items.iter().filter(is_single).count();
             let counts = (single_locks, queues.items.len(), deadlocks.len());
 
             let session = locks

@@ -18,6 +18,7 @@ use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::problem::{Fix, ProblemRow};
 use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::view::ApplicationList;
 use zooscope_protocol::{Action, ClusterStatus, FindingCode};
 
 /// See the demo's workload.
@@ -95,6 +96,22 @@ async fn demo_blames_the_hanging_worker_first() {
     assert_eq!(connect.split(',').count(), 3, "{connect}");
 
     tokio::join!(follow_story(&console), compare_locks_with_log(&console));
+    wait_for_healthy_kafka(&console).await;
+}
+
+async fn wait_for_healthy_kafka(console: &Console) {
+    eventually("Kafka is healthy and has a leader", TIMEOUT, async || {
+        let list: ApplicationList = console.get_json("/clusters/demo/applications").await;
+        let is_healthy = list.items.iter().any(|application| {
+            let leader = application.leader.as_ref();
+            application.key == "Kafka/kafka"
+                && leader.is_some_and(|leader| leader.label().starts_with("broker "))
+                && application.members == 3
+                && application.problems == 0
+        });
+        is_healthy.then_some(()).ok_or(list)
+    })
+    .await;
 }
 
 async fn follow_story(console: &Console) {

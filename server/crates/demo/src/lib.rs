@@ -10,6 +10,7 @@ mod client_log;
 pub mod ensemble;
 mod fault;
 mod hosts;
+mod kafka;
 mod locks;
 mod queues;
 mod story;

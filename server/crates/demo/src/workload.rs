@@ -18,6 +18,7 @@
 //! | `/app/locks/account-a`, `/app/locks/account-b` | two sessions that deadlock two minutes after the hang, and then for two of every three minutes | kazoo |
 //! | `/app/config` | the JSON settings of staging and production, with five differences | zookeeper-client |
 //! | `/app/members` | the ephemeral members of two services | zookeeper-client |
+//! | `/kafka` | stand-ins for three Kafka brokers, with a controller and three topics; no Kafka runs | zookeeper-client, Kafka's format |
 //!
 //! A fault that the user has fixed returns after five minutes. The fix of the growing queue is to delete its items.
 //!
@@ -38,7 +39,7 @@ use crate::client::Clients;
 use crate::client_log::ClientLog;
 use crate::fault::FIX_DURATION;
 use crate::story::{Chapter, Observer, Pace, Story};
-use crate::{application, billing, hosts, locks, queues};
+use crate::{application, billing, hosts, kafka, locks, queues};
 
 const KAZOO_SCRIPT: &str = include_str!("kazoo_clients.py");
 const KAZOO_STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -104,6 +105,7 @@ impl Workload {
         application::start(&clients);
         locks::start(&clients);
         queues::start(&clients, &story);
+        kafka::start(&clients);
 
         let mut kazoo = start_kazoo(options, clients.hosts).await;
         if let Ok(kazoo) = &mut kazoo
