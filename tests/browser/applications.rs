@@ -62,6 +62,12 @@ async fn application_shows_its_leader_members_and_backlog() {
 
     open_screen(&browser, console, "applications").await;
     wait_for_rows(&browser, "application", &["Kafka/events", "/settings"]).await;
+    browser
+        .wait_for_text(
+            "[data-testid=applications-summary]",
+            "1 known application and 1 other subtree.",
+        )
+        .await;
     check_appearance(&browser, "applications").await;
 
     browser
@@ -83,6 +89,9 @@ async fn application_shows_its_leader_members_and_backlog() {
         .await;
     browser
         .wait_for_text("[data-testid=application-problems]", "1")
+        .await;
+    browser
+        .wait_for_count("table[aria-label=Queues] .sparkline", 1)
         .await;
     check_appearance(&browser, "application").await;
 

@@ -15,7 +15,7 @@ use crate::format::{
 };
 use crate::pages::list::{Row, detail_head};
 use crate::pages::locks::{holder_names, waiter_text};
-use crate::pages::{oldest_item_age, time_held};
+use crate::pages::{depth_trend, oldest_item_age, time_held};
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, use_view};
 use crate::text;
@@ -121,7 +121,7 @@ const QUEUES: Part<Queue> = Part {
     cells: |queue| {
         vec![
             text_of(queue, text::queue_state).into_any(),
-            text_of(queue, |queue| format_number(queue.depth.into())).into_any(),
+            queue_depth(queue),
             oldest_item_age(queue),
         ]
     },
@@ -448,6 +448,13 @@ fn table_row(
         </tr>
     }
     .into_any()
+}
+
+/// The number of items, with its trend below it.
+fn queue_depth(queue: Row<Queue>) -> AnyView {
+    let depth = text_of(queue, |queue| format_number(queue.depth.into()));
+    view! { <span class="application-depth"><span>{depth}</span> {depth_trend(queue)}</span> }
+        .into_any()
 }
 
 /// The whole path below the root, because its middle tells the elections of an application apart.

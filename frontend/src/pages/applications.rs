@@ -14,7 +14,7 @@ use crate::format::{UNKNOWN, format_number, format_rate, format_size, or_unknown
 use crate::pages::application::{
     LargestApplications, application_page, application_tile, process_label,
 };
-use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
+use crate::pages::list::{Column, List, ListData, ListHead, Row, list_page, use_list};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, use_view};
 use crate::text;
@@ -127,9 +127,28 @@ pub(crate) fn Applications() -> impl IntoView {
 
     let head = ListHead {
         tools: None,
-        notes: Some(share_bar(shares, largest)),
+        notes: Some(view! { {summary_line(data)} {share_bar(shares, largest)} }.into_any()),
     };
     list_page(list, data, head)
+}
+
+/// Empty while the list is filtered.
+fn summary_line(data: ListData) -> AnyView {
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let sentence = Memo::new(move |_| {
+        if !has_evidence.get() || !data.query.read().is_empty() {
+            return None;
+        }
+        data.view
+            .read_current(text::application_list_summary)
+            .flatten()
+    });
+
+    dynamic(move || {
+        let sentence = sentence.get()?;
+        Some(view! { <p class="applications-summary soft" data-testid="applications-summary">{sentence}</p> })
+    })
+    .into_any()
 }
 
 /// The first applications, for the overview.

@@ -1,6 +1,6 @@
 //! Texts about the applications that use a cluster.
 
-use zooscope_protocol::view::{Application, Process};
+use zooscope_protocol::view::{Application, ApplicationList, Process};
 
 use crate::format::{identity_name, short_session, split_address, visible_name};
 use crate::text::many;
@@ -11,6 +11,30 @@ pub const MEMBERS_HINT: &str =
     "Processes with an ephemeral znode here. A process without one cannot be seen.";
 pub const CHANGES_HINT: &str = "Creations, deletions and writes in the last 10 to 20 seconds";
 pub const APPLICATION_PROBLEMS_HINT: &str = "Only faults that show in ZooKeeper can be found";
+
+/// `None` if the list is empty, or if it may be cut off before its last known application.
+pub fn application_list_summary(list: &ApplicationList) -> Option<String> {
+    let total = u64::from(list.total);
+    let known = list.items.iter().filter(|item| item.name.is_some()).count() as u64;
+    let others = total.saturating_sub(known);
+    if total == 0 || (others > 0 && known == list.items.len() as u64) {
+        return None;
+    }
+
+    let applications = many(known, "known application", "known applications");
+    let contents = match (known, others) {
+        (0, _) => format!(
+            "{} and no known application",
+            many(others, "subtree", "subtrees")
+        ),
+        (_, 0) => applications,
+        _ => format!(
+            "{applications} and {}",
+            many(others, "other subtree", "other subtrees")
+        ),
+    };
+    Some(format!("This ZooKeeper has {contents}."))
+}
 
 /// The root of a known application, or what another subtree contains.
 pub fn application_subtitle(application: &Application) -> String {
