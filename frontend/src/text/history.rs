@@ -75,8 +75,16 @@ pub fn round_duration(millis: u64) -> String {
     }
 }
 
+fn at_least(quantity: String, is_lower_bound: bool) -> String {
+    if is_lower_bound {
+        format!("at least {quantity}")
+    } else {
+        quantity
+    }
+}
+
 pub fn worst_hold(hold: &WorstHold) -> String {
-    let length = format_duration(hold.length_ms());
+    let length = at_least(format_duration(hold.length_ms()), hold.is_lower_bound);
     let holder = &hold.client;
     let clients = many(hold.waiters as u64, "client", "clients");
 
@@ -122,18 +130,13 @@ pub fn lock_moment(moment: Option<&LockMoment>) -> String {
         return "No data.".to_owned();
     };
 
+    let length = at_least(format_duration(moment.held_ms), moment.is_lower_bound);
     let held = match moment.holders.as_slice() {
         [] => "The lock is free.".to_owned(),
-        [one] => format!(
-            "{one} has held the lock for {}.",
-            format_duration(moment.held_ms)
-        ),
+        [one] => format!("{one} has held the lock for {length}."),
         [one, rest @ ..] => {
             let others = and_more(rest.len() as u32);
-            format!(
-                "{one} {others} have held the lock for up to {}.",
-                format_duration(moment.held_ms)
-            )
+            format!("{one} {others} hold the lock, the longest for {length}.")
         }
     };
 
@@ -192,6 +195,7 @@ mod tests {
             held_ms: 210_000,
             waiters: 19,
             longest_wait_ms: 206_000,
+            ..LockMoment::default()
         };
 
         assert_eq!(

@@ -18,6 +18,8 @@ pub struct WorstHold {
     pub span: Span,
     pub waiters: usize,
     pub is_over: bool,
+    /// Whether the hold may have begun before `span`, because the console did not see its start.
+    pub is_lower_bound: bool,
     pub end: Option<ContenderEnd>,
 }
 
@@ -33,6 +35,8 @@ pub struct LockMoment {
     pub holders: Vec<String>,
     /// The longest time that one of them has had the lock.
     pub held_ms: u64,
+    /// Whether `held_ms` may be too short, because the console did not see the start of a hold.
+    pub is_lower_bound: bool,
     pub waiters: usize,
     pub longest_wait_ms: u64,
 }
@@ -100,6 +104,7 @@ pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> 
         span,
         waiters,
         is_over: contender.ended.is_some(),
+        is_lower_bound: !contender.observed,
         end: contender.end,
     })
 }
@@ -124,6 +129,7 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
             Some(acquired) => {
                 moment.holders.push(contender_name(contender));
                 moment.held_ms = moment.held_ms.max(acquired.millis_until(at));
+                moment.is_lower_bound |= !contender.observed;
             }
             None => {
                 moment.waiters += 1;
@@ -276,6 +282,16 @@ pub(super) mod tests {
             lock_at(&timeline(), Timestamp(50)),
             Some(LockMoment::default())
         );
+    }
+
+    #[test]
+    fn found_hold_is_a_lower_bound() {
+        let mut found = timeline();
+        found.contenders[1].observed = false;
+
+        assert!(worst_hold(&found, NOW).unwrap().is_lower_bound);
+        assert!(lock_at(&found, Timestamp(350)).unwrap().is_lower_bound);
+        assert!(!lock_at(&found, Timestamp(750)).unwrap().is_lower_bound);
     }
 
     #[test]
