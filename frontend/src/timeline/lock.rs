@@ -60,6 +60,21 @@ fn overlap((start, end): Span, (other_start, other_end): Span) -> u64 {
     length((start.max(other_start), end.min(other_end)))
 }
 
+/// Removes what happened after `moment`. The recording returns each contender whole, also if it outlasts the range.
+pub fn clip_at(timeline: &mut LockTimeline, moment: Timestamp) {
+    timeline
+        .contenders
+        .retain(|contender| contender.joined <= moment);
+
+    for contender in &mut timeline.contenders {
+        contender.acquired = contender.acquired.filter(|at| *at <= moment);
+        if contender.ended.is_some_and(|at| at > moment) {
+            contender.ended = None;
+            contender.end = None;
+        }
+    }
+}
+
 /// When a user of the console took the lock from a holder, with the holder's name. The oldest first.
 pub fn forced_releases(timeline: &LockTimeline, range: TimeRange) -> Vec<(Timestamp, String)> {
     let release = |contender: &RecordedContender| {
@@ -292,6 +307,19 @@ pub(super) mod tests {
         assert!(worst_hold(&found, NOW).unwrap().is_lower_bound);
         assert!(lock_at(&found, Timestamp(350)).unwrap().is_lower_bound);
         assert!(!lock_at(&found, Timestamp(750)).unwrap().is_lower_bound);
+    }
+
+    #[test]
+    fn clipped_timeline_has_no_future() {
+        let mut clipped = timeline();
+        clip_at(&mut clipped, Timestamp(250));
+
+        let expected = [
+            contender("cid", 10, Some(10), Some(20)),
+            contender("ann", 100, Some(100), None),
+            contender("bob", 200, None, None),
+        ];
+        assert_eq!(clipped.contenders, expected);
     }
 
     #[test]

@@ -16,7 +16,9 @@ use crate::state::{
     use_request, use_view,
 };
 use crate::text::{self, LockWords};
-use crate::timeline::{Blame, DAY_MS, HOUR_MS, TimeRange, auto_range, gap_sides, has_holds};
+use crate::timeline::{
+    Blame, DAY_MS, HOUR_MS, TimeRange, auto_range, clip_at, gap_sides, has_holds,
+};
 
 const SAMPLE_INTERVAL_MS: i64 = 1_000;
 const MAX_CONTENDERS: u32 = 1_000;
@@ -59,6 +61,7 @@ pub(crate) struct LockState {
     pub(crate) recorded_since: Memo<Option<Timestamp>>,
     /// `None` until the console has said it.
     pub(super) has_recording: Memo<Option<bool>>,
+    /// Has nothing that happened after the moment that the page shows.
     pub(crate) timeline: Fetch<LockTimeline>,
     pub(crate) clock: Clock,
 }
@@ -253,7 +256,7 @@ fn load_timeline(
 
     let loaded = StoredValue::new(None::<TimeRange>);
     let next_load = StoredValue::new(0);
-    let timeline = use_fetch(key, move |(cluster, _)| {
+    let timeline = use_fetch(key, move |(cluster, (_, _, moment))| {
         let path = path.clone();
 
         async move {
@@ -268,7 +271,11 @@ fn load_timeline(
             };
 
             let started = browser_time_ms();
-            let timeline = api::read(&cluster, &request).await;
+            let mut timeline = api::read(&cluster, &request).await;
+            if let (Ok(timeline), Some(moment)) = (&mut timeline, moment) {
+                clip_at(timeline, moment);
+            }
+
             let pause = match timeline {
                 Ok(_) => (range.span_ms() / RELOADS_PER_SPAN).max(MIN_RELOAD_INTERVAL_MS),
                 Err(_) => RETRY_INTERVAL_MS,
