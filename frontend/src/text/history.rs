@@ -4,7 +4,7 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::Direction;
 
-use crate::format::{format_duration, format_number, format_timestamp};
+use crate::format::{format_duration, format_timestamp};
 use crate::text::{and_more, many};
 use crate::timeline::{LockMoment, TimeRange, WorstHold};
 
@@ -132,6 +132,7 @@ pub fn lock_moment(moment: Option<&LockMoment>) -> String {
 
     let length = at_least(format_duration(moment.held_ms), moment.is_lower_bound);
     let held = match moment.holders.as_slice() {
+        [] if moment.is_partial => "The holder is unknown.".to_owned(),
         [] => "The lock is free.".to_owned(),
         [one] => format!("{one} has held the lock for {length}."),
         [one, rest @ ..] => {
@@ -141,14 +142,13 @@ pub fn lock_moment(moment: Option<&LockMoment>) -> String {
     };
 
     let longest = format_duration(moment.longest_wait_ms);
+    let clients = many(moment.waiters as u64, "client", "clients");
+    let clients = at_least(clients, moment.is_partial);
 
     match moment.waiters {
         0 => held,
-        1 => format!("{held} Waiting: 1 client, for {longest}."),
-        count => format!(
-            "{held} Waiting: {} clients, the longest for {longest}.",
-            format_number(count as u64)
-        ),
+        1 => format!("{held} Waiting: {clients}, for {longest}."),
+        _ => format!("{held} Waiting: {clients}, the longest for {longest}."),
     }
 }
 
@@ -180,6 +180,21 @@ mod tests {
         assert_eq!(text(60_000), "04:59:00 – 05:00:00");
         assert_eq!(text(HOUR_MS), "04:00 – 05:00");
         assert_eq!(text(48 * HOUR_MS), "03-02 05:00 – 03-04 05:00");
+    }
+
+    #[test]
+    fn partial_moment_is_never_free() {
+        let moment = LockMoment {
+            waiters: 2,
+            longest_wait_ms: 206_000,
+            is_partial: true,
+            ..LockMoment::default()
+        };
+
+        assert_eq!(
+            lock_moment(Some(&moment)),
+            "The holder is unknown. Waiting: at least 2 clients, the longest for 3m 26s."
+        );
     }
 
     #[test]

@@ -39,6 +39,8 @@ pub struct LockMoment {
     pub is_lower_bound: bool,
     pub waiters: usize,
     pub longest_wait_ms: u64,
+    /// Whether holders and waiters may be missing, because the timeline leaves out the shortest ones.
+    pub is_partial: bool,
 }
 
 fn wait(contender: &RecordedContender, now: Timestamp) -> Span {
@@ -137,7 +139,10 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
     let present = timeline.contenders.iter().filter(|contender| {
         contender.joined <= at && contender.ended.is_none_or(|ended| at < ended)
     });
-    let mut moment = LockMoment::default();
+    let mut moment = LockMoment {
+        is_partial: timeline.left_out > 0,
+        ..LockMoment::default()
+    };
 
     for contender in present {
         match contender.acquired.filter(|acquired| *acquired <= at) {
