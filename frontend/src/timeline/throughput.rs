@@ -9,7 +9,7 @@ use crate::timeline::shapes::HEIGHT;
 use crate::timeline::{Shape, Span, TimeRange, without_gaps};
 
 /// The same as for the live rate of a lock, so that the line ends at that figure.
-const WINDOW_MS: u64 = 30_000;
+pub const RATE_WINDOW_MS: u64 = 30_000;
 
 /// A trailing average.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -25,7 +25,7 @@ impl Throughput {
         const MAX_COLUMNS: u64 = 1_000;
 
         let column_ms = counts.column_ms.max(1);
-        let window = (WINDOW_MS / column_ms).max(1) as usize;
+        let window = (RATE_WINDOW_MS / column_ms).max(1) as usize;
         let column_count = counts
             .from
             .millis_until(known.1)

@@ -9,7 +9,7 @@ use crate::format::{UNKNOWN, format_average, format_number, format_rate};
 use crate::pages::lanes::state::LockState;
 use crate::state::{ClusterState, Rewind, shows_files};
 use crate::text;
-use crate::timeline::{CHART_WIDTH, Throughput};
+use crate::timeline::{CHART_WIDTH, RATE_WINDOW_MS, Throughput};
 
 /// The recorder commits once a second.
 const RECORDING_DELAY_MS: i64 = 1_000;
@@ -85,12 +85,14 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
             return throughput.read().rate_at(at);
         }
 
+        // The caption names the window of the line, so the figure must have the same one.
+        let has_live_window = throughput.read().window_ms <= RATE_WINDOW_MS;
         let live = state
             .lock
             .read()
             .as_ref()
             .and_then(|lock| lock.rate)
-            .filter(|_| state.ends_at_line());
+            .filter(|_| has_live_window && state.ends_at_line());
         live.map(|per_second| per_second * 60.0)
             .or_else(|| throughput.read().last_rate())
     });
