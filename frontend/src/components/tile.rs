@@ -19,7 +19,7 @@ impl Quantity {
     fn name(self) -> &'static str {
         match self {
             Self::Waiters => "Clients waiting, on average",
-            Self::Acquisitions => "Locks taken per second",
+            Self::Acquisitions => "Acquisitions per second",
             Self::Items => "Items queued",
             Self::LatencyUs => "Mean latency of the slowest server",
         }

@@ -222,7 +222,7 @@ fn family_cells(summary: Memo<Summary>, pattern: String) -> (Memo<Level>, AnyVie
 fn family_activity(family: &LockFamily) -> String {
     let held = format!("{} held", format_number(family.held.into()));
     match family.rate {
-        Some(rate) => format!("{held}, {} taken a second", format_average(rate)),
+        Some(rate) => format!("{held}, {} per second", format_average(rate)),
         None => held,
     }
 }

@@ -133,14 +133,26 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
             level: calm,
             trend: None,
         },
-        Tile {
-            label: "Acquisitions",
-            figure: text(|totals| format_rate(totals.rate)),
-            note: text(|_| "per second".to_owned()),
-            level: calm,
-            trend: Some(rate_trend(family)),
-        },
+        rate_tile(Signal::derive(move || totals.get().rate), family),
     ])
+}
+
+/// `rate` is per second. `family` is the pattern whose trend is drawn, or `None` for all locks.
+pub(crate) fn rate_tile(rate: Signal<Option<f64>>, family: Option<String>) -> Tile {
+    let trend = rate_trend(family);
+
+    let note = move || match rate.get() {
+        Some(_) => "per second".to_owned(),
+        None => "not measured".to_owned(),
+    };
+
+    Tile {
+        label: "Acquisitions",
+        figure: Signal::derive(move || format_rate(rate.get())),
+        note: Signal::derive(note),
+        level: Signal::stored(Level::Ok),
+        trend: Some(trend),
+    }
 }
 
 fn grouped_list(data: ListData) -> AnyView {

@@ -9,7 +9,8 @@ use zooscope_protocol::{Timestamp, View};
 use crate::components::{Quantity, Tile, Trend, lock_level, tiles};
 use crate::format::{Level, format_average, format_number, or_unknown};
 use crate::pages::charts::use_history;
-use crate::pages::heat::{map_trend, rate_trend, waiter_trend};
+use crate::pages::heat::{map_trend, waiter_trend};
+use crate::pages::locks::rate_tile;
 use crate::state::{ClusterState, Rewind, Stream, capabilities, use_view};
 use crate::text;
 use crate::timeline::Steps;
@@ -51,19 +52,11 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
         trend: Some(waiter_trend(None)),
     };
 
-    let taken = Tile {
-        label: "Locks taken",
-        figure: figure(|summary| summary.rate.map(format_average)),
-        note: note(|summary| {
-            Some(
-                summary
-                    .rate
-                    .map_or("not measured", |_| "a second")
-                    .to_owned(),
-            )
-        }),
-        level: Signal::stored(Level::Ok),
-        trend: Some(rate_trend(None)),
+    let acquisitions = rate_tile(Signal::derive(move || summary.read().rate), None);
+    let rate = acquisitions.figure;
+    let acquisitions = Tile {
+        figure: Signal::derive(move || or_unknown(has_evidence.get().then(|| rate.get()))),
+        ..acquisitions
     };
 
     let item_trend = map_trend(Quantity::Items, |map| {
@@ -89,7 +82,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
 
     let latency = untrack(capabilities).servers.then(latency_tile);
     tiles(
-        [blocked, taken, queued]
+        [blocked, acquisitions, queued]
             .into_iter()
             .chain(latency)
             .collect(),
