@@ -19,7 +19,7 @@ use crate::lists::{LockGroup, LockLayout, LockLine, OpenParts, has_unloaded_rows
 use crate::pages::heat::{rate_trend, waiter_trend};
 use crate::pages::list::{ListData, MAX_ROWS, PRELOAD_ROWS, RowCount, truncated_note, use_list};
 use crate::router::{Router, UrlOption};
-use crate::state::{ClusterState, use_view};
+use crate::state::{ClusterState, Rewind, shows_files, use_view};
 use crate::text;
 
 /// The query parameter with the pattern of the open family.
@@ -137,9 +137,26 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
     ])
 }
 
-/// `rate` is per second. `family` is the pattern whose trend is drawn, or `None` for all locks.
-pub(crate) fn rate_tile(rate: Signal<Option<f64>>, family: Option<String>) -> Tile {
-    let trend = rate_trend(family);
+/// `live` is per second. `family` is the pattern whose trend is drawn, or `None` for all locks.
+pub(crate) fn rate_tile(live: Signal<Option<f64>>, family: Option<String>) -> Tile {
+    let rewind = expect_context::<Rewind>();
+    let recorded = rate_trend(family.clone());
+
+    let rate = Memo::new(move |_| {
+        let of_trend = || recorded.read().steps.value_at(rewind.moment()?);
+        live.get()
+            .or_else(|| rewind.recorded_rate(family.as_deref()))
+            .or_else(of_trend)
+    });
+
+    let trend = Memo::new(move |_| {
+        let mut trend = recorded.get();
+        let is_live = rewind.moment().is_none() && !shows_files();
+        if is_live && rate.get().is_none() {
+            trend.steps.0.clear();
+        }
+        trend
+    });
 
     let note = move || match rate.get() {
         Some(_) => "per second".to_owned(),
@@ -151,7 +168,7 @@ pub(crate) fn rate_tile(rate: Signal<Option<f64>>, family: Option<String>) -> Ti
         figure: Signal::derive(move || format_rate(rate.get())),
         note: Signal::derive(note),
         level: Signal::stored(Level::Ok),
-        trend: Some(trend),
+        trend: Some(trend.into()),
     }
 }
 

@@ -13,7 +13,9 @@ use crate::api::ApiError;
 use crate::router::{MOMENT, Page, Router, SPAN, UrlOption, ZOOM};
 use crate::state::fetch::is_loading;
 use crate::state::{Clock, Fetch, Toasts, use_fetch};
-use crate::timeline::{DAY_MS, HOUR_MS, TimeRange, average_waiters, gap_sides, map_axis};
+use crate::timeline::{
+    DAY_MS, HOUR_MS, TimeRange, acquisition_rate_at, average_waiters, gap_sides, map_axis,
+};
 use crate::{api, text};
 
 /// How often the newest part of the charts is loaded. Short charts move faster, because each second is a large part of them.
@@ -273,6 +275,25 @@ impl Rewind {
     /// The moment in the past that the page shows. Reactive.
     pub(crate) fn moment(self) -> Option<Timestamp> {
         self.clock.moment.get()
+    }
+
+    /// The acquisitions per second of a lock, of a family, or without a name of all locks, at the moment in the past that the page
+    /// shows. A rewound view has no rates. Reactive.
+    pub(crate) fn recorded_rate(self, name: Option<&str>) -> Option<f64> {
+        let at = self.moment()?;
+
+        self.with_map(|map| {
+            let acquisitions = match name {
+                // The members of a large family are not counted one by one.
+                Some(name) => {
+                    &map.row(name)
+                        .filter(|row| row.family.is_none())?
+                        .acquisitions
+                }
+                None => &map.acquisitions,
+            };
+            acquisition_rate_at(map, acquisitions, at)
+        })?
     }
 
     /// The range of the chart. Reactive.

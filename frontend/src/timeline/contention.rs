@@ -3,7 +3,7 @@
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::ContentionMap;
 
-use crate::timeline::{Shape, Steps, TimeRange, columns};
+use crate::timeline::{RATE_WINDOW_MS, Shape, Steps, TimeRange, columns};
 
 /// The lowest scale, so that a single waiter does not fill a row.
 const MIN_TOP: f64 = 8.0;
@@ -54,6 +54,21 @@ pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
 
     let window_ms = (map.from.millis_until(map.to) / WINDOWS_PER_MAP).max(MIN_WINDOW_MS);
     per_recorded_time(map, acquisitions, window_ms, 1_000.0)
+}
+
+/// Acquisitions per second in the window of a live rate that ends at `at`. `None` if the columns are wider than that window.
+pub fn acquisition_rate_at(
+    map: &ContentionMap,
+    acquisitions: &[u64],
+    at: Timestamp,
+) -> Option<f64> {
+    let count = RATE_WINDOW_MS.checked_div(map.column_ms)? as usize;
+    let end = (map.from.millis_until(at) / map.column_ms) as usize;
+    let window = end.saturating_sub(count)..end;
+
+    let millis: u64 = map.recorded_ms.get(window.clone())?.iter().sum();
+    let sum: u64 = acquisitions.get(window)?.iter().sum();
+    (millis > 0).then(|| sum as f64 * 1_000.0 / millis as f64)
 }
 
 /// The sum for each `unit_ms` of recorded time. A column with less than `window_ms` of it takes in its neighbours, the earlier
@@ -159,6 +174,14 @@ mod tests {
             values(&rates),
             [Some(2.0), Some(2.0), Some(2.0), None, Some(0.0)]
         );
+    }
+
+    #[test]
+    fn rate_at_a_moment_ignores_later_columns() {
+        let map = map(&[1_000, 0, 1_000, 1_000]);
+        let rate = |at| acquisition_rate_at(&map, &[1, 0, 3, 50], Timestamp(at));
+
+        assert_eq!([0, 3_500].map(rate), [None, Some(2.0)]);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::hash::Hash;
 use leptos::prelude::*;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::LockList;
-use zooscope_protocol::{Lock, LockFamily, ZnodePath};
+use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
 
 use super::{OPEN_FAMILY, group_key, holder_names, known_number, waiter_text};
 use crate::components::{
@@ -48,9 +48,7 @@ const LOCK_COLUMNS: &[Column<Row<Lock>>] = &[
         view! { <span data-testid="waiter-count" title=hint>{highlighted(lock, waiter_text)}</span> }.into_any()
     })
     .narrow_suffix(" waiting"),
-    Column::new("c-rate right num", "Rate", |lock| {
-        rate(move || lock.read().as_ref()?.rate)
-    }),
+    Column::new("c-rate right num", "Rate", lock_rate),
     Column::new("c-wait right", "Longest wait", |lock| {
         view! { <span data-testid="longest-wait">{longest_wait(lock)}</span> }.into_any()
     })
@@ -80,9 +78,7 @@ const FAMILY_COLUMNS: &[Column<Row<LockFamily>>] = &[
         },
     )
     .narrow_suffix(" waiting"),
-    Column::new("c-rate right num", "Rate", |family| {
-        rate(move || family.read().as_ref()?.rate)
-    }),
+    Column::new("c-rate right num", "Rate", family_rate),
     Column::new("c-wait right", "Longest wait", |family: Row<LockFamily>| {
         let worst = Memo::new(move |_| family.read().as_ref()?.contended_members.first().cloned());
         view! { <span data-testid="longest-wait">{longest_wait(worst)}</span> }.into_any()
@@ -274,6 +270,31 @@ fn lock_name(lock: Row<Lock>) -> AnyView {
 /// A click on the strip opens its row instead of a moment.
 fn row_strip(name: String) -> AnyView {
     view! { <div inert=true>{heat_strip(name)}</div> }.into_any()
+}
+
+fn lock_rate(lock: Row<Lock>) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    rate(move || {
+        let lock = lock.read();
+        let lock = lock
+            .as_ref()
+            .filter(|lock| lock.kind != LockKind::Election)?;
+        lock.rate
+            .or_else(|| rewind.recorded_rate(Some(lock.path.as_str())))
+    })
+}
+
+fn family_rate(family: Row<LockFamily>) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    rate(move || {
+        let family = family.read();
+        let family = family.as_ref()?;
+        family
+            .rate
+            .or_else(|| rewind.recorded_rate(Some(family.pattern.as_str())))
+    })
 }
 
 fn rate(per_second: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
