@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemState, StepKind};
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Lock, Timestamp, View, ZnodePath};
+use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
 
 use crate::components::{dynamic, figure, text_of};
 use crate::format::{format_duration, format_number, or_unknown};
@@ -60,16 +60,34 @@ fn lock_figures(path: ZnodePath) -> AnyView {
             ..lock
         })
     });
-    let waiter_count = move || {
-        let count = lock.read().as_ref().map(|lock| lock.waiter_count);
-        or_unknown(count.map(|count| format_number(count.into())))
-    };
 
     view! {
         {figure("Held for", None, view! { <span data-testid="held-for">{time_held(lock)}</span> })}
-        {figure("Waiting", None, view! { <span data-testid="waiter-count">{dynamic(waiter_count)}</span> })}
+        {waiter_figure(lock)}
         {figure("Longest wait", None, view! { <span data-testid="longest-wait">{longest_wait(lock)}</span> })}
     }
+    .into_any()
+}
+
+fn waiter_figure(lock: Memo<Option<Lock>>) -> AnyView {
+    let is_election = Memo::new(move |_| {
+        let kind = lock.read().as_ref().map(|lock| lock.kind);
+        kind == Some(LockKind::Election)
+    });
+    let count = move || {
+        let lock = lock.read();
+        let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
+        or_unknown(known.map(|lock| format_number(lock.waiter_count.into())))
+    };
+
+    dynamic(move || match is_election.get() {
+        true => figure("Standbys", None, dynamic(count)),
+        false => figure(
+            "Waiting",
+            None,
+            view! { <span data-testid="waiter-count">{dynamic(count)}</span> },
+        ),
+    })
     .into_any()
 }
 
