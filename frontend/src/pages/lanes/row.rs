@@ -169,6 +169,14 @@ impl LaneRow {
         lock.findings.iter().filter(is_shown).cloned().collect()
     }
 
+    /// Whether it waits for the lane above, so that a line connects them.
+    fn is_linked(self, above: Memo<Option<LaneKey>>) -> bool {
+        self.place
+            .read()
+            .as_ref()
+            .is_some_and(|place| place.waits_for.is_some() && place.waits_for == above.get())
+    }
+
     /// Only a watch that the servers report.
     fn watch(self) -> Option<String> {
         let place = self.place.read();
@@ -220,7 +228,7 @@ pub(super) fn lane_row(
                 {time_shapes(Vec::new, shapes, Vec::new)}
                 {when(move || role.get() != Role::Absent, move || present_bar(row, above))}
             </div>
-            {client_cells(row, key, selected)}
+            {client_cells(row, key, above, selected)}
         </div>
     }
     .into_any()
@@ -239,7 +247,7 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
         let lock = state.lock.read();
         text::overdue_hold(lock.as_ref().filter(|_| is_blocker)?, state.now())
     });
-    let watch = Memo::new(move |_| row.watch());
+    let watch = Memo::new(move |_| row.watch().filter(|_| row.is_linked(above)));
     let watch_label = move || {
         let watch = watch.get()?;
         Some(view! { <span class="lane-note" data-testid="watch">{watch}</span> })
@@ -247,9 +255,7 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
 
     let link = Memo::new(move |_| {
         let place = place.read();
-        let next_to_awaited = place
-            .as_ref()
-            .filter(|place| place.waits_for.is_some() && place.waits_for == above.get());
+        let next_to_awaited = place.as_ref().filter(|_| row.is_linked(above));
         match next_to_awaited.map(|place| place.member.is_watch_reported) {
             Some(true) => "lane-link watched",
             Some(false) => "lane-link expected",
@@ -281,7 +287,12 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
     .into_any()
 }
 
-fn client_cells(row: LaneRow, key: LaneKey, selected: RwSignal<Option<LaneKey>>) -> AnyView {
+fn client_cells(
+    row: LaneRow,
+    key: LaneKey,
+    above: Memo<Option<LaneKey>>,
+    selected: RwSignal<Option<LaneKey>>,
+) -> AnyView {
     let LaneRow {
         state, lane, role, ..
     } = row;
@@ -314,6 +325,14 @@ fn client_cells(row: LaneRow, key: LaneKey, selected: RwSignal<Option<LaneKey>>)
     let findings = Memo::new(move |_| row.findings());
     let marks = move || findings.read().first().map(finding_mark);
 
+    // A short bar has no room for this label, and no line shows the watch.
+    let watch = Memo::new(move |_| row.watch().filter(|_| !row.is_linked(above)));
+    let watch_label = move || {
+        let watch = watch.get()?;
+        let title = watch.clone();
+        Some(view! { <span class="lane-watch" title=title data-testid="watch">{watch}</span> })
+    };
+
     let own_key = key.clone();
     let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&own_key));
     let toggle = move |_| selected.set((!is_selected.get_untracked()).then(|| key.clone()));
@@ -331,6 +350,7 @@ fn client_cells(row: LaneRow, key: LaneKey, selected: RwSignal<Option<LaneKey>>)
             <span class="lane-time" data-testid=move || time_testid.get()>
                 {when(move || role.get() != Role::Absent, time)}
             </span>
+            {dynamic(watch_label)}
         </button>
     }
     .into_any()
