@@ -145,7 +145,7 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
     .into_any()
 }
 
-fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
+pub(super) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
     let ends_at_line = Memo::new(move |_| state.ends_at_line());
 
     Memo::new(move |_| {

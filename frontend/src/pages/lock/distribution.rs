@@ -1,16 +1,16 @@
 //! The distributions of a lock's holds and waits, with the present ones marked.
 
 use leptos::prelude::*;
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{LockDurations, Percentiles};
 use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::{MemberState, Timestamp};
 
 use crate::components::{dynamic, level_class, level_of, percent, time_shapes};
 use crate::format::{Level, format_duration, format_latency, or_unknown};
-use crate::pages::lanes::LockState;
+use crate::pages::lanes::{LockState, use_lanes};
 use crate::state::utc_offset_minutes;
 use crate::text;
-use crate::timeline::{CHART_WIDTH, HistogramScale};
+use crate::timeline::{CHART_WIDTH, HistogramScale, Lane};
 
 /// More marks than this could not be told apart.
 const MAX_MARKS: usize = 50;
@@ -29,14 +29,20 @@ impl Quantity {
         }
     }
 
-    /// The starts of the present ones.
-    fn starts(self, line: &LockDetail) -> Vec<Timestamp> {
+    /// The starts of the present ones. Reactive.
+    fn starts(self, line: &LockDetail, lanes: Memo<Vec<Lane>>) -> Vec<Timestamp> {
         match self {
-            Self::Holds => line
-                .lock
-                .iter()
-                .filter_map(|lock| Some(lock.time_held()?.since))
-                .collect(),
+            Self::Holds => {
+                let first = line.lock.as_ref().and_then(|lock| lock.time_held());
+
+                // Only a lock with several holders pays for computing the lanes.
+                let mut starts = match line.holders.len() {
+                    0 | 1 => Vec::new(),
+                    _ => later_hold_starts(&lanes.read()),
+                };
+                starts.extend(first.map(|held| held.since));
+                starts
+            }
             Self::Waits => {
                 let step = line.waiters.len().div_ceil(MAX_MARKS).max(1);
                 line.waiters
@@ -57,6 +63,18 @@ impl Quantity {
             Self::Waits => Level::Ok,
         }
     }
+}
+
+/// Of the holders after the first, as far as their lanes show a duration.
+fn later_hold_starts(lanes: &[Lane]) -> Vec<Timestamp> {
+    lanes
+        .iter()
+        .filter_map(|lane| lane.place.as_ref())
+        .filter(|place| place.index > 0 && place.member.state == MemberState::Holding)
+        .filter(|place| place.is_acquisition_recorded || place.member.has_stat())
+        .map(|place| place.since)
+        .take(MAX_MARKS)
+        .collect()
 }
 
 pub(super) fn distributions(state: LockState) -> AnyView {
@@ -139,10 +157,13 @@ fn percentile_text(all: &Percentiles, millis: u64) -> String {
 }
 
 fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> AnyView {
+    let lanes = use_lanes(state);
     let present = Memo::new(move |_| {
         let line = state.line.read();
         let line = line.as_ref().filter(|_| state.ends_at_line());
-        let starts = line.map(|line| quantity.starts(line)).unwrap_or_default();
+        let starts = line
+            .map(|line| quantity.starts(line, lanes))
+            .unwrap_or_default();
 
         let now = state.now();
         starts
@@ -164,9 +185,11 @@ fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> An
     });
     let caption_at = Memo::new(move |_| Some(scale.get().position(longest.get()?)));
 
+    let is_several = Memo::new(move |_| present.read().len() > 1);
     let caption = move || {
         let at = caption_at.get()?.clamp(130.0, CHART_WIDTH - 130.0);
         let text = match quantity {
+            Quantity::Holds if is_several.get() => "Holding now",
             Quantity::Holds => "This hold",
             Quantity::Waits => "Waiting now",
         };
