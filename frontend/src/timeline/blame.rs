@@ -67,8 +67,7 @@ impl Blame {
     /// The severity with which the page shows a finding. `None` for a long wait that the blocker explains.
     pub fn shown_severity(&self, finding: &Finding) -> Option<Severity> {
         match self.severity {
-            Some(_) if is_long_wait(finding) => None,
-            None if is_long_wait(finding) => Some(finding.severity.min(Severity::Warn)),
+            Some(severity) if is_long_wait(finding) && severity >= finding.severity => None,
             Some(severity) if is_long_hold(finding) => Some(severity),
             _ => Some(finding.severity),
         }
@@ -150,11 +149,16 @@ mod tests {
         assert_eq!(blame.severity, None);
         assert_eq!(
             blame.shown_severity(&fresh.findings[0]),
-            Some(Severity::Warn)
+            Some(Severity::Critical)
         );
 
         let slow = lock(560_000, Some(Severity::Info));
-        assert_eq!(Blame::of(&slow, NOW).severity, Some(Severity::Warn));
+        let blame = Blame::of(&slow, NOW);
+        assert_eq!(blame.severity, Some(Severity::Warn));
+        assert_eq!(
+            blame.shown_severity(&slow.findings[1]),
+            Some(Severity::Critical)
+        );
     }
 
     #[test]

@@ -13,12 +13,15 @@ use crate::pages::lanes::{LockState, session_link};
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems};
 use crate::text::{self, HeadlinePart};
+use crate::timeline::is_long_wait;
 
 /// A problem of the lock, in a few words.
 #[derive(Clone, PartialEq)]
 struct ProblemPill {
     label: &'static str,
     level: Level,
+    /// Whether it is about waits that the present holder has not caused.
+    is_inherited: bool,
 }
 
 /// The worst first. Reactive.
@@ -33,11 +36,13 @@ fn problem_pills(state: LockState) -> Vec<ProblemPill> {
         Some(ProblemPill {
             label: finding.code().names().label,
             level: level_of(blame.shown_severity(finding)?),
+            is_inherited: is_long_wait(finding),
         })
     };
     let deadlock = lock.deadlocked.then_some(ProblemPill {
         label: "deadlock",
         level: Level::Critical,
+        is_inherited: false,
     });
 
     // A busy lock has infos now and then. They are no problems.
@@ -82,7 +87,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
         }))
     });
     let pills = Memo::new(move |_| problem_pills(state));
-    let pill = move |ProblemPill { label, level }| {
+    let pill = move |ProblemPill { label, level, .. }| {
         view! {
             <a class=format!("pill {}", level_class(level)) href=move || problem_href.get() data-testid="lock-problem">
                 {level_mark(level)} <span class="pill-label">{label}</span>
@@ -123,10 +128,14 @@ pub(super) fn headline(state: LockState) -> AnyView {
         lock, blame, kind, ..
     } = state;
 
+    // The emblem stands beside the holder's name, so the waits of a predecessor don't turn it red.
     let level = Memo::new(move |_| {
-        problem_pills(state)
-            .first()
-            .map_or(Level::Ok, |pill| pill.level)
+        let level = |pill: ProblemPill| match pill.is_inherited {
+            true => pill.level.min(Level::Warn),
+            false => pill.level,
+        };
+        let levels = problem_pills(state).into_iter().map(level);
+        levels.max().unwrap_or(Level::Ok)
     });
     let blocker_level = Memo::new(move |_| blame.read().severity.map_or(Level::Ok, level_of));
     let parts = Memo::new(move |_| {
