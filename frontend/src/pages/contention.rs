@@ -65,7 +65,10 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let start_note =
         Memo::new(move |_| Some(text::history_start(rewind.start()?, clock.present())));
-    let all_locks = Memo::new(move |_| text::all_of(summary.read().locks, "locks"));
+    let all_locks = Memo::new(move |_| {
+        let summary = summary.read();
+        text::all_of(summary.locks.saturating_sub(summary.elections), "locks")
+    });
 
     view! {
         <section class="panel contention" aria-label="Contention" data-testid="contention">
