@@ -43,7 +43,7 @@ pub(crate) fn ensemble_page() -> AnyView {
                     {dynamic(move || health.pill())} <span class="soft">{dynamic(verdict)}</span>
                 </p>
                 <span class="spacer"></span>
-                {span_control()}
+                {when(move || !router.is_rewound(), span_control)}
             </header>
             <div class="body">
                 {dynamic(move || finding_list(&findings.read()))}
