@@ -154,7 +154,7 @@ pub fn confidence(confidence: Confidence) -> (&'static str, &'static str) {
     match confidence {
         Confidence::Declared => (
             "declared",
-            "Declared in the configuration or under Recipes.",
+            "Declared in the configuration or under Settings.",
         ),
         Confidence::Certain => ("certain", "Only this recipe creates such znodes."),
         Confidence::Likely => ("likely", UNCERTAIN_LOCK),

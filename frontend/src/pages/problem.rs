@@ -289,7 +289,7 @@ fn steps_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
 fn missing_actions_note(incident: &Incident) -> Option<AnyView> {
     incident
         .actions_incomplete
-        .then(|| footnote("Some actions may be missing here. See Audit."))
+        .then(|| footnote("Some actions may be missing here. See the audit log under History."))
 }
 
 fn step_line(step: &ProblemStep) -> AnyView {

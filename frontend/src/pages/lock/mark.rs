@@ -91,7 +91,7 @@ fn mark_button(
 
             let name = &declaration.name;
             toasts.show_success(format!(
-                "Saved declared.{name}. You can remove it on the Recipes page."
+                "Saved declared.{name}. You can remove it under Settings."
             ));
             Ok(())
         });
