@@ -378,12 +378,9 @@ pub fn in_previous_order(before: &[LaneKey], mut keys: Vec<LaneKey>) -> Vec<Lane
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::ZnodePath;
-    use zooscope_protocol::fact::Statement;
-    use zooscope_protocol::gap::GapCauseCode;
-    use zooscope_protocol::history::RecordingGap;
 
     use super::*;
-    use crate::timeline::lock::tests::{NOW, contender, span, timeline};
+    use crate::timeline::lock::tests::{NOW, contender, span, timeline, timeline_with_gap};
 
     fn member(client: &str, created: i64, state: MemberState) -> Member {
         let name = format!("{client}-{created}");
@@ -482,16 +479,7 @@ mod tests {
 
     #[test]
     fn lanes_have_holes_at_gaps() {
-        let gap = RecordingGap {
-            since: Timestamp(400),
-            until: Some(Timestamp(500)),
-            cause: Statement::without_fact(GapCauseCode::Disconnected, String::new()),
-        };
-        let timeline = LockTimeline {
-            gaps: vec![gap],
-            ..timeline()
-        };
-
+        let timeline = timeline_with_gap();
         let lanes = merge(None, Some(&timeline));
         assert_eq!(lanes[0].long_holds, [span(100, 400), span(500, 700)]);
     }

@@ -258,21 +258,26 @@ pub(super) mod tests {
         }
     }
 
+    /// Nothing is recorded from 400 to 500.
+    pub(in crate::timeline) fn timeline_with_gap() -> LockTimeline {
+        let gap = RecordingGap {
+            since: Timestamp(400),
+            until: Some(Timestamp(500)),
+            cause: Statement::without_fact(GapCauseCode::Disconnected, String::new()),
+        };
+        LockTimeline {
+            gaps: vec![gap],
+            ..timeline()
+        }
+    }
+
     pub(in crate::timeline) fn span(start: i64, end: i64) -> Span {
         (Timestamp(start), Timestamp(end))
     }
 
     #[test]
     fn lock_is_unknown_in_a_gap() {
-        let gap = RecordingGap {
-            since: Timestamp(400),
-            until: Some(Timestamp(500)),
-            cause: Statement::without_fact(GapCauseCode::Disconnected, String::new()),
-        };
-        let timeline = LockTimeline {
-            gaps: vec![gap],
-            ..timeline()
-        };
+        let timeline = timeline_with_gap();
         assert_eq!(lock_at(&timeline, Timestamp(450)), None);
         assert!(lock_at(&timeline, Timestamp(500)).is_some());
     }
