@@ -97,14 +97,11 @@ fn out_rate(queue: Row<Queue>) -> AnyView {
 }
 
 fn depth_trend(queue: Row<Queue>) -> AnyView {
-    sparkline(move || {
-        queue
-            .read()
-            .as_ref()
-            .map(|queue| queue.trend.clone())
-            .unwrap_or_default()
-    })
-    .into_any()
+    let depths = move || {
+        let depths = queue.read().as_ref().map(|queue| queue.trend.clone());
+        depths.unwrap_or_default()
+    };
+    sparkline(depths, crate::text::depth_trend).into_any()
 }
 
 /// How much one step of the wheel or of a pinch zooms a chart. Above 1 it zooms in.

@@ -215,10 +215,15 @@ pub fn all_of(count: u32, plural: &str) -> String {
     }
 }
 
-pub fn trend(first: Option<u32>, last: Option<u32>) -> String {
-    match (first, last) {
-        (Some(first), Some(last)) => format!("from {first} to {last}"),
-        _ => "no data yet".to_owned(),
+pub fn depth_trend(depths: &[u32]) -> String {
+    let number = |depth: Option<&u32>| depth.map(|depth| format_number(u64::from(*depth)));
+    let figures = [depths.first(), depths.last(), depths.iter().max()];
+
+    match figures.map(number) {
+        [Some(first), Some(last), Some(top)] => {
+            format!("Items queued: from {first} to {last}. Scale: 0–{top}.")
+        }
+        _ => "Items queued: no data".to_owned(),
     }
 }
 

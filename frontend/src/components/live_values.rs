@@ -235,10 +235,13 @@ pub(crate) fn highlight_class(
 const SPARKLINE_WIDTH: f64 = 72.0;
 const SPARKLINE_HEIGHT: f64 = 18.0;
 
-pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> impl IntoView {
+/// The chart has no room for a scale, so `describe` names the quantity and the scale in its tooltip.
+pub(crate) fn sparkline(
+    values: impl Fn() -> Vec<u32> + Send + Sync + 'static,
+    describe: impl Fn(&[u32]) -> String + Send + Sync + 'static,
+) -> impl IntoView {
     let values = Memo::new(move |_| values());
-    let text =
-        move || values.with(|values| text::trend(values.first().copied(), values.last().copied()));
+    let label = Memo::new(move |_| describe(&values.read()));
     let line =
         move || values.with(|values| polyline_points(values, SPARKLINE_WIDTH, SPARKLINE_HEIGHT));
 
@@ -252,17 +255,19 @@ pub(crate) fn sparkline(values: impl Fn() -> Vec<u32> + Send + Sync + 'static) -
     };
 
     view! {
-        <svg
-            class="sparkline"
-            viewBox="0 0 72 18"
-            width="72"
-            height="18"
-            role="img"
-            aria-label=text
-            preserveAspectRatio="none"
-        >
-            <polygon points=area></polygon>
-            <polyline points=line></polyline>
-        </svg>
+        <span class="sparkline-tooltip" title=label>
+            <svg
+                class="sparkline"
+                viewBox="0 0 72 18"
+                width="72"
+                height="18"
+                role="img"
+                aria-label=label
+                preserveAspectRatio="none"
+            >
+                <polygon points=area></polygon>
+                <polyline points=line></polyline>
+            </svg>
+        </span>
     }
 }

@@ -181,6 +181,12 @@ fn growth_row(growth: &Growth) -> AnyView {
     };
 
     let lowest = growth.trend.iter().copied().min().unwrap_or(0);
+    let highest = growth.trend.iter().copied().max().unwrap_or(0);
+    let scale = format!(
+        "Change in the number of znodes. Scale: {} to {}.",
+        signed(lowest, format_number),
+        signed(highest, format_number)
+    );
     let trend: Vec<_> = growth
         .trend
         .iter()
@@ -190,7 +196,7 @@ fn growth_row(growth: &Growth) -> AnyView {
     view! {
         <tr>
             <td class="o-path mono"><a class="link" href=href>{path_text(growth.path.as_str())}</a></td>
-            <td class="o-trend" data-label="Trend">{sparkline(move || trend.clone())}</td>
+            <td class="o-trend" data-label="Trend">{sparkline(move || trend.clone(), move |_| scale.clone())}</td>
             {amount("Znodes", signed(growth.znodes, format_number))}
             {amount("Data", signed(growth.bytes, format_size))}
         </tr>
