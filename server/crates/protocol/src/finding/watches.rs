@@ -251,8 +251,8 @@ impl FindingType for HolderWaits {
         waiting. The lock does not follow the detected recipe. Its real holder is unknown, so the \
         console will not release this client.";
     const FIX: &str = "\
-        Find out how the application orders its contenders, and declare that recipe on the \
-        Recipes page or in the configuration file (`[[recipe]]`).";
+        Find out how the application orders its contenders, and declare that recipe in \
+        Settings → Recipes or in the configuration file (`[[recipe]]`).";
 
     fn sentence(&self) -> String {
         format!(

@@ -299,7 +299,7 @@ fn holder_unchecked(is_pending: bool) -> &'static str {
         "The holder is not verified yet. Start the action again to recheck."
     } else {
         "The holder is not verified. The console is disconnected, or a ZooKeeper server does not \
-         report its watches; the Sessions page shows which. If in doubt, look at the client's log."
+         report its watches; Locks → Sessions shows which. If in doubt, look at the client's log."
     }
 }
 

@@ -87,7 +87,7 @@ reasons! {
         #[refusal(
             HolderWaits,
             "{} appears to hold this lock, but ZooKeeper's watches show that it is waiting for another client. So the lock does not work \
-             like `{recipe}`, and its holder is unknown. Declare a recipe for `{lock}` on the Recipes page first",
+             like `{recipe}`, and its holder is unknown. Declare a recipe for `{lock}` in Settings → Recipes first",
             client.text()
         )]
         HolderWaits { client: Client, recipe: Verbatim, lock: FactPath },
