@@ -196,7 +196,8 @@ async fn files_follow_the_rules_of_the_configuration() {
         ("files/changes?limit=1000".to_owned(), masked),
         ("files/changes?limit=1000".to_owned(), "heartbeat"),
         ("files/totals".to_owned(), "heartbeat"),
-        ("files/activity".to_owned(), "/shop/jobs"),
+        // The growth of `/shop`, which includes `/shop/jobs`.
+        ("files/activity".to_owned(), r#""znodes":42"#),
         ("files/deletions?q=SERVICE".to_owned(), "service-3"),
         (format!("children?path=/shop&at={at}"), "heartbeat"),
         (format!("search?q=heart&at={at}"), "heartbeat"),
