@@ -30,7 +30,7 @@ async fn main() {
     open_screen(&console, &browser, &lock, "[data-testid=timeline]").await;
 
     wait_for_problem(&console, DEMO, STUCK_LOCK, is_critical).await;
-    take("lock", &lock, "[data-testid=timeline] svg").await;
+    take("lock", &lock, "[data-testid=timeline] .past-hold").await;
     take("locks", "locks", "[data-testid=lock-row] svg").await;
 
     wait_for_problem(&console, DEMO, POISON_ITEM, has_incident).await;
