@@ -112,6 +112,10 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
 /// The holders in a deadlock, or the holder of a lock that does not move. A lock that changes hands has no blocker.
 fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
     let is_deadlock = !cause.finding.deadlocked_locks().is_empty();
+    let is_in_cycle = |holder: &Member| match (&cause.finding.about, holder.session) {
+        (FindingScope::Sessions(cycle), Some(session)) => is_deadlock && cycle.contains(&session),
+        _ => false,
+    };
 
     let blocker = |path: &ZnodePath| {
         let state = revision.full();
@@ -133,7 +137,9 @@ fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
 
         let is_blamed = |holder: &Member| {
             let mut evidence = cause.findings().flat_map(|finding| &finding.members);
-            evidence.any(|member| *member == holder.path) || is_stuck && holder.path == first
+            evidence.any(|member| *member == holder.path)
+                || is_in_cycle(holder)
+                || is_stuck && holder.path == first
         };
         let holder = revision
             .visible_members(holders)

@@ -459,6 +459,7 @@ fn first_deadlock_is_critical_and_offers_marks() {
         [(FindingCode::Deadlock, Severity::Critical)]
     );
     assert_eq!(run.causes()[0].possible_elections, [at("/b")]);
+    assert_eq!(run.causes()[0].blockers.len(), 2);
 }
 
 #[test]
