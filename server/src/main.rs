@@ -243,7 +243,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Client(command) => run_client(command)?,
         Command::Log(flags) => cli::log::run(&flags)?,
         Command::DemoClients { zookeeper, pace } => {
-            block_on(run_demo_clients(zookeeper, pace.into()))?
+            block_on(run_demo_clients(zookeeper, pace.into()))?;
         }
         Command::Config(flags) => print_settings(&Config::load(&flags)?)?,
         Command::Completions { shell } => {

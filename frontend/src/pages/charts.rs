@@ -151,7 +151,6 @@ pub(super) fn queue_chart(
             panels: queue_panels(history),
             gaps: gap_sides(range.get(), &history.gaps),
             marks: marks.get(),
-            ..ChartData::default()
         };
 
         // Empty panels keep their place while the history loads.

@@ -59,7 +59,7 @@ fn missing_lock(state: LockState) -> AnyView {
     let can_load_past = move || !state.has_past.get() && state.recorded_since.get().is_some();
     let past_button = move || {
         button("show-past", "Show its past", move || {
-            state.has_past.set(true)
+            state.has_past.set(true);
         })
     };
 

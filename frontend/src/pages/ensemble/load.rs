@@ -73,7 +73,6 @@ pub(super) fn load_panel(health: Health) -> AnyView {
             panels: panels(history, router.option(GROUP, &GROUPS), &servers.read()),
             gaps: gaps(history, *range),
             marks: history.marks.iter().rev().map(ensemble_mark).collect(),
-            ..ChartData::default()
         };
         history.last_value(data).unwrap_or_default()
     });

@@ -155,7 +155,7 @@ async fn direct_kazoo(mut input: ChildStdin, story: Story) {
         tracing::warn!(%error, "the kazoo clients of the demo have stopped");
     }
 
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// The error is a message for the user.
