@@ -90,17 +90,26 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
     parts
 }
 
-/// `1.6 s`, or `under 0.5 s, estimated`. `None` without evidence.
+/// `1.6 s`, or `under 0.5 s, estimated`. `None` without evidence, and for a lock with shared holds: there it measures how long the first
+/// holder stays first.
 pub fn usual_hold(lock: &Lock) -> Option<String> {
+    if has_shared_holds(lock) {
+        return None;
+    }
+
     Some(format_usual_hold(
         lock.usual_hold_ms?,
         lock.usual_hold_estimated,
     ))
 }
 
+fn has_shared_holds(lock: &Lock) -> bool {
+    matches!(lock.kind, LockKind::ReadWrite | LockKind::Semaphore)
+}
+
 /// The label of the blocker's bar. `None` unless both the hold and the usual one were measured.
 pub fn overdue_hold(lock: &Lock, now: Timestamp) -> Option<String> {
-    let is_measured = lock.held_seen && !lock.usual_hold_estimated;
+    let is_measured = lock.held_seen && !lock.usual_hold_estimated && !has_shared_holds(lock);
     let usual_ms = lock.usual_hold_ms.filter(|_| is_measured)?;
 
     let factor = lock

@@ -1,7 +1,7 @@
 //! Follows the first holder of each lock, and learns from each hold that ends.
 
 use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::{LockKind, Member, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
 
 use super::{Change, Observations};
 use crate::set_entry;
@@ -19,20 +19,7 @@ pub(crate) struct Tenure {
     /// The contenders up to this transaction have waited through a long hold, so they may be standbys. In a rolling restart each of
     /// them leads briefly, which shows neither a lock nor an unstable election.
     pub(crate) standbys_until: Option<Zxid>,
-    /// The holders behind it, such as other readers. One of them is the first holder next.
-    pub(crate) co_holders: Vec<CoHolder>,
 }
-
-/// The start of a hold, like [`Tenure::since`] and [`Tenure::seen`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CoHolder {
-    czxid: Zxid,
-    since: Timestamp,
-    seen: bool,
-}
-
-/// Bounds the work for one change. The hold of a later holder is measured from when it moves up into this number.
-const MAX_FOLLOWED_HOLDERS: usize = 32;
 
 /// Successive terms of an election, none of which has lasted a minute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,36 +50,12 @@ impl Observations {
         was_followed: bool,
     ) {
         let lock = change.catalog.locks.get(path);
-        let holders = lock.and_then(|lock| {
+        let holder = lock.and_then(|lock| {
             let directory = change.catalog.directory(change.tree, path)?;
-            // The members of a group hold nothing, so only the first is followed.
-            let is_shared = matches!(lock.kind, LockKind::ReadWrite | LockKind::Semaphore);
-            let limit = if is_shared { MAX_FOLLOWED_HOLDERS } else { 1 };
-            Some(lock.rule.holders(&directory, limit))
+            lock.rule.holders(&directory, 1).pop()
         });
-        let mut holders = holders.unwrap_or_default().into_iter();
-        let holder = holders.next();
 
-        // No event reports a private holder, so a new lock may have been held for a while.
-        // A group is recognised only with its second member, and may turn out to be a lock.
-        let is_group = lock.is_some_and(|lock| lock.kind == LockKind::Group);
         let known = self.tenures.get(path);
-        let start_of = |holder: &Member| {
-            let earlier = known.into_iter().flat_map(|tenure| &tenure.co_holders);
-            let earlier = earlier
-                .copied()
-                .find(|earlier| holder.has_stat() && earlier.czxid == holder.czxid);
-            let seen = change.is_complete && (holder.has_stat() && !is_group || was_followed);
-
-            earlier.unwrap_or(CoHolder {
-                czxid: holder.czxid,
-                since: if seen { change.at } else { holder.created },
-                seen,
-            })
-        };
-        let start = holder.as_ref().map(start_of);
-        let co_holders: Vec<CoHolder> = holders.map(|holder| start_of(&holder)).collect();
-
         let is_same = known.zip(holder.as_ref()).is_some_and(|(tenure, holder)| {
             // Znodes without a czxid differ in the time at which the console first saw them.
             let may_be_same =
@@ -100,13 +63,6 @@ impl Observations {
             may_be_same && tenure.holder == holder.path && tenure.czxid == holder.czxid
         });
         if is_same {
-            if let Some(tenure) = known.filter(|tenure| tenure.co_holders != co_holders) {
-                let tenure = Tenure {
-                    co_holders,
-                    ..tenure.clone()
-                };
-                self.tenures.insert(path.clone(), tenure);
-            }
             return;
         }
 
@@ -115,18 +71,21 @@ impl Observations {
             None => None,
         };
 
-        let Some((holder, start)) = holder.zip(start) else {
+        let Some(holder) = holder else {
             set_entry(&mut self.tenures, path, None);
             return;
         };
 
+        // No event reports a private holder, so a new lock may have been held for a while.
+        // A group is recognised only with its second member, and may turn out to be a lock.
+        let is_group = lock.is_some_and(|lock| lock.kind == LockKind::Group);
+        let seen = change.is_complete && (holder.has_stat() && !is_group || was_followed);
         let tenure = Tenure {
+            since: if seen { change.at } else { holder.created },
             holder: holder.path,
             czxid: holder.czxid,
-            since: start.since,
-            seen: start.seen,
+            seen,
             standbys_until,
-            co_holders,
         };
         self.tenures.insert(path.clone(), tenure);
     }

@@ -355,7 +355,6 @@ fn recorded_observations(
                 since,
                 seen: seen.is_some(),
                 standbys_until: None,
-                co_holders: Vec::new(),
             };
 
             if let Some(since) = znodes

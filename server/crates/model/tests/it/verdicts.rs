@@ -244,26 +244,6 @@ fn holder_that_takes_the_usual_time_is_not_blamed() {
 }
 
 #[test]
-fn shared_hold_is_measured_from_its_acquisition() {
-    const READER: Prefix = |object| format!("{}__rlock__", hex(object));
-    let path = "/locks/catalog";
-    let mut run = Run::new();
-
-    // The second reader queues long before it acquires the lock, and becomes the first holder long after that.
-    let writer = run.join(path, KAZOO, 1);
-    let first = run.join(path, READER, 2);
-    run.join(path, READER, 3);
-    run.wait(10);
-    run.leave(&writer);
-    let acquired = run.now.at;
-    run.wait(10);
-    run.leave(&first);
-
-    let lock = views::lock(&run.now, &at(path), 1).unwrap();
-    assert_eq!((lock.held_since, lock.held_seen), (Some(acquired), true));
-}
-
-#[test]
 fn declaration_outranks_name_and_short_holds() {
     let mark = |name: &str, path: &str, kind| Declaration {
         kind: Some(kind),
