@@ -93,7 +93,7 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
 /// `1.6 s`, or `under 0.5 s, estimated`. `None` without evidence, and for a lock with shared holds: there it measures how long the first
 /// holder stays first.
 pub fn usual_hold(lock: &Lock) -> Option<String> {
-    if has_shared_holds(lock) {
+    if lock.kind.has_shared_holds() {
         return None;
     }
 
@@ -103,13 +103,9 @@ pub fn usual_hold(lock: &Lock) -> Option<String> {
     ))
 }
 
-fn has_shared_holds(lock: &Lock) -> bool {
-    matches!(lock.kind, LockKind::ReadWrite | LockKind::Semaphore)
-}
-
 /// The label of the blocker's bar. `None` unless both the hold and the usual one were measured.
 pub fn overdue_hold(lock: &Lock, now: Timestamp) -> Option<String> {
-    let is_measured = lock.held_seen && !lock.usual_hold_estimated && !has_shared_holds(lock);
+    let is_measured = lock.held_seen && !lock.usual_hold_estimated && !lock.kind.has_shared_holds();
     let usual_ms = lock.usual_hold_ms.filter(|_| is_measured)?;
 
     let factor = lock

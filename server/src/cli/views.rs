@@ -519,9 +519,9 @@ fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     let is_first_holder = lock.holders.first() == Some(member);
     if is_first_holder
         && lock.held_seen
-        && let Some(acquired) = lock.held_since
+        && let Some(held) = lock.time_held()
     {
-        return since(acquired);
+        return held.text(now);
     }
 
     match (member.state, member.has_stat()) {

@@ -62,7 +62,11 @@ fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle) -> AnyView {
         let lock = detail.lock.as_ref()?;
 
         let first_since = lock.held_since.filter(|_| index == 0);
-        let start = HoldStart::new(first_since.is_some() && lock.held_seen, holder.has_stat());
+        let start = HoldStart::of_first(
+            lock.kind,
+            first_since.is_some() && lock.held_seen,
+            holder.has_stat(),
+        );
         start.time_held(first_since.unwrap_or(holder.created))
     });
 

@@ -31,6 +31,13 @@ pub enum LockKind {
     Group,
 }
 
+impl LockKind {
+    /// Whether several clients can hold such a lock at once, and still take turns.
+    pub fn has_shared_holds(self) -> bool {
+        matches!(self, Self::ReadWrite | Self::Semaphore)
+    }
+}
+
 /// The order in which consumers take items.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,

@@ -49,6 +49,7 @@ pub struct Lock {
     /// The level of the problem that it has, or behind which its holder waits.
     pub harm_level: HarmLevel,
     /// When the first holder acquired the lock, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
+    /// In a read/write lock or a semaphore it is when that holder became the first, which may be later.
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
@@ -300,7 +301,7 @@ impl Lock {
     /// How long the first holder has held it. `None` if it is free, or if that is unknown.
     pub fn time_held(&self) -> Option<Elapsed> {
         let has_stats = self.holders.iter().all(Member::has_stat);
-        HoldStart::new(self.held_seen, has_stats).time_held(self.held_since?)
+        HoldStart::of_first(self.kind, self.held_seen, has_stats).time_held(self.held_since?)
     }
 
     /// How long the first waiter has waited. It is a lower bound if ZooKeeper withholds the stat of a waiter.

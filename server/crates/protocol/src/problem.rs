@@ -499,7 +499,7 @@ impl Blocker {
             HoldStart::Acquired if is_end_seen => Bound::Exact,
             HoldStart::Queued if is_end_seen => Bound::AtMost,
             HoldStart::Queued => Bound::About,
-            HoldStart::Acquired | HoldStart::Found => Bound::AtLeast,
+            HoldStart::Acquired | HoldStart::Found | HoldStart::Oldest => Bound::AtLeast,
         };
 
         Elapsed {

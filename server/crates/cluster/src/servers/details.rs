@@ -215,7 +215,6 @@ impl DetailsPoller {
 
     /// `None` if the list of connections is not needed.
     fn hosts_interval(&self, statistics: &Statistics, request: DetailsRequest) -> Option<Duration> {
-        // This number includes the connection of `srvr`.
         let connections = statistics.connections.unwrap_or_default();
         let is_refusing = self
             .refused_connections

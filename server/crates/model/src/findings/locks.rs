@@ -81,12 +81,14 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             .and_then(|directory| lock.rule.holders(&directory, 1).pop());
         let Some(holder) = holder else { continue };
 
+        // Where holds overlap, it only measures how long the first holder stays the first.
+        let usual = usual.filter(|_| !lock.kind.has_shared_holds());
         let hold = LongHold {
             lock: path.into(),
             holder: state.client(&holder),
             other_holders: lock.counts.held_by.saturating_sub(1),
             since: tenure.since,
-            start: HoldStart::new(tenure.seen, holder.has_stat()),
+            start: HoldStart::of_first(lock.kind, tenure.seen, holder.has_stat()),
             usual_ms: usual.map(|usual| usual.ms),
             is_usual_estimated: usual.is_some_and(|usual| usual.is_estimate),
             waiter_count: lock.counts.waiter_count,

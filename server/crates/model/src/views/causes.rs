@@ -153,7 +153,8 @@ fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
         } else {
             holder.created
         };
-        let start = HoldStart::new(is_first && tenure.seen, holder.has_stat());
+        let kind = revision.lock(path)?.kind;
+        let start = HoldStart::of_first(kind, is_first && tenure.seen, holder.has_stat());
         let blocked = match holder.session {
             Some(session) if is_deadlock => revision.waits().blocked_by_session(session),
             _ => revision.waits().blocked_by_lock(path),

@@ -250,7 +250,8 @@ fn time_held(revision: &Revision, lock: &ZnodePath, member: &Member) -> Option<E
 
     let tenure = revision.observations.tenures.get(lock);
     let tenure = tenure.filter(|tenure| tenure.holder == member.path);
-    let start = HoldStart::new(tenure.is_some_and(|tenure| tenure.seen), member.has_stat());
+    let is_seen = tenure.is_some_and(|tenure| tenure.seen);
+    let start = HoldStart::of_first(revision.lock(lock)?.kind, is_seen, member.has_stat());
     start.time_held(tenure.map_or(member.created, |tenure| tenure.since))
 }
 

@@ -244,6 +244,25 @@ fn holder_that_takes_the_usual_time_is_not_blamed() {
 }
 
 #[test]
+fn hold_of_the_oldest_reader_is_a_lower_bound() {
+    const READER: Prefix = |object| format!("{}__rlock__", hex(object));
+    let path = "/locks/catalog";
+    let mut run = Run::new();
+
+    let first = run.join(path, READER, 1);
+    run.join(path, READER, 2);
+    run.join(path, KAZOO, 3);
+    run.wait(10);
+    run.leave(&first);
+    run.wait(70);
+
+    let held = views::lock(&run.now, &at(path), 1).unwrap().time_held();
+    let held = held.unwrap().text(run.now.at);
+    assert!(held.starts_with('≥'), "{held}");
+    assert!(run.sentence().contains(&held), "{}", run.sentence());
+}
+
+#[test]
 fn declaration_outranks_name_and_short_holds() {
     let mark = |name: &str, path: &str, kind| Declaration {
         kind: Some(kind),

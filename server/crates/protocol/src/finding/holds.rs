@@ -9,6 +9,7 @@ use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold}
 use crate::Timestamp;
 use crate::duration::{Bound, Elapsed, format_usual_hold};
 use crate::fact::{Client, FactPath, counted, fact};
+use crate::kind::LockKind;
 use crate::redact::nothing_to_redact;
 use crate::summary::{Phrase, Summary};
 
@@ -221,6 +222,8 @@ pub enum HoldStart {
     Queued,
     /// The console found its private znode. It may have acquired the lock earlier.
     Found,
+    /// The holder became the oldest one of a lock that clients can share. It may have acquired the lock earlier.
+    Oldest,
 }
 
 impl HoldStart {
@@ -233,11 +236,20 @@ impl HoldStart {
         }
     }
 
+    /// For the first holder, whose hold is measured from when it became the first.
+    pub fn of_first(kind: LockKind, is_seen: bool, has_stat: bool) -> Self {
+        match is_seen && kind.has_shared_holds() {
+            true => Self::Oldest,
+            false => Self::new(is_seen, has_stat),
+        }
+    }
+
     /// The duration of a hold that still lasts. `None` if the console only knows when it first saw the znode.
     pub fn time_held(self, since: Timestamp) -> Option<Elapsed> {
         match self {
             Self::Acquired => Some(Elapsed::running(since, Bound::Exact)),
             Self::Queued => Some(Elapsed::running(since, Bound::AtMost)),
+            Self::Oldest => Some(Elapsed::running(since, Bound::AtLeast)),
             Self::Found => None,
         }
     }
@@ -274,6 +286,7 @@ impl LongHold {
             HoldStart::Acquired => format!("It acquired the lock at {since:#}."),
             HoldStart::Queued => format!("It requested the lock at {since:#}."),
             HoldStart::Found => format!("The console first saw it at {since:#}."),
+            HoldStart::Oldest => format!("It has been the oldest holder since {since:#}."),
         };
 
         match self.usual() {

@@ -52,6 +52,7 @@ fn hold_steps(blocker: &Blocker) -> Vec<ProblemStep> {
         HoldStart::Acquired => "acquired",
         HoldStart::Queued => "requested",
         HoldStart::Found => "was first seen holding",
+        HoldStart::Oldest => "became the oldest holder of",
     };
 
     let mut steps = vec![step(
