@@ -221,7 +221,7 @@ async fn compare_locks_with_log(console: &Console) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_fix_of_the_demo_works() {
+async fn demo_offers_only_fixes_that_work() {
     let thresholds = "[thresholds]\nwaiting_s = [10, 12, 60]\ntaken_s = 12\nreturns = 3\n";
     let Fixture { console, zookeeper } = Fixture::start_with(options(), thresholds).await;
     let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
