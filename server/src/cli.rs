@@ -15,6 +15,7 @@ mod moment;
 mod plans;
 mod problems;
 mod source;
+pub(crate) mod terminal;
 mod trees;
 mod views;
 
@@ -26,7 +27,6 @@ use clap::{Args, Subcommand};
 use zooscope::config;
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::Reason;
-use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
 use zooscope_replay::{FindError, LoadError};
 
@@ -38,6 +38,7 @@ pub(crate) use self::files::warn_of_shortages;
 use self::files::{FilesFlags, Lookback};
 use self::lock_argument::LockArgument;
 use self::source::Source;
+use self::terminal::{Stream, one_line};
 use self::trees::{CopyFlags, DiffFlags, ExportFlags, ImportFlags};
 use self::views::{Content, Output};
 
@@ -458,26 +459,31 @@ async fn read(
 fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result<bool, Failure> {
     const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 
-    let bytes = match content {
+    let is_screen = flags.watch && !flags.json;
+    let mut bytes = match content {
         Content::Json(body) => source.json_line(body).into_bytes(),
-        Content::Bytes(bytes) if flags.watch => {
-            let clear = if std::io::stdout().is_terminal() {
-                CLEAR_SCREEN
-            } else {
-                b""
-            };
-            [clear, &bytes, b"\n"].concat()
-        }
+        Content::Text(text) => Stream::Output.adapt(&text).into_bytes(),
         Content::Bytes(bytes) => bytes,
     };
+    if is_screen {
+        bytes.push(b'\n');
+    }
+    if is_screen && std::io::stdout().is_terminal() {
+        bytes = [CLEAR_SCREEN, &bytes].concat();
+    }
 
-    let has_reader = print(bytes)?;
+    let has_reader = print_bytes(bytes)?;
     source.report(flags.json);
     Ok(has_reader)
 }
 
-/// Returns `false` if the reader is gone, as after `| head`.
-pub(crate) fn print(bytes: impl AsRef<[u8]>) -> Result<bool, Failure> {
+/// Prints text, with its colours if the standard output has any. Returns `false` if the reader is gone, as after `| head`.
+pub(crate) fn print(text: impl AsRef<str>) -> Result<bool, Failure> {
+    print_bytes(Stream::Output.adapt(text.as_ref()))
+}
+
+/// Like [`print`], but changes nothing.
+pub(crate) fn print_bytes(bytes: impl AsRef<[u8]>) -> Result<bool, Failure> {
     let mut output = std::io::stdout().lock();
     match output
         .write_all(bytes.as_ref())
@@ -489,11 +495,6 @@ pub(crate) fn print(bytes: impl AsRef<[u8]>) -> Result<bool, Failure> {
             "cannot write the output: {error}"
         ))),
     }
-}
-
-/// Text from ZooKeeper must not control the terminal or imitate another row.
-fn one_line(text: &str) -> String {
-    escape_invisible(text).replace(['\n', '\r', '\t'], " ")
 }
 
 fn left_out(count: u32) -> String {

@@ -4,10 +4,9 @@
 
 /// Prints a line on the standard error. Unlike `eprintln!`, it does not panic if that is closed or full.
 macro_rules! note {
-    ($($arguments:tt)*) => {{
-        let line = format!($($arguments)*) + "\n";
-        let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
-    }};
+    ($($arguments:tt)*) => {
+        $crate::cli::terminal::note(&format!($($arguments)*))
+    };
 }
 
 mod cli;
@@ -249,7 +248,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "zooscope", &mut script);
-            print(script)?;
+            cli::print_bytes(script)?;
         }
         Command::Man { folder } => {
             clap_mangen::generate_to(Cli::command(), folder)

@@ -140,7 +140,7 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
         Some(path) => {
             save(path, &file).with_context(|| format!("cannot write {}", path.display()))?;
         }
-        None => drop(print(file)?),
+        None => drop(super::print_bytes(file)?),
     }
     source.report(false);
 

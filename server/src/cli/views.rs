@@ -41,6 +41,7 @@ pub(super) struct Output {
 #[derive(Clone, PartialEq)]
 pub(super) enum Content {
     Json(Value),
+    Text(String),
     Bytes(Vec<u8>),
 }
 
@@ -96,10 +97,8 @@ pub(super) async fn render(
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) if as_json => {
             Content::Json(read_children(client, &root.path).await?.value)
         }
-        ViewCommand::Tree { root, depth } => {
-            Content::Bytes(tree(client, &root.path, *depth).await?.into())
-        }
-        ViewCommand::Ls(root) => Content::Bytes(tree(client, &root.path, 1).await?.into()),
+        ViewCommand::Tree { root, depth } => Content::Text(tree(client, &root.path, *depth).await?),
+        ViewCommand::Ls(root) => Content::Text(tree(client, &root.path, 1).await?),
         ViewCommand::Get(znode) if as_json => {
             let request = NodeRequest {
                 path: znode.path.clone(),
@@ -237,7 +236,7 @@ fn format<T: DeserializeOwned>(
     Ok(if as_json {
         Content::Json(json.value)
     } else {
-        Content::Bytes(text(json.parse()?).into())
+        Content::Text(text(json.parse()?))
     })
 }
 

@@ -269,7 +269,7 @@ impl Printer<'_> {
 
     /// Returns `false` if the reader is gone.
     fn flush(&mut self) -> Result<bool, Failure> {
-        let has_reader = cli::print(&self.buffer)?;
+        let has_reader = cli::print_bytes(&self.buffer)?;
         self.buffer.clear();
         Ok(has_reader)
     }

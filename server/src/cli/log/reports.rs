@@ -19,7 +19,7 @@ use super::line::write_visible_json;
 use super::{LogFlags, Rules, SumBy};
 use crate::cli::files::{resolve, warn_of_shortages};
 use crate::cli::views::table;
-use crate::cli::{Failure, one_line, print};
+use crate::cli::{Failure, one_line, print, print_bytes};
 
 const DEFAULT_DEPTH: usize = 2;
 
@@ -321,7 +321,7 @@ fn print_json(rows: &[impl Serialize]) -> Result<(), Failure> {
         write_visible_json(&mut buffer, &json).context("cannot format the JSON")?;
         buffer.push(b'\n');
     }
-    print(buffer).map(drop)
+    print_bytes(buffer).map(drop)
 }
 
 fn export_command(flags: &LogFlags, path: &ZnodePath, zxid: Zxid) -> String {

@@ -1,0 +1,200 @@
+//! Colour and line width of the output.
+//!
+//! Text is always painted. [`Stream::adapt`] removes the colours again if the stream has none. Untrusted text must go through
+//! [`one_line`] before it is painted, measured or wrapped.
+
+use std::fmt::Display;
+use std::io::Write as _;
+
+use anstream::{AutoStream, ColorChoice};
+use anstyle::{AnsiColor, Style};
+use console::{Term, measure_text_width};
+use zooscope_protocol::Severity;
+use zooscope_protocol::escape::escape_invisible;
+
+/// The columns of a pipe or a file, and the most for sentences.
+pub(crate) const STANDARD_WIDTH: usize = 100;
+/// A narrower terminal breaks the lines itself.
+const MIN_WIDTH: usize = 60;
+/// The fewest columns that a hanging indent leaves for the text.
+const MIN_TEXT_WIDTH: usize = 30;
+const ESCAPE: char = '\x1b';
+
+/// The role of a piece of text. A colour only repeats what the words or signs say.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tone {
+    Heading,
+    /// Labels, hints and the lines of a tree.
+    Muted,
+    /// A path or a command that the output is about.
+    Name,
+    /// Also an added line.
+    Good,
+    Warning,
+    /// Also an error, or a removed line.
+    Bad,
+}
+
+impl Tone {
+    /// Only the terminal's own palette, which suits its background.
+    pub(crate) const fn style(self) -> Style {
+        match self {
+            Self::Heading => Style::new().bold(),
+            Self::Muted => Style::new().dimmed(),
+            Self::Name => AnsiColor::Cyan.on_default(),
+            Self::Good => AnsiColor::Green.on_default(),
+            Self::Warning => AnsiColor::Yellow.on_default(),
+            Self::Bad => AnsiColor::Red.on_default(),
+        }
+    }
+
+    pub(crate) fn paint(self, text: impl Display) -> String {
+        let style = self.style();
+        format!("{style}{text}{style:#}")
+    }
+}
+
+impl From<Severity> for Tone {
+    fn from(severity: Severity) -> Self {
+        match severity {
+            Severity::Info => Self::Name,
+            Severity::Warn => Self::Warning,
+            Severity::Critical => Self::Bad,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Stream {
+    Output,
+    Error,
+}
+
+impl Stream {
+    /// `None` for a pipe or a file.
+    pub(crate) fn terminal_width(self) -> Option<usize> {
+        let terminal = match self {
+            Self::Output => Term::stdout(),
+            Self::Error => Term::stderr(),
+        };
+        let columns = || {
+            let size = terminal.size_checked();
+            size.map_or(STANDARD_WIDTH, |(_, columns)| columns.into())
+        };
+
+        terminal.is_term().then(|| columns().max(MIN_WIDTH))
+    }
+
+    /// The columns for tables.
+    pub(crate) fn width(self) -> usize {
+        self.terminal_width().unwrap_or(STANDARD_WIDTH)
+    }
+
+    /// Wraps sentences for this stream. See [`wrap`].
+    pub(crate) fn wrap(self, text: &str) -> String {
+        wrap(text, self.width().min(STANDARD_WIDTH))
+    }
+
+    /// Removes the colours, unless this is a terminal and `NO_COLOR` is not set.
+    pub(crate) fn adapt(self, text: &str) -> String {
+        let choice = match self {
+            Self::Output => AutoStream::choice(&std::io::stdout()),
+            Self::Error => AutoStream::choice(&std::io::stderr()),
+        };
+
+        match choice {
+            ColorChoice::Never => unpainted(text),
+            _ => text.to_owned(),
+        }
+    }
+}
+
+/// Prints a line on the standard error. Only a terminal gets it wrapped, because a log needs one line for each message.
+pub(crate) fn note(text: &str) {
+    let text = match Stream::Error.terminal_width() {
+        Some(_) => Stream::Error.wrap(text),
+        None => text.to_owned(),
+    };
+
+    let line = Stream::Error.adapt(&text) + "\n";
+    let _ = std::io::stderr().write_all(line.as_bytes());
+}
+
+/// Text from ZooKeeper must not control the terminal or imitate another row.
+pub(crate) fn one_line(text: &str) -> String {
+    escape_invisible(text).replace(['\n', '\r', '\t'], " ")
+}
+
+/// Unlike the libraries' functions, this leaves all other control characters, which a JSON string may contain.
+pub(crate) fn unpainted(text: &str) -> String {
+    let mut pieces = text.split(ESCAPE);
+    let start = pieces.next().unwrap_or_default();
+    let rest = pieces.map(|piece| piece.split_once('m').map_or(piece, |(_, text)| text));
+
+    std::iter::once(start).chain(rest).collect()
+}
+
+/// The columns that a line takes. Colours take none, and a Chinese character takes two.
+pub(crate) fn width(line: &str) -> usize {
+    measure_text_width(line)
+}
+
+/// Adds spaces up to this width.
+pub(crate) fn pad(text: &str, columns: usize) -> String {
+    text.to_owned() + &" ".repeat(columns.saturating_sub(width(text)))
+}
+
+/// Breaks long lines at spaces. The rest of a line is indented like its start, or like the text after a label and two spaces.
+///
+/// A word is never broken, so that a path can be copied. If it is too long for the indent, it moves to the left.
+pub(crate) fn wrap(text: &str, columns: usize) -> String {
+    let lines = text.split('\n').map(|line| wrap_line(line, columns));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn wrap_line(line: &str, columns: usize) -> String {
+    if width(line) <= columns {
+        return line.to_owned();
+    }
+
+    let (label, text) = split_label(line, columns.saturating_sub(MIN_TEXT_WIDTH));
+    let indent = width(label);
+
+    let mut lines = Vec::new();
+    let mut current = label.to_owned();
+    let mut used = indent;
+    for (index, word) in text.split(' ').enumerate() {
+        let space = if index == 0 { "" } else { " " };
+        let word_width = width(word);
+
+        if used + space.len() + word_width <= columns {
+            current.extend([space, word]);
+            used += space.len() + word_width;
+        } else if !word.is_empty() {
+            let margin = indent.min(columns.saturating_sub(word_width));
+            lines.push(current);
+            current = " ".repeat(margin) + word;
+            used = margin + word_width;
+        }
+    }
+    lines.push(current);
+
+    let lines = lines.iter().map(|line| line.trim_end());
+    let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
+    lines.join("\n")
+}
+
+/// Splits a line after its label and the gap, or else after its indent.
+fn split_label(line: &str, max_width: usize) -> (&str, &str) {
+    let content = line.trim_start_matches(' ');
+    let after_label = content
+        .split_once("  ")
+        .map(|(_, text)| text.trim_start_matches(' '));
+
+    after_label
+        .into_iter()
+        .chain([content])
+        .map(|text| line.split_at(line.len() - text.len()))
+        .find(|(label, _)| width(label) <= max_width)
+        .unwrap_or(("", content))
+}
