@@ -2,20 +2,19 @@
 
 mod bytes;
 mod charset;
-mod diff;
 mod draft;
 mod names;
 mod timestamps;
 
 use std::time::{Duration, UNIX_EPOCH};
 
+pub use zooscope_protocol::diff::*;
 pub use zooscope_protocol::duration::{format_duration, format_duration_seconds, format_elapsed};
 pub use zooscope_protocol::escape::escape_invisible;
 pub use zooscope_protocol::size::format_size;
 
 pub use self::bytes::*;
 pub use self::charset::*;
-pub use self::diff::*;
 pub use self::draft::*;
 pub use self::names::*;
 pub use self::timestamps::*;

@@ -1,20 +1,15 @@
 //! Shows the differences between two texts.
 
-use std::ops::Range;
-
 use leptos::prelude::*;
 use zooscope_protocol::compare::ShownData;
 
 use crate::components::{data_text, dynamic, footnote, json_text};
 use crate::format::{
-    Charset, Compression, DataFormat, DiffKind, DiffLine, ZnodeData, diff_lines, format_size,
-    looks_like_json, truncated_text,
+    Charset, Compression, DataFormat, DiffKind, DiffLine, ZnodeData, diff_lines, folded_range,
+    format_size, line_end_note, looks_like_json, truncated_text,
 };
 use crate::text;
 
-/// Unchanged lines shown before and after each change.
-const CONTEXT: usize = 3;
-const MAX_CHANGED: usize = 500;
 const MAX_PREVIEW_BYTES: usize = 64 * 1024;
 
 #[derive(Clone)]
@@ -187,25 +182,6 @@ fn number_lines(lines: Vec<DiffLine>, is_json: bool) -> Vec<NumberedLine> {
     lines.into_iter().map(number).collect()
 }
 
-/// The range of unchanged lines to fold.
-pub(crate) fn folded_range(
-    kind: DiffKind,
-    length: usize,
-    is_first: bool,
-    is_last: bool,
-) -> Range<usize> {
-    let folded = match kind {
-        DiffKind::Same => {
-            let start = if is_first { 0 } else { CONTEXT };
-            start..length.saturating_sub(if is_last { 0 } else { CONTEXT })
-        }
-        DiffKind::Removed | DiffKind::Added => MAX_CHANGED..length,
-    };
-
-    // A fold takes one line itself.
-    if folded.len() > 1 { folded } else { 0..0 }
-}
-
 /// The lines are rendered when the fold is opened.
 fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
     let (one, several) = match lines.first()?.line.kind {
@@ -225,25 +201,4 @@ fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
         }
         .into_any(),
     )
-}
-
-/// Reports changed line endings, which the diff cannot show.
-fn line_end_note(before: &str, after: &str) -> Option<&'static str> {
-    if before.is_empty() || after.is_empty() {
-        return None;
-    }
-
-    let has_crlf = after.contains("\r\n");
-    if has_crlf != before.contains("\r\n") {
-        return Some(match has_crlf {
-            true => "Line ends change from LF to CRLF.",
-            false => "Line ends change from CRLF to LF.",
-        });
-    }
-
-    let has_final_break = after.ends_with('\n');
-    (has_final_break != before.ends_with('\n')).then_some(match has_final_break {
-        true => "A line break is added at the end.",
-        false => "The line break at the end is removed.",
-    })
 }

@@ -11,6 +11,7 @@ pub mod codec;
 pub mod compare;
 pub mod connection_test;
 pub mod delta;
+pub mod diff;
 pub mod duration;
 pub mod ensemble;
 pub mod escape;

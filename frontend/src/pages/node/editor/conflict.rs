@@ -5,10 +5,8 @@ use std::ops::Range;
 use leptos::prelude::*;
 use zooscope_protocol::Node;
 
-use crate::components::{
-    BannerText, age, diff_line, dynamic, folded_range, footnote, problem_banner,
-};
-use crate::format::{DiffKind, Level, MergeRegion, RegionText};
+use crate::components::{BannerText, age, diff_line, dynamic, footnote, problem_banner};
+use crate::format::{DiffKind, Level, MergeRegion, RegionText, folded_range};
 use crate::pages::node::editor::Editor;
 use crate::text;
 

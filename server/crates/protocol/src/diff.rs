@@ -1,13 +1,17 @@
 //! Differences between two texts, and merges of two changed versions of a text.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
-use crate::format::escape_invisible;
+use crate::escape::escape_invisible;
 
 /// Texts with more differences are shown as replaced, because the search takes quadratic time.
 const MAX_EDITS: usize = 1_000;
 /// Bounds the memory for deeply nested JSON.
 const MAX_INDENTATION: usize = 30;
+/// Unchanged lines shown before and after each change.
+const CONTEXT: usize = 3;
+const MAX_CHANGED: usize = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiffKind {
@@ -50,6 +54,41 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     push(DiffKind::Removed, &before[next_before..]);
     push(DiffKind::Added, &after[next_after..]);
     lines
+}
+
+/// The lines to fold in a run of `length` lines of one kind. `is_first` and `is_last` give the place of the run in the diff.
+pub fn folded_range(kind: DiffKind, length: usize, is_first: bool, is_last: bool) -> Range<usize> {
+    let folded = match kind {
+        DiffKind::Same => {
+            let start = if is_first { 0 } else { CONTEXT };
+            start..length.saturating_sub(if is_last { 0 } else { CONTEXT })
+        }
+        DiffKind::Removed | DiffKind::Added => MAX_CHANGED..length,
+    };
+
+    // A fold takes one line itself.
+    if folded.len() > 1 { folded } else { 0..0 }
+}
+
+/// Reports changed line endings, which the diff cannot show.
+pub fn line_end_note(before: &str, after: &str) -> Option<&'static str> {
+    if before.is_empty() || after.is_empty() {
+        return None;
+    }
+
+    let has_crlf = after.contains("\r\n");
+    if has_crlf != before.contains("\r\n") {
+        return Some(match has_crlf {
+            true => "Line ends change from LF to CRLF.",
+            false => "Line ends change from CRLF to LF.",
+        });
+    }
+
+    let has_final_break = after.ends_with('\n');
+    (has_final_break != before.ends_with('\n')).then_some(match has_final_break {
+        true => "A line break is added at the end.",
+        false => "The line break at the end is removed.",
+    })
 }
 
 /// The same part of three versions of a text.
