@@ -38,7 +38,7 @@ use crate::components::{
 use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, console_url};
 use crate::state::{
-    Clock, ClusterState, ConnectionState, CurrentUser, Fetch, OpenProblems, Operations,
+    Clock, ClusterState, ConnectionState, CurrentUser, Drafts, Fetch, OpenProblems, Operations,
     Permissions, Reviews, Rewind, Stream, Toasts, capabilities, follow_setup, is_first_start,
     show_job_toasts, shows_files, theme, use_fetch,
 };
@@ -190,6 +190,7 @@ fn provide_state() {
     show_job_toasts(stream, operations, reviews, router, toasts);
 
     provide_context(Permissions::new(user, router));
+    provide_context(Drafts::new(router));
 
     let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, rewind, user, cluster_name.into());

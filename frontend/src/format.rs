@@ -3,6 +3,7 @@
 mod bytes;
 mod charset;
 mod draft;
+mod language;
 mod names;
 mod timestamps;
 
@@ -16,6 +17,7 @@ pub use zooscope_protocol::size::format_size;
 pub use self::bytes::*;
 pub use self::charset::*;
 pub use self::draft::*;
+pub use self::language::*;
 pub use self::names::*;
 pub use self::timestamps::*;
 

@@ -2,6 +2,7 @@
 
 mod clock;
 mod cluster;
+mod drafts;
 mod fetch;
 mod first_start;
 mod job_toasts;
@@ -18,6 +19,7 @@ mod user;
 
 pub(crate) use self::clock::*;
 pub(crate) use self::cluster::*;
+pub(crate) use self::drafts::*;
 pub(crate) use self::fetch::*;
 pub(crate) use self::first_start::*;
 pub(crate) use self::job_toasts::*;

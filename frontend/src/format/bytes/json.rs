@@ -3,7 +3,7 @@
 use serde::de::IgnoredAny;
 
 /// Whether it is JSON, or the beginning of it if the text is truncated. Any depth is possible, because nothing recurses.
-pub(super) fn is_valid(text: &str, truncated: bool) -> bool {
+pub(in crate::format) fn is_valid(text: &str, truncated: bool) -> bool {
     match serde_json::from_str::<IgnoredAny>(text) {
         Ok(_) => true,
         Err(error) => truncated && error.is_eof(),
