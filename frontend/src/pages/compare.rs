@@ -1,9 +1,13 @@
 //! Compares a subtree of any cluster, or an export, with a subtree of the open cluster. The URL names both.
 
+mod znode;
+
 use leptos::prelude::*;
 use zooscope_protocol::compare::{Comparison, ComparisonCounts, TreeSource, Upload};
 use zooscope_protocol::request::CompareRequest;
 use zooscope_protocol::{ActionKind, Permission};
+
+pub(crate) use self::znode::compare_button;
 
 use crate::api::ComparedTrees;
 use crate::components::{
