@@ -197,6 +197,14 @@ impl Page {
             .unwrap_or(&PAGES[0])
     }
 
+    /// A path may exist in another cluster too. IDs and keys belong to one cluster, so their list opens instead.
+    pub fn in_other_cluster(self) -> Self {
+        match self {
+            Self::Tree(_) | Self::Lock(_) | Self::Family(_) | Self::Queue(_) => self,
+            _ => self.origin().page.clone(),
+        }
+    }
+
     pub fn name(&self) -> &'static str {
         self.origin().name
     }
@@ -616,6 +624,15 @@ mod tests {
         assert_eq!(tab_names(audience, Page::Events), ["Events", "Audit log"]);
         audience.capabilities.audit_log = false;
         assert!(tab_names(audience, Page::Events).is_empty());
+    }
+
+    #[test]
+    fn switch_of_cluster_keeps_paths_but_not_ids() {
+        let znode = Page::Tree(Some("/a".to_owned()));
+        assert_eq!(znode.clone().in_other_cluster(), znode);
+
+        let session = Page::Session("0x1".to_owned());
+        assert_eq!(session.in_other_cluster(), Page::Sessions);
     }
 
     #[test]

@@ -7,9 +7,9 @@ use crate::components::{Icon, dynamic, icon};
 use crate::router::{Audience, Page, Place, Route, Router};
 use crate::state::Stream;
 
-/// The same list in another cluster. A selected lock or znode may not exist there. Reactive.
+/// The same page in another cluster. Reactive.
 pub(super) fn route_in(router: Router, cluster: &str) -> Route {
-    let page = router.route().map(|route| route.page.origin().page.clone());
+    let page = router.route().map(|route| route.page.in_other_cluster());
     Route::new(cluster, page.unwrap_or(Page::Overview))
 }
 
