@@ -39,8 +39,8 @@ use crate::format::Level;
 use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, console_url};
 use crate::state::{
     Clock, ClusterState, ConnectionState, CurrentUser, Drafts, Fetch, OpenProblems, Operations,
-    Permissions, Reviews, Rewind, Stream, Toasts, capabilities, follow_setup, is_first_start,
-    show_job_toasts, shows_files, theme, use_fetch,
+    Permissions, Reviews, Rewind, SavedPaths, Stream, Toasts, capabilities, follow_setup,
+    is_first_start, show_job_toasts, shows_files, theme, use_fetch,
 };
 use crate::{api, pages, text};
 
@@ -182,6 +182,7 @@ fn provide_state() {
 
     let user = CurrentUser::follow(stream);
     provide_context(user);
+    provide_context(SavedPaths::follow(router, user, toasts));
 
     let operations = Operations::follow(user, clock);
     provide_context(operations);

@@ -2,6 +2,7 @@
 
 mod action;
 mod badge;
+mod bookmark;
 mod chart;
 mod comparison;
 mod confirm_form;
@@ -13,6 +14,7 @@ mod icon;
 mod json;
 mod level;
 mod live_values;
+mod nearest_parent;
 mod path;
 mod path_field;
 mod placeholder;
@@ -26,6 +28,7 @@ mod virtual_rows;
 
 pub(crate) use self::action::*;
 pub(crate) use self::badge::*;
+pub(crate) use self::bookmark::*;
 pub(crate) use self::chart::*;
 pub(crate) use self::comparison::*;
 pub(crate) use self::confirm_form::*;
@@ -37,6 +40,7 @@ pub(crate) use self::icon::*;
 pub(crate) use self::json::*;
 pub(crate) use self::level::*;
 pub(crate) use self::live_values::*;
+pub(crate) use self::nearest_parent::*;
 pub(crate) use self::path::*;
 pub(crate) use self::path_field::*;
 pub(crate) use self::placeholder::*;

@@ -1,5 +1,5 @@
-//! The search field of the top bar. It offers commands, and finds locks, queues and sessions through the stream, and
-//! znodes over HTTP.
+//! The search field of the top bar. It offers bookmarks, recent paths and commands, and finds locks, queues and sessions through the
+//! stream, and znodes over HTTP.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::components::{Icon, PathSyntax, dynamic, follow_suggestions, icon, pat
 use crate::pages::search::excerpt;
 use crate::pages::tree::dialog_view;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, ZnodeSearch, use_view};
+use crate::state::{ClusterState, SavedPaths, ZnodeSearch, use_view};
 use crate::text;
 
 const MAX_RESULTS_PER_KIND: u32 = 6;
@@ -29,6 +29,8 @@ struct SearchResult {
     command: Command,
     label: String,
     is_path: bool,
+    /// Replaces the kind that the command implies.
+    kind: Option<&'static str>,
     /// The match in the data of a znode.
     data: Option<Excerpt>,
 }
@@ -39,6 +41,7 @@ impl SearchResult {
             command,
             label,
             is_path: false,
+            kind: None,
             data: None,
         }
     }
@@ -62,6 +65,13 @@ impl SearchResult {
         }
     }
 
+    fn of_saved_path(kind: &'static str, path: &ZnodePath) -> Self {
+        Self {
+            kind: Some(kind),
+            ..Self::of_path(|path| Page::Tree(Some(path)), path)
+        }
+    }
+
     fn of_session(session: &Session) -> Self {
         let id = session.session.to_string();
         let parts = [
@@ -75,6 +85,10 @@ impl SearchResult {
     }
 
     fn kind(&self) -> &'static str {
+        if let Some(kind) = self.kind {
+            return kind;
+        }
+
         match &self.command {
             Command::Open(Page::Search) if self.is_path => "Deleted",
             Command::Open(page) if page.place().name() == self.label => "Page",
@@ -299,11 +313,11 @@ fn follow_results(
     });
     let completions = follow_suggestions(PathSyntax::Whole { base: None }, None, partial_path);
 
+    let saved = expect_context::<SavedPaths>();
     Memo::new(move |_| {
         let text = query.read().trim().to_lowercase();
         if text.is_empty() {
-            let places = commands.places().into_iter();
-            return places.map(SearchResult::new).collect();
+            return first_results(saved, commands);
         }
 
         let mut results = Vec::new();
@@ -353,6 +367,18 @@ fn follow_results(
         results.splice(..0, offers.into_iter().map(SearchResult::new));
         results
     })
+}
+
+/// The results of an empty query. Reactive.
+fn first_results(saved: SavedPaths, commands: Commands) -> Vec<SearchResult> {
+    let bookmarks = saved.bookmarks().into_iter();
+    let bookmarks = bookmarks.map(|path| SearchResult::of_saved_path("Bookmark", &path));
+
+    let recent = saved.recent(MAX_RESULTS_PER_KIND as usize).into_iter();
+    let recent = recent.map(|visit| SearchResult::of_saved_path("Recent", &visit.path));
+
+    let places = commands.places().into_iter().map(SearchResult::new);
+    bookmarks.chain(recent).chain(places).collect()
 }
 
 fn result_list(finder: Finder) -> impl IntoView {

@@ -32,6 +32,11 @@ impl Icon {
         "M2.5 2.5h4.25v4.25H2.5zM9.25 2.5h4.25v4.25H9.25zM2.5 9.25h4.25v4.25H2.5zM9.25 9.25h4.25v4.25H9.25z",
     );
     pub(crate) const FOLDER: Self = Self("M2 3.75h4.25l1.5 1.75H14v7H2z");
+    pub(crate) const FILE: Self = Self("M3.5 2h6l3 3v9h-9zM6 8h4M6 11h4");
+    pub(crate) const BOLT: Self = Self("M9 1.8 3.5 9h4L7 14.2 12.5 7h-4z");
+    pub(crate) const STAR: Self =
+        Self("M8 2l1.85 3.85 4.15.55-3.05 2.9.8 4.2L8 11.45 4.25 13.5l.8-4.2L2 6.4l4.15-.55z");
+    pub(crate) const COLLAPSE: Self = Self("M5 2.5l3 3 3-3M5 13.5l3-3 3 3M3 8h10");
     pub(crate) const MORE: Self = Self("M3.5 8h.01M8 8h.01M12.5 8h.01");
     pub(crate) const PLUS: Self = Self("M8 3.25v9.5M3.25 8h9.5");
     pub(crate) const MINUS: Self = Self("M3.25 8h9.5");
