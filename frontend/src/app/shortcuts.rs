@@ -24,7 +24,7 @@ pub(crate) fn listen(help_open: RwSignal<bool>) {
         let with_modifier = has_modifier(&event) && !event.get_modifier_state("AltGraph");
         let is_typing = is_on(
             &event,
-            "input:not([type=range]), textarea, select, [contenteditable]",
+            "input:not([type=range]), textarea, select, .code-editor-host",
         );
         if event.default_prevented() || with_modifier || is_typing || open_dialog().is_some() {
             return;
