@@ -2,6 +2,7 @@
 
 mod actions;
 pub(crate) mod audit;
+mod changes;
 mod client;
 mod completeness;
 mod ensemble;

@@ -1,10 +1,11 @@
 //! `release`, `requeue` and `undo`, and the steps of every change: show a plan, prompt for the required input, and execute it.
 
-use std::io::IsTerminal as _;
+use std::fs::File;
+use std::io::{BufRead, BufReader, IsTerminal as _};
 
 use anyhow::Context as _;
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
@@ -12,7 +13,9 @@ use zooscope_protocol::api::{ExecuteRequest, LockBody};
 use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::request::{LockRequest, NodeRequest, QueueItemsRequest};
-use zooscope_protocol::{Action, Member, Node, Outcome, SessionId, Step, Target, ZnodePath};
+use zooscope_protocol::{
+    Action, Member, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath,
+};
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};
@@ -20,8 +23,12 @@ use super::jobs::{self, Interrupt};
 use super::lock_argument::LockArgument;
 use super::plans::describe;
 use super::source::Source;
+use super::terminal::{Stream, Tone, note_unwrapped};
 use super::views::{cell, holder};
 use super::{Failure, one_line, print};
+
+const CANCELLED: &str = "cancelled; nothing was changed";
+const NOTHING_TO_WRITE: &str = "nothing to write";
 
 #[derive(Debug, Args)]
 #[command(mut_args(hide_direct_flags))]
@@ -29,10 +36,13 @@ pub(crate) struct ActionFlags {
     /// Only show the plan.
     #[arg(long)]
     dry_run: bool,
+    /// Execute the plan without asking. A plan that cannot be undone may still need --confirm.
+    #[arg(long, short)]
+    yes: bool,
     /// Also show the final checks of the plan, and what other libraries do after it.
     #[arg(long)]
     verbose: bool,
-    /// The reason for the audit log. A terminal asks for missing values.
+    /// The reason for the audit log. It is optional, except in production or if a policy requires one.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     /// The confirmation that the plan asks for, such as the name of the lock.
@@ -80,13 +90,7 @@ pub(super) async fn release(
         return Err(Failure::usage(message));
     }
 
-    execute(
-        &client,
-        &PlanRequest::Action(Action::Release(target)),
-        CompletenessFlag::default(),
-        flags,
-    )
-    .await?;
+    execute_action(&client, Action::Release(target), flags).await?;
     if !flags.dry_run
         && !flags.json
         && let Ok(LockBody { lock, .. }) = read_lock(&lock.path).await
@@ -104,13 +108,11 @@ pub(super) async fn release(
 
 pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
     let client = connect_for_action(flags, None).await?;
-    let Node {
-        path, stat, recipe, ..
-    } = read_live_node(&client, path).await?;
+    let node = read_live_node(&client, path).await?;
 
-    let target = if recipe.is_some() {
+    let target = if node.recipe.is_some() {
         let request = QueueItemsRequest {
-            path,
+            path: node.path,
             after: None,
             limit: Some(1),
             at: None,
@@ -118,15 +120,9 @@ pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(),
         let page = client.read(&request).await?;
         page.items.first().context("the queue is empty")?.into()
     } else {
-        Target {
-            path,
-            czxid: stat.czxid,
-            version: stat.version,
-            session: stat.owner(),
-        }
+        target_of(&node)
     };
-    let request = PlanRequest::Action(Action::Requeue(target.into()));
-    execute(&client, &request, CompletenessFlag::default(), flags).await
+    execute_action(&client, Action::Requeue(target.into()), flags).await
 }
 
 pub(super) async fn undo(
@@ -158,7 +154,7 @@ pub(super) async fn connect_for_action(
     Ok(client)
 }
 
-async fn read_live_node(client: &Client, path: &ZnodePath) -> Result<Node, Failure> {
+pub(super) async fn read_live_node(client: &Client, path: &ZnodePath) -> Result<Node, Failure> {
     let request = NodeRequest {
         path: path.clone(),
         bytes: Some(0),
@@ -172,6 +168,25 @@ async fn read_live_node(client: &Client, path: &ZnodePath) -> Result<Node, Failu
     }
 }
 
+pub(super) fn target_of(node: &Node) -> Target {
+    Target {
+        path: node.path.clone(),
+        czxid: node.stat.czxid,
+        version: node.stat.version,
+        session: node.stat.owner(),
+    }
+}
+
+/// For an action that leaves no znodes out.
+pub(super) async fn execute_action(
+    client: &Client,
+    action: Action,
+    flags: &ActionFlags,
+) -> Result<(), Failure> {
+    let request = PlanRequest::Action(action);
+    execute(client, &request, CompletenessFlag::default(), flags).await
+}
+
 pub(super) async fn execute(
     client: &Client,
     request: &PlanRequest,
@@ -180,10 +195,11 @@ pub(super) async fn execute(
 ) -> Result<(), Failure> {
     let answer = match client.post("plans", &json!(request)).await {
         Ok(answer) => answer,
-        Err(failure) => return report_without_plan(failure, completeness, flags),
+        Err(failure) => return report_refusal(failure, completeness, flags),
     };
     let body: OperationPlanBody = from_json(&answer)?;
-    let description = describe(&body.plan, &client.cluster, flags.verbose);
+    let description =
+        |stream| describe(request, &body.plan, &client.cluster, flags.verbose, stream);
 
     let source = Source::required(client.take_source().await)?;
     source.report(flags.json);
@@ -191,18 +207,21 @@ pub(super) async fn execute(
         return print(if flags.json {
             source.json_line(answer)
         } else {
-            description
+            description(Stream::Output)
         })
         .map(drop);
     }
 
-    note!("{description}");
+    note_unwrapped(&description(Stream::Error));
     let request = ask_for_input(&body, flags)?;
 
     // A job continues without this process, so Ctrl-C must stop it from its first moment.
     let interrupt = body.plan.is_job().then(Interrupt::listen);
     let path = format!("plans/{}/execute", body.plan.digest);
-    let mut answer = client.post(&path, &json!(request)).await?;
+    let mut answer = match client.post(&path, &json!(request)).await {
+        Ok(answer) => answer,
+        Err(failure) => return report_refusal(failure, completeness, flags),
+    };
 
     let needs_approval = from_json::<ApprovalRequired>(&answer).is_ok();
     let mut job = None;
@@ -219,32 +238,45 @@ pub(super) async fn execute(
     }
 
     let omissions = Omissions::of_plan(&body.plan);
-    let last_line = match job {
-        Some(job) => jobs::report(client, &job, &answer, omissions, completeness).await?,
+    let (last_line, undo_arguments) = match job {
+        Some(job) => (
+            jobs::report(client, &job, &answer, omissions, completeness).await?,
+            format!("--job {}", job.digest),
+        ),
         None if needs_approval => {
             return Err(Failure::runtime(
                 "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
             ));
         }
-        None => report(&answer, &body.plan, &omissions, completeness)?,
+        None => {
+            let result: ExecutionResult = from_json(&answer)?;
+            let line = report(&result, &body.plan, &omissions, completeness)?;
+            (line, result.audit_id)
+        }
     };
+    if flags.json {
+        return Ok(());
+    }
 
-    if !flags.json {
-        print(last_line + "\n")?;
+    print(last_line + "\n")?;
+    if body.requirements.undo {
+        let connection = flags.connection.repeated();
+        let hint = format!("To undo: zooscope undo {undo_arguments}{connection}");
+        note_unwrapped(&Tone::Muted.paint(one_line(&hint)));
     }
     Ok(())
 }
 
-/// A transfer that has nothing to write is no failure, so that a script can run twice.
-fn report_without_plan(
+/// A command that has nothing to write is no failure, so that a script can run twice.
+fn report_refusal(
     failure: Failure,
     completeness: CompletenessFlag,
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
-    let Some(&Reason::Tree(TreeRefusal::NothingToWrite { different, .. })) =
-        failure.fact.as_deref()
-    else {
-        return Err(failure);
+    let different = match failure.fact.as_deref() {
+        Some(&Reason::Tree(TreeRefusal::NothingToWrite { different, .. })) => different,
+        _ if failure.refusal == Some(RefusalCode::SameData) => 0,
+        _ => return Err(failure),
     };
 
     note!("{}", failure.message);
@@ -252,7 +284,7 @@ fn report_without_plan(
         missing: different,
         ..Omissions::default()
     };
-    let last_line = omissions.last_line("nothing to write", completeness)?;
+    let last_line = omissions.last_line(NOTHING_TO_WRITE, completeness)?;
 
     let output = match flags.json {
         true => json!({"operation": null}).to_string(),
@@ -308,36 +340,44 @@ fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result
         };
     }
 
-    // Without a question, a terminal would execute the plan before it was read.
+    // An operator who was asked for a reason has had the time to read the plan.
     let was_asked = body.requirements.reason && flags.reason.is_none();
-    let is_script = flags.reason.is_some() && !std::io::stdin().is_terminal();
-    if !(body.requirements.one_click || was_asked || is_script) {
-        ask(
-            &None,
-            "--reason with the reason for this action",
-            "Press Enter to execute, or Ctrl-C to cancel",
-        )?;
+    if flags.yes || was_asked || body.requirements.one_click {
+        return Ok(String::new());
     }
 
-    Ok(String::new())
+    let answer = ask(
+        &None,
+        "--yes to execute this plan",
+        "Execute this plan? [y/N]",
+    )?;
+    match answer.to_lowercase().as_str() {
+        "y" | "yes" => Ok(String::new()),
+        _ => Err(Failure::runtime(CANCELLED)),
+    }
 }
 
 /// Returns the last line.
 fn report(
-    answer: &Value,
+    result: &ExecutionResult,
     plan: &OperationPlan,
     omissions: &Omissions,
     flag: CompletenessFlag,
 ) -> Result<String, Failure> {
-    let ExecutionResult {
-        outcome,
-        refusal,
-        audit_id,
-        ..
-    } = from_json(answer)?;
+    let audit_id = &result.audit_id;
+    let action = plan.transaction().map(|work| &work.action);
 
-    match (outcome, refusal) {
-        (Outcome::Done, _) if omissions.is_empty() => Ok(format!("Done. Audit entry: {audit_id}")),
+    match (result.outcome, &result.refusal) {
+        (Outcome::Done, _) if omissions.is_empty() => {
+            let done = Tone::Good.paint("Done");
+            Ok(match (action, &result.created) {
+                // A script needs the number of a sequential znode.
+                (Some(Action::Create(_)), Some(path)) => {
+                    format!("{done}: created {}. Audit entry: {audit_id}", cell(path))
+                }
+                _ => format!("{done}. Audit entry: {audit_id}"),
+            })
+        }
         (Outcome::Done, _) => {
             let steps = plan.transaction().map_or(&[][..], |work| &work.steps);
             let is_change =
@@ -346,6 +386,10 @@ fn report(
 
             let line = omissions.last_line(&format!("{count} of {count}"), flag);
             with_reference(line, &format!("Audit entry: {audit_id}"))
+        }
+        // Long data is compared only at the execution.
+        (Outcome::Refused, Some(refusal)) if refusal.code == RefusalCode::SameData => {
+            omissions.last_line(NOTHING_TO_WRITE, flag)
         }
         (Outcome::Refused, Some(refusal)) => Err(Failure::runtime(format!(
             "{} ({})",
@@ -363,14 +407,27 @@ fn ask(given: &Option<String>, advice: &str, prompt: &str) -> Result<String, Fai
     if let Some(given) = given {
         return Ok(given.clone());
     }
-    if !std::io::stdin().is_terminal() {
+    let Some(mut terminal) = open_terminal() else {
         return Err(Failure::usage(format!("nothing was changed; add {advice}")));
-    }
+    };
 
     eprint!("{prompt}: ");
-    let line = std::io::stdin().lines().next().and_then(Result::ok);
-    Ok(line
-        .context("cancelled; nothing was changed")?
-        .trim()
-        .to_owned())
+    let mut line = String::new();
+    match terminal.read_line(&mut line) {
+        Ok(1..) => Ok(line.trim().to_owned()),
+        _ => Err(Failure::runtime(CANCELLED)),
+    }
+}
+
+/// If the standard input is a pipe, as for `set PATH -`, an operator who sees the plan can still answer.
+fn open_terminal() -> Option<Box<dyn BufRead>> {
+    if std::io::stdin().is_terminal() {
+        return Some(Box::new(std::io::stdin().lock()));
+    }
+    if !std::io::stderr().is_terminal() {
+        return None;
+    }
+
+    let terminal = File::open("/dev/tty").ok()?;
+    Some(Box::new(BufReader::new(terminal)))
 }

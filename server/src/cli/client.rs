@@ -68,6 +68,15 @@ pub(super) struct ConnectionFlags {
 }
 
 impl ConnectionFlags {
+    /// The flags that chose the console and the cluster, for a command that the user can copy. Each begins with a space.
+    pub(super) fn repeated(&self) -> String {
+        let flags = [("url", &self.url), ("cluster", &self.cluster)];
+        let given = |(name, value): (&str, &Option<String>)| {
+            Some(format!(" --{name} {}", one_line(value.as_ref()?)))
+        };
+        flags.into_iter().filter_map(given).collect()
+    }
+
     /// For commands that read only files.
     pub(super) fn check_no_server(&self) -> Result<(), Failure> {
         if self.url.is_some() || self.zookeeper.is_some() {

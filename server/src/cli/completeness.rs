@@ -4,6 +4,7 @@ use clap::Args;
 use zooscope_protocol::action::{Effect, OperationPlan};
 
 use super::Failure;
+use super::terminal::Tone;
 
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct CompletenessFlag {
@@ -70,8 +71,10 @@ impl Omissions {
         }
 
         match self.missing {
-            0 => Ok(format!("Done: {line}.")),
-            _ if flag.allow_incomplete => Ok(format!("Incomplete: {line}.")),
+            0 => Ok(format!("{}: {line}.", Tone::Good.paint("Done"))),
+            _ if flag.allow_incomplete => {
+                Ok(format!("{}: {line}.", Tone::Warning.paint("Incomplete")))
+            }
             _ => Err(Failure::incomplete(format!("incomplete: {line}"))),
         }
     }

@@ -1,123 +1,194 @@
 //! Plans and comparisons as text.
 
-use zooscope_protocol::action::{ExcludedZnode, OperationPlan, Preview, Transaction, Work};
-use zooscope_protocol::compare::TreeSource;
-use zooscope_protocol::compare::{
-    Comparison, ComparisonCounts, DifferenceKind, ShownData, ZnodeDifference,
+use zooscope_protocol::action::{
+    ExcludedZnode, OperationPlan, Preview, Restore, Transaction, Work,
 };
-use zooscope_protocol::fact::{Fact, Statement};
-use zooscope_protocol::job::Job;
-use zooscope_protocol::{Bytes, TeamNote, ZnodePath};
+use zooscope_protocol::compare::{
+    Comparison, ComparisonCounts, DifferenceKind, ShownData, TreeSource, ZnodeDifference,
+};
+use zooscope_protocol::job::{Job, JobRequest, SelectedJob, Selection};
+use zooscope_protocol::operation::PlanRequest;
+use zooscope_protocol::{Action, Bytes, Step};
 
-use super::one_line;
-use super::views::cell;
+use super::changes::{data_changes, data_size};
+use super::terminal::{Stream, Tone, one_line, pad};
 
 pub(super) const MAX_LISTED_ZNODES: usize = 20;
+const LABEL_WIDTH: usize = 7;
+const SHORT_DIGEST_CHARS: usize = 12;
 
-pub(super) fn describe(plan: &OperationPlan, cluster: &str, is_verbose: bool) -> String {
-    let mut text = match &plan.work {
-        Work::Transaction(work) => describe_action(work, &plan.scope, cluster),
-        Work::Job(work) => describe_job(work, &plan.scope, cluster),
+/// The lines of a plan, each with a label at its left.
+struct PlanText {
+    text: String,
+    stream: Stream,
+}
+
+/// Its sentences are wrapped for `stream`.
+pub(super) fn describe(
+    request: &PlanRequest,
+    plan: &OperationPlan,
+    cluster: &str,
+    is_verbose: bool,
+    stream: Stream,
+) -> String {
+    let title = format!("Plan: {} in cluster {cluster}", purpose(request, plan));
+    let mut text = PlanText {
+        text: Tone::Heading.paint(stream.wrap(&one_line(&title))) + "\n",
+        stream,
     };
 
-    let mut effects = plan.effects.clone();
-    effects.retain(|effect| is_verbose || !effect.code().is_detail());
+    match &plan.work {
+        Work::Transaction(work) => text.add_transaction(work),
+        Work::Job(work) => text.add_job(work),
+    }
+    text.add_skipped(&plan.excluded, plan.excluded_count() as usize);
 
-    text += &skipped(&plan.excluded, plan.excluded_count() as usize);
-    text += &labelled("Effect", &effects);
-    text += &labelled("Risk", &plan.warnings);
-    text += &notes(&plan.notes);
+    let effects = plan.effects.iter();
+    let effects = effects.filter(|effect| is_verbose || !effect.code().is_detail());
+    text.add_sentences("Effect", Tone::Muted, effects);
+    text.add_sentences("Risk", Tone::Warning, &plan.warnings);
+    text.add_sentences("Note", Tone::Muted, &plan.notes);
     if is_verbose && let Some(work) = plan.transaction() {
-        text += &labelled("Check", &work.guards);
+        text.add_sentences("Check", Tone::Muted, &work.guards);
     }
 
-    text
+    text.text
 }
 
-fn describe_action(plan: &Transaction, scope: &ZnodePath, cluster: &str) -> String {
-    let kind = plan.action.kind();
-    let mut text = format!("Plan: {kind} {} in cluster {cluster}\n", cell(scope));
-    for znode in plan.deleted_znodes() {
-        text += &format!("  Deletes  {}\n", cell(&znode.path));
-        if let Some(session) = znode.session {
-            text += &format!("  Owner    {} (session {session})\n", cell(&znode.identity));
-        }
-    }
+/// An undo is not named by its scope, which for a move is the common ancestor of both sides.
+fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
+    let scope = &plan.scope;
+    let source = plan.job().and_then(transfer_source).unwrap_or_default();
 
-    if let Some(Preview { before, after, .. }) = plan.preview.as_deref() {
-        let labels = if before.is_some() && after.is_some() {
-            ["Before", "After"]
-        } else {
-            ["Data"; 2]
-        };
-        for (label, data) in labels.into_iter().zip(before.iter().chain(after)) {
-            text += &format!("  {label:7}  {}\n", data_line(data));
+    match request {
+        PlanRequest::Action(Action::Restore(Restore { audit_id })) => {
+            format!("undo the action {audit_id}")
         }
+        PlanRequest::Job(JobRequest {
+            select: Selection::Job(SelectedJob { job }),
+            ..
+        }) => format!("undo the job {job:.SHORT_DIGEST_CHARS$}"),
+        PlanRequest::Job(job) => format!("{} {scope}", job.action.kind()),
+        PlanRequest::Action(Action::SetData(_)) => format!("set the data of {scope}"),
+        PlanRequest::Action(Action::DeleteTree(_)) => format!("delete the subtree {scope}"),
+        // The scope of an item is its queue.
+        PlanRequest::Action(Action::Delete(target)) => format!("delete {}", target.path),
+        PlanRequest::Action(action) => format!("{} {source}{scope}", action.kind()),
     }
-
-    text
 }
 
-fn describe_job(plan: &Job, scope: &ZnodePath, cluster: &str) -> String {
-    let comparison = plan
-        .transfer
-        .as_ref()
-        .and_then(|transfer| transfer.comparison.as_ref());
-    let source = plan
-        .transfer
-        .as_ref()
-        .zip(comparison)
-        .map(|(transfer, comparison)| {
-            let path = one_line(comparison.source_path.as_str());
-            match &transfer.request.from {
-                TreeSource::Subtree {
-                    cluster: Some(cluster),
-                    ..
-                } => format!("{path} of cluster {} to ", one_line(cluster)),
-                _ => format!("{path} to "),
-            }
+fn transfer_source(job: &Job) -> Option<String> {
+    let transfer = job.transfer.as_ref()?;
+    let path = &transfer.comparison.as_ref()?.source_path;
+
+    Some(match &transfer.request.from {
+        TreeSource::Subtree {
+            cluster: Some(cluster),
+            ..
+        } => format!("{path} of cluster {cluster} to "),
+        _ => format!("{path} to "),
+    })
+}
+
+impl PlanText {
+    fn add_transaction(&mut self, work: &Transaction) {
+        // The steps delete children first.
+        let deleted = work.steps.iter().rev().filter_map(Step::deletes);
+        self.add_paths("Deletes", deleted.clone(), deleted.count());
+
+        let owners = work.deleted_znodes().filter_map(|znode| {
+            let session = znode.session?;
+            Some(match &znode.identity {
+                Some(identity) => format!("{identity} (session {session})"),
+                None => format!("session {session}"),
+            })
         });
+        self.add_sentences("Owner", Tone::Muted, owners.take(MAX_LISTED_ZNODES));
 
-    let mut text = format!(
-        "Plan: {} {}{} in cluster {cluster}\n  Changes  {} (transactions: {})\n",
-        plan.action.kind(),
-        source.unwrap_or_default(),
-        one_line(scope.as_str()),
-        plan.count,
-        plan.batches
-    );
-
-    if let Some(comparison) = comparison {
-        text += &format!("  Compare  {}\n", summary(comparison));
-        for difference in comparison.items.iter().take(MAX_LISTED_ZNODES) {
-            text += &format!("           {}", difference_line(difference));
+        if matches!(work.action, Action::Restore(_)) {
+            let written = work.steps.iter().filter_map(|step| match step {
+                Step::SetData { path, .. } | Step::SetAcl { path, .. } => Some(path),
+                step => step.creates(),
+            });
+            self.add_paths("Writes", written.clone(), written.count());
         }
-    } else {
-        for path in plan.selected.iter().take(MAX_LISTED_ZNODES) {
-            text += &format!("           {}\n", one_line(path.as_str()));
+
+        let data = match work.preview.as_deref() {
+            Some(Preview { before, after, .. }) => match (before, after) {
+                (Some(before), Some(after)) => data_changes(before, after),
+                _ => before.iter().chain(after).map(data_line).collect(),
+            },
+            None if work.data_masked => vec!["It is masked, and so not shown.".to_owned()],
+            None => Vec::new(),
+        };
+        self.add_lines("Data", data);
+    }
+
+    fn add_job(&mut self, job: &Job) {
+        let changes = format!("{} (transactions: {})", job.count, job.batches);
+        self.add_lines("Changes", [changes]);
+
+        let transfer = job.transfer.as_ref();
+        let Some(comparison) = transfer.and_then(|transfer| transfer.comparison.as_ref()) else {
+            return self.add_paths("", &job.selected, job.count as usize);
+        };
+
+        self.add_sentences("Compare", Tone::Muted, [summary(comparison)]);
+        let differences = comparison.items.iter().take(MAX_LISTED_ZNODES);
+        self.add_lines("", differences.map(difference_line));
+    }
+
+    /// `count` includes the znodes that are not listed.
+    fn add_skipped(&mut self, znodes: &[ExcludedZnode], count: usize) {
+        if count == 0 {
+            return;
+        }
+
+        let listed = znodes.iter().take(MAX_LISTED_ZNODES);
+        let listed = listed.map(|znode| format!("{}: {}", znode.path, znode.refusal));
+        self.add_sentences("Skips", Tone::Warning, [count]);
+        self.add_sentences("", Tone::Muted, listed);
+    }
+
+    /// `count` includes the paths that are not given.
+    fn add_paths(&mut self, label: &str, paths: impl IntoIterator<Item: ToString>, count: usize) {
+        let listed = paths.into_iter().take(MAX_LISTED_ZNODES);
+        let mut lines: Vec<String> = listed.map(|path| one_line(&path.to_string())).collect();
+
+        if let more @ 1.. = count.saturating_sub(lines.len()) {
+            lines.push(Tone::Muted.paint(format!("… and {more} more")));
+        }
+        self.add_lines(label, lines);
+    }
+
+    /// Each sentence gets the label, and is escaped and wrapped.
+    fn add_sentences(
+        &mut self,
+        label: &str,
+        tone: Tone,
+        sentences: impl IntoIterator<Item: ToString>,
+    ) {
+        for sentence in sentences {
+            let line = labelled(label, tone, &one_line(&sentence.to_string()));
+            self.text += &(self.stream.wrap(&line) + "\n");
         }
     }
 
-    text
+    /// Only the first line gets the label. The lines must be escaped already.
+    fn add_lines(&mut self, label: &str, lines: impl IntoIterator<Item = String>) {
+        for (index, line) in lines.into_iter().enumerate() {
+            let label = if index == 0 { label } else { "" };
+            self.text += &(labelled(label, Tone::Muted, &line) + "\n");
+        }
+    }
 }
 
-fn notes(notes: &[TeamNote]) -> String {
-    let line = |note: &TeamNote| format!("  Note     {}\n", one_line(&note.to_string()));
-    notes.iter().map(line).collect()
-}
-
-/// `count` includes the znodes that are not listed.
-fn skipped(znodes: &[ExcludedZnode], count: usize) -> String {
-    if count == 0 {
-        return String::new();
-    }
-
-    let mut text = format!("  Skips    {count}\n");
-    for znode in znodes.iter().take(MAX_LISTED_ZNODES) {
-        let line = format!("{}: {}", znode.path, znode.refusal);
-        text += &format!("           {}\n", one_line(&line));
-    }
-    text
+fn labelled(label: &str, tone: Tone, text: &str) -> String {
+    let label = match label {
+        "" => String::new(),
+        label => tone.paint(label),
+    };
+    format!("  {}  {text}", pad(&label, LABEL_WIDTH))
 }
 
 /// The start of the data, with its size.
@@ -125,7 +196,7 @@ fn data_line(data: &ShownData) -> String {
     const MAX_BYTES: usize = 200;
 
     let Some(Bytes(bytes)) = &data.bytes else {
-        return "null".to_owned();
+        return data_size(data);
     };
     let start = &bytes[..bytes.len().min(MAX_BYTES)];
     let text = one_line(&String::from_utf8_lossy(start));
@@ -134,14 +205,7 @@ fn data_line(data: &ShownData) -> String {
     } else {
         ""
     };
-    let unit = if data.size == 1 { "byte" } else { "bytes" };
-    format!("\"{text}{rest}\" ({} {unit})", data.size)
-}
-
-fn labelled<F: Fact>(label: &str, statements: &[Statement<F>]) -> String {
-    let line =
-        |statement: &Statement<F>| format!("  {label:7}  {}\n", one_line(&statement.to_string()));
-    statements.iter().map(line).collect()
+    format!("\"{text}{rest}\" ({})", data_size(data))
 }
 
 pub(super) fn difference_line(difference: &ZnodeDifference) -> String {
@@ -154,7 +218,8 @@ pub(super) fn difference_line(difference: &ZnodeDifference) -> String {
         DifferenceKind::Counter => "lower counter",
         DifferenceKind::Unknown => "unknown",
     };
-    format!("{label:14}  {}\n", one_line(difference.path.as_str()))
+    let path = Tone::Name.paint(one_line(difference.path.as_str()));
+    format!("{label:14}  {path}")
 }
 
 pub(super) fn summary(comparison: &Comparison) -> String {

@@ -111,12 +111,15 @@ impl Stream {
 
 /// Prints a line on the standard error. Only a terminal gets it wrapped, because a log needs one line for each message.
 pub(crate) fn note(text: &str) {
-    let text = match Stream::Error.terminal_width() {
-        Some(_) => Stream::Error.wrap(text),
-        None => text.to_owned(),
-    };
+    match Stream::Error.terminal_width() {
+        Some(_) => note_unwrapped(&Stream::Error.wrap(text)),
+        None => note_unwrapped(text),
+    }
+}
 
-    let line = Stream::Error.adapt(&text) + "\n";
+/// Like [`note`], for data and commands, whose lines must stay as they are.
+pub(crate) fn note_unwrapped(text: &str) {
+    let line = Stream::Error.adapt(text) + "\n";
     let _ = std::io::stderr().write_all(line.as_bytes());
 }
 

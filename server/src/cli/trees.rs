@@ -10,12 +10,13 @@ use serde_json::json;
 use tempfile::NamedTempFile;
 use zooscope::tree_file::{MAX_FILE_BYTES, Trailer};
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
-use zooscope_protocol::compare::{Comparison, TreeSource, Upload};
+use zooscope_protocol::compare::{Comparison, DifferenceKind, TreeSource, Upload};
 use zooscope_protocol::operation::PlanRequest;
-use zooscope_protocol::request::{CompareRequest, ExportRequest};
+use zooscope_protocol::request::{CompareRequest, CompareZnodeRequest, ExportRequest};
 use zooscope_protocol::{Action, View, ZnodePath};
 
 use super::actions::{ActionFlags, connect_for_action, execute};
+use super::changes::znode_changes;
 use super::client::{Client, ConnectionFlags, from_json};
 use super::completeness::{CompletenessFlag, Omissions};
 use super::files::FilesFlags;
@@ -29,6 +30,9 @@ const DIFF_EXAMPLES: &str = "Examples:
   zooscope diff /app --from DIR --at 01:35                      the files against the live cluster
   zooscope diff /app --from DIR --at 01:35 --target-at 01:40    two moments in the files
   zooscope diff /app --from DIR --at 01:35 --file app.jsonl.gz  an export against the files";
+
+/// The changed lines of each znode cost a request.
+const MAX_DETAILED_ZNODES: u64 = 100;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExportFlags {
@@ -294,8 +298,15 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
         after: None,
         limit: Some(View::MAX_ROWS),
     };
-    let comparison = read_comparison(&client, request).await;
-    let (comparison, source) = with_source(&client, comparison).await?;
+    let read = async {
+        let comparison = read_comparison(&client, request.clone()).await?;
+        let text = match flags.json {
+            true => String::new(),
+            false => describe_differences(&client, &request, &comparison).await?,
+        };
+        Ok::<_, Failure>((comparison, text))
+    };
+    let ((comparison, text), source) = with_source(&client, read.await).await?;
 
     if flags.json {
         let mut body = json!(comparison);
@@ -304,10 +315,9 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
         }
         print(source.json_line(body))?;
     } else {
-        print(String::from_iter(
-            comparison.items.iter().map(difference_line),
-        ))?;
+        print(text)?;
         note!("{}", summary(&comparison));
+        explain_changed_lines(&comparison);
     }
 
     for side in source_files.iter().chain([&source]) {
@@ -321,6 +331,55 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
         exit_code: 3,
         ..Failure::runtime("the subtrees differ, or could not be compared completely")
     })
+}
+
+/// A line for each difference, followed by its changed lines.
+async fn describe_differences(
+    client: &Client,
+    request: &CompareRequest,
+    comparison: &Comparison,
+) -> Result<String, Failure> {
+    let mut text = String::new();
+    let mut detailed = 0;
+
+    for difference in &comparison.items {
+        text += &(difference_line(difference) + "\n");
+
+        let is_changed = matches!(
+            difference.kind,
+            DifferenceKind::Data | DifferenceKind::Acl | DifferenceKind::DataAndAcl
+        );
+        if !is_changed || detailed == MAX_DETAILED_ZNODES {
+            continue;
+        }
+        detailed += 1;
+
+        let request = CompareZnodeRequest {
+            path: request.path.clone(),
+            source: request.source.clone(),
+            source_cluster: request.source_cluster.clone(),
+            upload: request.upload.clone(),
+            znode: difference.path.clone(),
+        };
+        let compared = client.read(&request).await?;
+        for line in znode_changes(&compared, difference.kind) {
+            text += &format!("  {line}\n");
+        }
+    }
+
+    Ok(text)
+}
+
+fn explain_changed_lines(comparison: &Comparison) {
+    let different = comparison.counts.different;
+    if different > 0 {
+        note!("Lines with - are in the source, and lines with + in the target.");
+    }
+    if different > MAX_DETAILED_ZNODES {
+        note!(
+            "Changed lines are shown for the first {MAX_DETAILED_ZNODES} different znodes. For the others, compare a smaller subtree."
+        );
+    }
 }
 
 /// All pages as one. The console compares again for each page.

@@ -152,6 +152,16 @@ pub struct Target {
 }
 
 impl AclEntry {
+    /// Its permissions as `zkCli` writes them, such as `cdrwa`.
+    pub fn permission_letters(&self) -> String {
+        const LETTERS: [(u32, char); 5] = [(4, 'c'), (8, 'd'), (1, 'r'), (2, 'w'), (16, 'a')];
+
+        let granted = LETTERS
+            .iter()
+            .filter(|(bit, _)| self.permissions & bit != 0);
+        granted.map(|(_, letter)| letter).collect()
+    }
+
     /// Whether it is a `digest` entry whose hash was removed: by [`Self::remove_password_hash`], or by ZooKeeper, which answers `x` to
     /// clients without the ADMIN permission.
     pub fn lacks_password_hash(&self) -> bool {

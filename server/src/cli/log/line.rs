@@ -230,8 +230,6 @@ impl Fields<'_> {
 
     /// As text, entries look as in `zkCli setAcl`.
     fn acl(&mut self, mut entries: Vec<AclEntry>) -> io::Result<()> {
-        const LETTERS: [(u32, u8); 5] = [(4, b'c'), (8, b'd'), (1, b'r'), (2, b'w'), (16, b'a')];
-
         if !self.style.has_hashes {
             entries.iter_mut().for_each(AclEntry::remove_password_hash);
         }
@@ -251,10 +249,7 @@ impl Fields<'_> {
                 self.buffer.push(b':');
             }
 
-            let granted = LETTERS
-                .iter()
-                .filter(|(bit, _)| entry.permissions & bit != 0);
-            self.buffer.extend(granted.map(|(_, letter)| letter));
+            self.buffer.extend(entry.permission_letters().bytes());
         }
         Ok(())
     }
