@@ -19,6 +19,7 @@ mod source;
 pub(crate) mod terminal;
 mod trees;
 mod views;
+mod znodes;
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -98,7 +99,7 @@ pub(crate) enum Command {
         /// The ID of the action in the audit log.
         #[arg(required_unless_present = "job")]
         audit_id: Option<String>,
-        /// The digest of a job, as `import` and `copy` print it.
+        /// The digest of a job, as `import`, `copy` and `rm` print it.
         #[arg(long, value_name = "DIGEST", conflicts_with = "audit_id")]
         job: Option<String>,
         #[command(flatten)]
@@ -124,7 +125,7 @@ pub(crate) enum ViewCommand {
     Applications(ViewFlags),
     /// Show who holds a lock and who waits for it. With a running console, --at also works without files.
     Who(LockFlags),
-    /// List the znodes below a path.
+    /// Draw the tree below a path.
     Tree {
         #[command(flatten)]
         root: DirectoryFlags,
@@ -136,6 +137,8 @@ pub(crate) enum ViewCommand {
     Ls(DirectoryFlags),
     /// Print the data of a znode. Pipes and files get the exact bytes.
     Get(PathFlags),
+    /// Show the versions, times and ACL of a znode.
+    Stat(PathFlags),
     /// List the open problems, the worst first.
     Problems {
         /// Also list the resolved ones.
@@ -312,7 +315,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         // A queue stalls over minutes, and thresholds depend on the usual behaviour.
         ViewCommand::Problems { flags, .. } => (flags, Lookback::All),
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
-        ViewCommand::Get(znode) => (&znode.flags, Lookback::None),
+        ViewCommand::Get(znode) | ViewCommand::Stat(znode) => (&znode.flags, Lookback::None),
         ViewCommand::Who(lock) => (&lock.flags, Lookback::Recent),
         // A hold in the period can have begun at any time.
         ViewCommand::History { lock, .. } => (&lock.flags, Lookback::All),

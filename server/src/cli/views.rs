@@ -2,31 +2,28 @@
 
 use std::io::IsTerminal as _;
 
-use anyhow::Context as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use zooscope_protocol::api::{ChildrenBody, LockBody, Page, QueueBody};
+use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::duration::{Elapsed, format_duration, format_usual_hold};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{
-    ApplicationsRequest, ChildrenRequest, FamiliesRequest, LockRequest, LockTimelineRequest,
-    LocksRequest, NodeDataRequest, NodeRequest, ProblemsRequest, QueuesRequest,
-    RecordedPeriodRequest, StartChecksRequest,
+    ApplicationsRequest, FamiliesRequest, LockRequest, LockTimelineRequest, LocksRequest,
+    NodeDataRequest, ProblemsRequest, QueuesRequest, RecordedPeriodRequest, StartChecksRequest,
 };
 use zooscope_protocol::view::{Application, ApplicationList, Process};
-use zooscope_protocol::znode::ChildSort;
 use zooscope_protocol::{
-    Child, Lock, LockFamily, LockKind, Member, MemberState, Queue, RefusalCode, Timestamp, View,
-    ZnodePath,
+    Child, Lock, LockFamily, LockKind, Member, MemberState, Queue, Timestamp, View, ZnodePath,
 };
 
 use super::client::{Client, Json};
 use super::files::FilesFlags;
 use super::moment::Moment;
+use super::znodes::{self, read_children, read_node};
 use super::{Failure, ViewCommand, left_out, one_line, problems};
 
 const DEFAULT_HISTORY_MS: i64 = 3_600_000;
@@ -97,15 +94,20 @@ pub(super) async fn render(
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) if as_json => {
             Content::Json(read_children(client, &root.path).await?.value)
         }
-        ViewCommand::Tree { root, depth } => Content::Text(tree(client, &root.path, *depth).await?),
-        ViewCommand::Ls(root) => Content::Text(tree(client, &root.path, 1).await?),
+        ViewCommand::Tree { root, depth } => {
+            Content::Text(znodes::tree(client, &root.path, *depth).await?)
+        }
+        ViewCommand::Ls(root) => {
+            let body = read_children(client, &root.path).await?.parse()?;
+            Content::Text(children(&root.path, body.page.items))
+        }
+        ViewCommand::Stat(znode) => {
+            let body = read_node(client, &znode.path, 0).await?;
+            format(body, as_json, |body| znodes::stat(&body.node))?
+        }
         ViewCommand::Get(znode) if as_json => {
-            let request = NodeRequest {
-                path: znode.path.clone(),
-                bytes: Some(MAX_JSON_DATA_BYTES),
-                at: None,
-            };
-            Content::Json(client.read_json(&request).await?.value)
+            let body = read_node(client, &znode.path, MAX_JSON_DATA_BYTES).await?;
+            Content::Json(body.value)
         }
         ViewCommand::Get(znode) => {
             let path = znode.path.clone();
@@ -175,19 +177,6 @@ async fn read_locks(
         None => client.read_json(&FamiliesRequest::default()).await?.value,
     };
     Ok(Json::new(value))
-}
-
-async fn read_children(client: &Client, path: &ZnodePath) -> Result<Json<ChildrenBody>, Failure> {
-    let page_after = |after| ChildrenRequest {
-        path: path.clone(),
-        q: String::new(),
-        sort: ChildSort::Name,
-        values: false,
-        after,
-        limit: Some(View::MAX_ROWS),
-        at: None,
-    };
-    client.read_all(page_after).await
 }
 
 /// The time to ask the console for. A console that was started for `--from` already stands at `--at`.
@@ -531,68 +520,28 @@ fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     }
 }
 
-async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result<String, Failure> {
-    let children = async |path: &ZnodePath, level: u8| {
-        let page = read_children(client, path).await?.parse()?.page;
-        let entry = |child: Child| {
-            let path = path
-                .child(&child.name)
-                .context("the console lists an invalid name")?;
-            Ok::<_, Failure>((path, level, child))
+fn children(parent: &ZnodePath, children: Vec<Child>) -> String {
+    let row = |child: Child| {
+        let if_known = |text: String| cell(child.has_stat().then_some(text));
+        let access = if child.readable {
+            ""
+        } else {
+            " (no read access)"
         };
-        page.items
-            .into_iter()
-            .rev()
-            .map(entry)
-            .collect::<Result<Vec<_>, _>>()
+
+        [
+            cell(parent.child(&child.name).ok()) + access,
+            if_known(cell(child.num_children)),
+            if_known(cell(child.data_length)),
+            if_known(format!("{:#}", child.modified)),
+            cell(child.session),
+        ]
     };
 
-    let mut open = children(root, 1).await?;
-    let mut rows = Vec::new();
-    while let Some((path, level, child)) = open.pop() {
-        if level < depth && child.num_children > 0 {
-            match children(&path, level + 1).await {
-                // It was deleted after its parent was listed.
-                Err(failure) if failure.refusal == Some(RefusalCode::NoNode) => continue,
-                found => open.extend(found?),
-            }
-        }
-
-        let known = |text: String| {
-            if child.has_stat() {
-                text
-            } else {
-                "-".to_owned()
-            }
-        };
-
-        let Child {
-            num_children,
-            data_length,
-            modified,
-            session,
-            ..
-        } = child;
-
-        let path = if child.readable {
-            cell(path)
-        } else {
-            format!("{} (no read access)", cell(path))
-        };
-
-        rows.push([
-            path,
-            known(cell(num_children)),
-            known(cell(data_length)),
-            known(format!("{modified:#}")),
-            cell(session),
-        ]);
-    }
-
-    Ok(table(
+    table(
         ["ZNODE", "CHILDREN", "BYTES", "CHANGED", "OWNER"],
-        rows.into_iter(),
-    ))
+        children.into_iter().map(row),
+    )
 }
 
 /// Lists the holders first, then those that only waited.

@@ -1,0 +1,207 @@
+//! The output of `tree` and `stat`.
+
+use anyhow::Context as _;
+use zooscope_protocol::api::{ChildrenBody, NodeBody};
+use zooscope_protocol::request::{ChildrenRequest, NodeRequest};
+use zooscope_protocol::size::format_size;
+use zooscope_protocol::znode::{ChildSort, RecipeState};
+use zooscope_protocol::{
+    AclEntry, Child, LockKind, Node, RefusalCode, Timestamp, View, ZnodePath, Zxid,
+};
+
+use super::Failure;
+use super::changes::acl_entry;
+use super::client::{Client, Json};
+use super::terminal::{Tone, one_line, pad};
+
+const UNKNOWN: &str = "-";
+const STAT_NAME_WIDTH: usize = 16;
+
+/// A znode that the tree has yet to draw.
+struct Branch {
+    path: ZnodePath,
+    child: Child,
+    level: u8,
+    /// The lines of its ancestors.
+    indent: String,
+    is_last: bool,
+}
+
+/// With at most `bytes` of its data.
+pub(super) async fn read_node(
+    client: &Client,
+    path: &ZnodePath,
+    bytes: usize,
+) -> Result<Json<NodeBody>, Failure> {
+    let request = NodeRequest {
+        path: path.clone(),
+        bytes: Some(bytes),
+        at: None,
+    };
+    client.read_json(&request).await
+}
+
+pub(super) async fn read_children(
+    client: &Client,
+    path: &ZnodePath,
+) -> Result<Json<ChildrenBody>, Failure> {
+    let page_after = |after| ChildrenRequest {
+        path: path.clone(),
+        q: String::new(),
+        sort: ChildSort::Name,
+        values: false,
+        after,
+        limit: Some(View::MAX_ROWS),
+        at: None,
+    };
+    client.read_all(page_after).await
+}
+
+pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result<String, Failure> {
+    let mut text = Tone::Name.paint(one_line(root.as_str())) + "\n";
+    let mut open = read_branches(client, root, 1, "").await?;
+
+    while let Some(branch) = open.pop() {
+        let (fork, stem) = match branch.is_last {
+            true => ("└── ", "    "),
+            false => ("├── ", "│   "),
+        };
+        let is_expanded = branch.level < depth;
+
+        text += &Tone::Muted.paint(format!("{}{fork}", branch.indent));
+        text += &tree_label(&branch.child, is_expanded);
+        text.push('\n');
+
+        if is_expanded && branch.child.num_children > 0 {
+            let indent = branch.indent + stem;
+            match read_branches(client, &branch.path, branch.level + 1, &indent).await {
+                // It was deleted after its parent was listed.
+                Err(failure) if failure.refusal == Some(RefusalCode::NoNode) => {}
+                found => open.extend(found?),
+            }
+        }
+    }
+
+    Ok(text)
+}
+
+/// The children of a znode, the last one first.
+async fn read_branches(
+    client: &Client,
+    parent: &ZnodePath,
+    level: u8,
+    indent: &str,
+) -> Result<Vec<Branch>, Failure> {
+    let children = read_children(client, parent).await?.parse()?.page.items;
+
+    let branch = |(index, child): (usize, Child)| {
+        let path = parent.child(&child.name);
+        Ok(Branch {
+            path: path.context("the console lists an invalid name")?,
+            child,
+            level,
+            indent: indent.to_owned(),
+            is_last: index == 0,
+        })
+    };
+    children.into_iter().rev().enumerate().map(branch).collect()
+}
+
+fn tree_label(child: &Child, is_expanded: bool) -> String {
+    let name = match child.num_children {
+        1.. => Tone::Name.paint(one_line(&child.name)),
+        _ => one_line(&child.name),
+    };
+
+    let children = match child.num_children {
+        1 if !is_expanded => Some("1 child".to_owned()),
+        count @ 2.. if !is_expanded => Some(format!("{count} children")),
+        _ => None,
+    };
+    let size = u64::try_from(child.data_length).ok();
+    let details = [
+        child.application.clone(),
+        child
+            .recipe_state
+            .map(|state| recipe_kind(state).to_owned()),
+        children,
+        size.filter(|size| *size > 0).map(format_size),
+        child.session.map(|_| "ephemeral".to_owned()),
+        (!child.readable).then(|| "no read access".to_owned()),
+    ];
+
+    let details: Vec<String> = details.into_iter().flatten().collect();
+    if details.is_empty() {
+        return name;
+    }
+    let details = format!("({})", one_line(&details.join(", ")));
+    format!("{name}  {}", Tone::Muted.paint(details))
+}
+
+fn recipe_kind(state: RecipeState) -> &'static str {
+    let RecipeState::Lock { kind, .. } = state else {
+        return "queue";
+    };
+
+    match kind {
+        LockKind::Mutex | LockKind::ReadWrite | LockKind::Lease => "lock",
+        LockKind::Semaphore => "semaphore",
+        LockKind::Election => "election",
+        LockKind::Barrier => "barrier",
+        LockKind::Group => "group",
+    }
+}
+
+/// One line for each field, with ZooKeeper's names.
+pub(super) fn stat(node: &Node) -> String {
+    let stat = &node.stat;
+    let zxid = |zxid: Zxid| format!("{:#x}", zxid.0);
+    // ZooKeeper's own znodes have no time.
+    let time = |time: Timestamp| match time.0 {
+        1.. => time.to_string(),
+        _ => UNKNOWN.to_owned(),
+    };
+    let owner = stat.owner().map(|session| session.to_string());
+
+    let mut fields = vec![
+        ("czxid", zxid(stat.czxid)),
+        ("mzxid", zxid(stat.mzxid)),
+        ("pzxid", zxid(stat.pzxid)),
+        ("ctime", time(stat.ctime)),
+        ("mtime", time(stat.mtime)),
+        ("version", stat.version.to_string()),
+        ("cversion", stat.cversion.to_string()),
+        ("aversion", stat.aversion.to_string()),
+        ("ephemeralOwner", owner.unwrap_or_else(|| "none".to_owned())),
+        ("dataLength", stat.data_length.to_string()),
+        ("numChildren", stat.num_children.to_string()),
+    ];
+    if !stat.is_known() {
+        for (_, value) in &mut fields {
+            *value = UNKNOWN.to_owned();
+        }
+    }
+
+    match &node.acl {
+        Some(acl) => fields.extend(acl.iter().map(|entry| ("acl", without_hash(entry)))),
+        None => fields.push(("acl", UNKNOWN.to_owned())),
+    }
+
+    let mut text = Tone::Name.paint(one_line(node.path.as_str())) + "\n";
+    for (name, value) in fields {
+        text += &format!(
+            "{}{value}\n",
+            pad(&Tone::Muted.paint(name), STAT_NAME_WIDTH)
+        );
+    }
+    if !stat.is_known() {
+        text += "ZooKeeper withholds the stat, because the console has no READ permission.\n";
+    }
+    text
+}
+
+fn without_hash(entry: &AclEntry) -> String {
+    let mut entry = entry.clone();
+    entry.remove_password_hash();
+    acl_entry(&entry)
+}
