@@ -5,6 +5,7 @@ pub(crate) mod audit;
 mod changes;
 mod client;
 mod completeness;
+mod edits;
 mod ensemble;
 mod files;
 mod folder;
@@ -35,6 +36,7 @@ use zooscope_replay::{FindError, LoadError};
 use self::actions::ActionFlags;
 use self::client::{Client, ConnectionFlags, hide_direct_flags};
 use self::completeness::CompletenessFlag;
+use self::edits::{CreateFlags, RemoveFlags, SetFlags};
 use self::ensemble::EnsembleFlags;
 pub(crate) use self::files::warn_of_shortages;
 use self::files::{FilesFlags, Lookback};
@@ -65,6 +67,19 @@ pub(crate) enum Command {
     View(ViewCommand),
     /// Show the health of ZooKeeper's servers: role, lag, latency and load.
     Ensemble(EnsembleFlags),
+    /// Create a znode, with its missing parents.
+    ///
+    /// It gets the ACL of its closest existing ancestor. Without DATA or --file, it is empty. Needs a running console.
+    Create(CreateFlags),
+    /// Replace the data of a znode.
+    ///
+    /// The plan shows the changed lines. If another client changes the znode after the command has read it, nothing is written. Needs a
+    /// running console.
+    Set(SetFlags),
+    /// Delete a znode, or a subtree.
+    ///
+    /// A large subtree is deleted by a job, which skips znodes that change meanwhile. The command then exits with 4. Needs a running console.
+    Rm(RemoveFlags),
     /// Release a lock by force. Needs a running console.
     #[command(after_help = RELEASE_EXAMPLES)]
     Release {
@@ -299,6 +314,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Ensemble(flags) => return until_interrupted(ensemble::show(&flags)).await,
         Command::Export(flags) => return until_interrupted(trees::export(&flags)).await,
         Command::Diff(flags) => return until_interrupted(trees::diff(&flags)).await,
+        Command::Create(flags) => return edits::create(&flags).await,
+        Command::Set(flags) => return edits::set(&flags).await,
+        Command::Rm(flags) => return edits::remove(&flags).await,
         Command::Import(flags) => return trees::import(&flags).await,
         Command::Copy(flags) => return trees::copy(&flags).await,
         Command::Undo {
