@@ -18,4 +18,5 @@ mod policy;
 mod selections;
 mod transfers;
 mod undo;
+mod unreadable;
 mod znode_actions;

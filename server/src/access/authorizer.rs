@@ -350,6 +350,12 @@ impl Authorizer {
     ) -> Result<(), Refusal> {
         self.check_dead_letter_exposure(plan, cluster)?;
         self.check_unmasking(principal, plan, cluster)?;
+        if let Some(znode) = plan.work.unreadable_znode()
+            && principal.role < Role::Admin
+        {
+            let path = (&znode.path).into();
+            return Err(AccessRefusal::UnreadableNeedsAdmin { path }.into());
+        }
 
         let permissions = plan.work.action.permissions();
         self.check_protection(

@@ -12,6 +12,7 @@ mod preview;
 pub(super) mod region;
 pub(super) mod revision;
 mod tree;
+pub(super) mod unreadable;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use self::tree::selection::{plan_left_over, plan_selected_trees};
 use self::tree::subtree::{needs_job, plan_subtree};
 use self::tree::transfer::plan_transfer;
 use self::tree::undo::{PlannedUndo, plan_job_undo, plan_undo};
+use self::unreadable::{plan_unreadable, unreadable_target};
 use super::caller::Caller;
 use crate::access::{Need, permission};
 
@@ -141,7 +143,13 @@ pub(super) async fn make_plan(
         };
     }
 
-    let mut plan = plan_following(revision, &caller.digest_salt(), action)?;
+    let (mut plan, payloads) = match unreadable_target(revision, action) {
+        Some(target) => plan_unreadable(caller, revision, target).await?,
+        None => (
+            plan_following(revision, &caller.digest_salt(), action)?,
+            Payloads::default(),
+        ),
+    };
     if let [
         Step::SetAcl {
             path, acl_version, ..
@@ -160,7 +168,7 @@ pub(super) async fn make_plan(
         plan.effects.extend(markers.map(Into::into));
     }
 
-    Ok((plan, Payloads::default()))
+    Ok((plan, payloads))
 }
 
 /// Fails if the policy forbids the plan.

@@ -98,12 +98,14 @@ pub struct Payloads {
     /// For `Delete` steps, the ACLs with which the undo was checked, and their versions.
     pub old_acls: HashMap<ZnodePath, (Acl, i32)>,
     pub saving: Saving,
+    /// For the guard `NoSiblingDeleted`, the stat of the parent when the plan was made.
+    pub parent_stat: Option<Stat>,
 }
 
 /// The znodes that a transaction saves in the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Saving {
-    /// The job is above the limit of the undo.
+    /// The job is above the limit of the undo, or the znode is unreadable.
     Nothing,
     #[default]
     Changed,

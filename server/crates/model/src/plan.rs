@@ -5,7 +5,7 @@
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Effect, Guard, Warning};
-use zooscope_protocol::{Action, Plan, Refusal, Step};
+use zooscope_protocol::{Action, Plan, Refusal, Step, Target};
 
 use crate::state::ClusterState;
 
@@ -31,6 +31,7 @@ mod returning_item;
 mod revoke;
 mod set_acl;
 mod subtree;
+mod unreadable;
 mod znodes;
 
 pub use checks::target;
@@ -78,20 +79,41 @@ pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Resu
     Ok(draft.finish_following(salt, action))
 }
 
+/// Plans the deletion of a znode that the console may not read. [`plan`] refuses that, so it is never part of a batch or a job.
+///
+/// The caller must check the role. If the stat is withheld, it must also find out whether the znode has children, and bind the digest
+/// to the parent's count of deleted children.
+///
+/// # Errors
+/// If the znode is missing, changed, protected or a member of a lock or queue, or is known to have children.
+pub fn plan_unreadable_deletion(
+    state: &ClusterState,
+    salt: &str,
+    target: &Target,
+) -> Result<Plan, Refusal> {
+    let draft = with_notes(state, unreadable::delete(state, target)?);
+    Ok(draft.finish(salt, &Action::Delete(target.clone())))
+}
+
 /// The warnings that the plan of an action would have. Fails like [`plan`].
 pub(crate) fn assess(state: &ClusterState, action: &Action) -> Result<Vec<Warning>, Refusal> {
     Ok(draft(state, action, TakenPolicy::Refuse)?.warnings)
 }
 
 fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
-    let mut draft = draft_without_notes(state, action, taken)?;
+    Ok(with_notes(
+        state,
+        draft_without_notes(state, action, taken)?,
+    ))
+}
 
+fn with_notes(state: &ClusterState, mut draft: Draft) -> Draft {
     let znodes = draft.identities.iter().map(|znode| &znode.path);
     let created = draft.steps.iter().filter_map(Step::creates);
     draft.notes = state
         .declarations()
         .notes(znodes.chain(created).chain([&draft.scope]));
-    Ok(draft)
+    draft
 }
 
 fn draft_without_notes(

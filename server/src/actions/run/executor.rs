@@ -111,7 +111,8 @@ impl Execution {
             let target = current.as_ref().unwrap_or(reviewed);
 
             self.entry.path = Some(target.path.to_string());
-            self.entry.identity = Some(AuditIdentity {
+            let has_stat = work.identities.iter().all(ExpectedZnode::has_stat);
+            self.entry.identity = has_stat.then_some(AuditIdentity {
                 czxid: target.czxid,
                 version: target.version,
                 session: target.session,
@@ -217,6 +218,10 @@ impl Execution {
                 )
                 .await;
         }
+        // ZooKeeper sends no event about a znode that the console may not read.
+        if let Some(znode) = self.plan.work.unreadable_znode() {
+            caller.mirror.read_again(vec![znode.path.clone()]).await;
+        }
 
         Ok(result)
     }
@@ -281,9 +286,9 @@ impl Execution {
     async fn commit(&mut self, session: &SessionHandle, caller: &Caller) -> CommitResult {
         let audit = &caller.app.audit;
         let plan = &self.plan;
-        let permit = &self.permit;
         let entry = &self.entry;
-        if !permit.covers(&entry.cluster, &affected_paths(plan)) {
+        let payloads = &self.payloads;
+        if !self.permit.covers(&entry.cluster, &affected_paths(plan)) {
             tracing::error!(
                 audit_id = entry.audit_id,
                 "the permit does not cover the plan"
@@ -295,14 +300,13 @@ impl Execution {
             return replace_acls(session, &changes, entry, caller).await;
         }
 
-        let znodes = read_znodes(session, plan).await?;
+        let znodes = read_znodes(session, plan, payloads).await?;
         reach("read").await;
         let mut has_marker =
             commit_marker::create_parent(session).await? || self.marker == Marker::Required;
         reach("prepared").await;
 
-        let mut transaction =
-            Transaction::build(session, plan, entry, &self.payloads, &znodes).await?;
+        let mut transaction = Transaction::build(session, plan, entry, payloads, &znodes).await?;
         if has_marker {
             transaction.push(commit_marker::create_marker(&entry.audit_id), None);
         } else {
@@ -318,7 +322,7 @@ impl Execution {
         reach("kept").await;
 
         // Other clients may have changed the znodes in the meantime.
-        transaction.verify_again(session, plan).await?;
+        transaction.verify_again(session, plan, payloads).await?;
         reach("read_again").await;
 
         let marker_index = has_marker.then(|| transaction.writes.len() - 1);
@@ -339,7 +343,7 @@ impl Execution {
             self.marker = Marker::Missing;
             has_marker = false;
             transaction.pop();
-            transaction.verify_again(session, plan).await?;
+            transaction.verify_again(session, plan, payloads).await?;
             result = session.commit(&transaction.writes).await;
         }
 
@@ -611,9 +615,11 @@ async fn record_result(
                 app.audit
                     .release_detail(plan?, |session| cluster.client_address(session))
             };
+            let unreadable = plan.and_then(|plan| plan.work.unreadable_znode());
+            let unsaved = unreadable.map(|_| AuditDetail::NothingSaved);
             (
                 Outcome::Done,
-                commit.caveat().or(gone).or_else(release),
+                commit.caveat().or(gone).or(unsaved).or_else(release),
                 created,
             )
         }

@@ -15,6 +15,7 @@ use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,
 };
 
+use crate::actions::plan::unreadable::verify_unreadable;
 use crate::actions::session::{ZnodeRead, request_refusal};
 
 /// The mirror keeps more data of each znode than this, so it always has the complete origin.
@@ -110,8 +111,14 @@ pub(super) type VerifiedZnodes = BTreeMap<ZnodePath, VerifiedZnode>;
 pub(super) async fn read_znodes(
     session: &SessionHandle,
     plan: &Plan,
+    payloads: &Payloads,
 ) -> Result<VerifiedZnodes, Failure> {
     let mut znodes = VerifiedZnodes::new();
+    if let Some(znode) = plan.work.unreadable_znode() {
+        verify_unreadable(session, znode, payloads).await?;
+        return Ok(znodes);
+    }
+
     for (expected, read) in plan
         .work
         .identities
@@ -154,7 +161,7 @@ pub(super) fn verify_identity(
     stat: &Stat,
     version: i32,
 ) -> Result<(), Failure> {
-    if stat.czxid == znode.czxid && stat.owner() == znode.session && stat.version == version {
+    if znode.matches(stat, version) {
         return Ok(());
     }
     let path = &znode.path;
@@ -389,7 +396,12 @@ impl Transaction {
         &self,
         session: &SessionHandle,
         plan: &Plan,
+        payloads: &Payloads,
     ) -> Result<(), Failure> {
+        if let Some(znode) = plan.work.unreadable_znode() {
+            return Ok(verify_unreadable(session, znode, payloads).await?);
+        }
+
         for (znode, read) in plan
             .work
             .identities

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use zooscope_protocol::action::refusal::{TargetChange, ZnodeRefusal};
 use zooscope_protocol::action::{Effect, ExpectedZnode, Guard};
 use zooscope_protocol::fact::{FactPath, NameSources};
-use zooscope_protocol::{Refusal, SessionId, Target, ZnodePath};
+use zooscope_protocol::{Refusal, SessionId, Stat, Target, ZnodePath};
 
 use crate::recipes::DetectedRecipe;
 use crate::saturating_u32;
@@ -17,23 +17,37 @@ pub(super) fn current_znode<'a>(
     state: &'a ClusterState,
     target: &Target,
 ) -> Result<&'a Znode, Refusal> {
-    let path = FactPath::from(&target.path);
-    let Some(znode) = state.tree.get(&target.path) else {
-        return Err(ZnodeRefusal::TargetDeleted { path }.into());
-    };
+    let znode = existing_znode(state, &target.path)?;
     check_readable(&target.path, znode)?;
+    check_unchanged(target, znode)?;
+    Ok(znode)
+}
 
+pub(super) fn existing_znode<'a>(
+    state: &'a ClusterState,
+    path: &ZnodePath,
+) -> Result<&'a Znode, Refusal> {
+    let znode = state.tree.get(path);
+    znode.ok_or_else(|| ZnodeRefusal::TargetDeleted { path: path.into() }.into())
+}
+
+pub(super) fn check_unchanged(target: &Target, znode: &Znode) -> Result<(), Refusal> {
     let stat = znode.stat();
-    let change = if stat.czxid != target.czxid {
+    let had_stat = target.version != Stat::UNKNOWN_VERSION;
+
+    let change = if stat.is_known() != had_stat {
+        TargetChange::Access
+    } else if stat.czxid != target.czxid {
         TargetChange::Recreated
     } else if stat.owner() != target.session {
         TargetChange::Owner
     } else if stat.version != target.version {
         TargetChange::Data
     } else {
-        return Ok(znode);
+        return Ok(());
     };
 
+    let path = FactPath::from(&target.path);
     Err(ZnodeRefusal::TargetChanged { path, change }.into())
 }
 

@@ -118,6 +118,18 @@ pub fn lock_of_member(state: &ClusterState, znode: &ZnodePath) -> Option<ZnodePa
     (owner.lock_or_queue.kind() != DirectoryKind::Queue).then_some(owner.path)
 }
 
+/// The lock or queue of which an unreadable znode may be a member. Without its data and its owner, any child of a lock may be one.
+pub(super) fn possible_owner(state: &ClusterState, znode: &ZnodePath) -> Option<RecipeDirectory> {
+    let own =
+        owner(state, znode).filter(|owner| owner.is_member || owner.lock_or_queue.is_in_use());
+    let of_parent = || {
+        let owner = owner(state, &znode.parent()?)?;
+        (owner.lock_or_queue.kind() == DirectoryKind::Lock).then_some(owner)
+    };
+
+    Some(own.or_else(of_parent)?.directory())
+}
+
 /// The kind and the path of the lock or queue whose members are the children of a directory.
 pub fn recipe_directory(
     state: &ClusterState,

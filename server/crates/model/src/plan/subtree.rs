@@ -324,7 +324,7 @@ fn protection_warnings(protections: Vec<Protection>) -> Vec<Warning> {
         .collect()
 }
 
-fn ephemerals_warning(znodes: &[(ZnodePath, &Znode)]) -> Option<Warning> {
+pub(super) fn ephemerals_warning(znodes: &[(ZnodePath, &Znode)]) -> Option<Warning> {
     const MAX_SESSIONS: usize = 5;
 
     let mut counts = BTreeMap::<SessionId, usize>::new();

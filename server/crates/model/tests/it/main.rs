@@ -45,6 +45,7 @@ mod test_tree;
 mod tree_builder;
 mod two_holders;
 mod two_libraries;
+mod unreadable_plans;
 mod unreported_sessions;
 mod verdicts;
 mod wait_graph;

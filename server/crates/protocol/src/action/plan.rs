@@ -12,7 +12,7 @@ use super::refusal::RefusedZnode;
 use super::{Action, Confirmation, CreateMode, JobAction, Refusal, Transfer, Warning, WarningCode};
 use crate::compare::{Comparison, ShownData};
 use crate::fact::{FactPath, NameSources, Statement};
-use crate::{AclEntry, Bytes, SessionId, Target, TeamNote, Timestamp, ZnodePath, Zxid};
+use crate::{AclEntry, Bytes, SessionId, Stat, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
 pub use guard::{ComparedVersion, FixableFinding, Guard, GuardCode, TouchedZnode};
@@ -149,7 +149,7 @@ pub enum Step {
     /// Delete a znode.
     Delete {
         path: ZnodePath,
-        /// The expected data version.
+        /// The expected data version, or -1 for any.
         version: i32,
     },
     /// Write [`Step::REVOKE_MESSAGE`] as the znode's data. Curator may listen for it.
@@ -379,6 +379,13 @@ impl Transaction {
             .any(|guard| guard.code() == GuardCode::SameData)
     }
 
+    /// The znode that is deleted although the console may not read it. Such a plan has no other step.
+    pub fn unreadable_znode(&self) -> Option<&ExpectedZnode> {
+        let mut guards = self.guards.iter();
+        let is_unreadable = guards.any(|guard| guard.code() == GuardCode::StillUnreadable);
+        self.identities.first().filter(|_| is_unreadable)
+    }
+
     /// Removes the password hashes from new ACLs.
     pub fn remove_password_hashes(&mut self) {
         self.action.remove_password_hashes();
@@ -404,6 +411,8 @@ impl Transaction {
 impl Step {
     /// The data with which a holder is asked to release (Curator, `Revoker.attemptRevoke`).
     pub const REVOKE_MESSAGE: &'static str = "__REVOKE__";
+    /// The version with which ZooKeeper skips its check.
+    pub const ANY_VERSION: i32 = -1;
 
     /// The znode that it creates, without its number if it is sequential. `None` for a try-lock.
     pub fn creates(&self) -> Option<&ZnodePath> {
@@ -429,6 +438,16 @@ impl Step {
 }
 
 impl ExpectedZnode {
+    /// False if ZooKeeper withholds the stat. `created` is then when the console first saw the znode.
+    pub fn has_stat(&self) -> bool {
+        self.version != Stat::UNKNOWN_VERSION
+    }
+
+    /// Whether a stat is that of this znode, at this data version.
+    pub fn matches(&self, stat: &Stat, version: i32) -> bool {
+        stat.czxid == self.czxid && stat.owner() == self.session && stat.version == version
+    }
+
     pub fn target(&self) -> Target {
         Target {
             path: self.path.clone(),

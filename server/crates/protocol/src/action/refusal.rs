@@ -84,6 +84,10 @@ macro_rules! display_text {
 
 display_text!(Excerpt, FactPath, RecipeText, Verbatim);
 
+/// What to do if an ACL keeps the console out. It follows a semicolon.
+const GET_ACCESS: &str = "give the console credentials that the ACL names, or use `zkCli.sh` with such credentials or as ZooKeeper's \
+                          super user (`superDigest`)";
+
 mod access;
 mod acl;
 mod batch;

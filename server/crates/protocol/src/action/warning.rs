@@ -124,6 +124,8 @@ fact!(
         UnreadableZnodes {
             count: u32,
         },
+        /// ZooKeeper withholds the version and the owner of the deleted znode.
+        StatWithheld,
         /// The next sequential children of these directories get low numbers again: of `recipes`, `others`, and `more`. A counter is
         /// raised by at most `max`.
         CountersRestart {
@@ -199,6 +201,8 @@ fact!(
         GiveBack,
         DeleteInsideLock,
         OnlyEphemerals,
+        /// The console has no READ permission on the deleted znode, so nothing is saved.
+        Unreadable,
         /// Nothing is saved.
         AboveLimit {
             max_znodes: u32,

@@ -15,6 +15,8 @@ fact!(
             count: u64,
             first: Option<FactPath>,
         },
+        /// The console deleted a znode that it could not read.
+        NothingSaved,
         /// The client that lost the lock by a release.
         LockReleased {
             lock: FactPath,

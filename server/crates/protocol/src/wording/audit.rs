@@ -13,6 +13,9 @@ impl Wording for AuditDetail {
                 first: Some(path),
             } => format!("`{}` was saved", path.text()),
             Self::ZnodesSaved { count, .. } => format!("{count} znodes were saved"),
+            Self::NothingSaved => {
+                "no data was kept, because the console could not read the znode".to_owned()
+            }
             Self::LockReleased { lock, client } => format!(
                 "released {} from {}",
                 lock.text(),

@@ -38,6 +38,7 @@ impl Wording for Effect {
             Self::ItemAdded { size, framed: true } => format!("Adds an item of {}, including Curator's framing.", bytes(*size)),
             Self::AclOfDirectory { directory } => format!("It gets the ACL of `{}`.", directory.text()),
             Self::ItemDeleted => "The item is deleted, and no consumer takes it.".into(),
+            Self::UnreadableDeleted => "The znode is deleted, whatever data it has.".into(),
             Self::ZnodesDeleted { count, size } => format!("{} deleted, with {} of data.", znodes_are(*count), bytes(*size)),
             Self::AtomicBatch { count: 1 } => "The action is executed in one transaction.".into(),
             Self::AtomicBatch { count } => format!("The {count} actions are executed in one transaction: all of them or none."),

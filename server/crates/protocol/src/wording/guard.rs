@@ -39,6 +39,9 @@ impl Wording for Guard {
                 format!("The {znode}'s own data is written back to it first, and the returned stat is compared with the plan.")
             }
             Self::ParentPinned => "The directory's own data is written back to it first, so that a recreated directory is noticed.".into(),
+            Self::StillUnreadable => "The console still cannot read it.".into(),
+            Self::NoSiblingDeleted { parent } => format!("No child of `{}` was deleted since this plan, so it is still the same znode.", parent.text()),
+            Self::NoChildren => "It has no children.".into(),
             Self::ConsumerDisconnected => "The session that has taken the item is not connected to any server.".into(),
             Self::NotTaken { claims } => format!(
                 "No consumer has taken the item: its claim in `{}` is created and deleted in the same transaction.",

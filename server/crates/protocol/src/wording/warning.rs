@@ -61,6 +61,7 @@ impl Wording for Warning {
             Self::UnreadableZnodes { count } => format!(
                 "The console has no READ permission for {count} of these znodes. It cannot list the children there, so their ACLs stay the same."
             ),
+            Self::StatWithheld => "The console cannot check whether a client still writes to this znode or owns it. ZooKeeper withholds its stat, so the transaction deletes any version, even of a znode that is recreated at the very last moment.".into(),
             Self::CountersRestart { recipes, others, more, max } => counters_restart(recipes, others, *more, *max),
             Self::ZnodesLeftOut { count: 1 } => "1 znode is left out. The plan lists the reason.".into(),
             Self::ZnodesLeftOut { count } => format!("{count} znodes are left out. The plan lists the reasons."),
@@ -224,6 +225,9 @@ fn no_undo(change: &IrreversibleChange) -> String {
         IrreversibleChange::OnlyEphemerals => {
             "an ephemeral znode belongs to the session that created it".into()
         }
+        IrreversibleChange::Unreadable => {
+            "the console cannot read the znode, so it keeps no copy".into()
+        }
         IrreversibleChange::AboveLimit {
             max_znodes,
             max_mib,
@@ -258,7 +262,8 @@ fn no_undo(change: &IrreversibleChange) -> String {
     match change {
         IrreversibleChange::GiveBack
         | IrreversibleChange::DeleteInsideLock
-        | IrreversibleChange::OnlyEphemerals => format!("This cannot be undone: {cause}."),
+        | IrreversibleChange::OnlyEphemerals
+        | IrreversibleChange::Unreadable => format!("This cannot be undone: {cause}."),
         IrreversibleChange::AboveHardQuota { .. }
         | IrreversibleChange::PermissionUnknown { .. } => {
             format!("Do not count on an undo. {cause} {DOWNLOAD}")

@@ -97,6 +97,7 @@ fact!(
             count: u32,
             size: u64,
         },
+        UnreadableDeleted,
         /// The actions of a batch succeed or fail together.
         AtomicBatch {
             count: u32,

@@ -62,6 +62,14 @@ fact!(
             znode: TouchedZnode,
         },
         ParentPinned,
+        /// A znode that has become readable could be saved, and may be another one.
+        StillUnreadable,
+        /// Stands in for the czxid of a znode whose stat is withheld. It has no count, which would reveal hidden znodes.
+        NoSiblingDeleted {
+            parent: FactPath,
+        },
+        /// ZooKeeper itself checks this.
+        NoChildren,
         /// The consumer that has the item is disconnected.
         ConsumerDisconnected,
         /// `claims` is the directory in which consumers claim items.

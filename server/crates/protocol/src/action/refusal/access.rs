@@ -1,5 +1,6 @@
 //! Why the role of the user, the policy or a freeze does not allow a request.
 
+use super::GET_ACCESS;
 use crate::action::Warning;
 use crate::fact::{FactPath, Statement, Verbatim};
 use crate::{Permission, Role, Timestamp};
@@ -37,6 +38,9 @@ reasons! {
              that directory to the configuration"
         )]
         DeadLetterExposed { directory: FactPath },
+
+        #[refusal(Forbidden, "only an administrator can delete `{path}`, because the console cannot read it; ask one, {GET_ACCESS}")]
+        UnreadableNeedsAdmin { path: FactPath },
 
         /// A new ACL could let any ZooKeeper client read the data.
         #[refusal(Forbidden, "you cannot change the ACL of `{path}`, because you are not allowed to see its data; ask a user who has access")]

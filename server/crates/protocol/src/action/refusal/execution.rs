@@ -1,5 +1,6 @@
 //! Why an execution stopped before its transaction, or why its transaction is known to be lost.
 
+use super::GET_ACCESS;
 use crate::RefusalCode;
 use crate::fact::{FactPath, Verbatim};
 
@@ -46,8 +47,23 @@ reasons! {
         #[refusal(NoAuth, "the ACL does not allow the console to do this; nothing was done")]
         AclForbids,
 
-        #[refusal(NoAuth, "the console needs READ permission on `{path}` to check that it has not changed; nothing was done")]
+        #[refusal(NoAuth, "the console needs READ permission on `{path}` to check that it has not changed, so nothing was done; {GET_ACCESS}")]
         ReadPermissionNeeded { path: FactPath },
+
+        /// The plan would delete the znode without saving it.
+        #[refusal(
+            Changed,
+            "the console's credentials for actions can read `{path}`, so nothing was done; reload it. If it still has no read access, give \
+             the credentials for reading READ permission too"
+        )]
+        ReadableAgain { path: FactPath },
+
+        #[refusal(
+            Changed,
+            "a child of `{parent}` was deleted after the plan was made, so the znode may be a new one, and nothing was done; try again, \
+             or use `delete` in `zkCli.sh`"
+        )]
+        SiblingDeleted { parent: FactPath },
 
         #[refusal(
             NoAuth,

@@ -15,8 +15,8 @@ reasons! {
 
         #[refusal(
             NothingToRestore,
-            "this action deleted nothing that can be restored: ephemeral znodes cannot be restored, and moved items still exist under \
-             another name"
+            "this action deleted nothing that can be restored: ephemeral and unreadable znodes are not saved, and moved items still \
+             exist under another name"
         )]
         NothingSaved,
 

@@ -1,5 +1,6 @@
 //! Why the model cannot plan an action on a znode.
 
+use super::GET_ACCESS;
 use crate::SessionId;
 use crate::action::{CreateMode, SetData};
 use crate::fact::{FactPath, fact};
@@ -15,8 +16,25 @@ reasons! {
         #[refusal(Changed, "{}", target_changed(&path, *change))]
         TargetChanged { path: FactPath, change: TargetChange },
 
-        #[refusal(NoAuth, "the console cannot act on `{path}`, because it has no READ permission there")]
+        #[refusal(NoAuth, "the console cannot act on `{path}`, because it has no READ permission there; {GET_ACCESS}")]
         TargetUnreadable { path: FactPath },
+
+        #[refusal(NotEmpty, "`{path}` has children, which the console cannot list without READ permission; {GET_ACCESS}")]
+        UnreadableHasChildren { path: FactPath },
+
+        #[refusal(NotAllowed, "`{path}` belongs to {}, and the console has no READ permission on it; {GET_ACCESS}", owner.phrase())]
+        UnreadableMember { path: FactPath, owner: RecipeDirectory },
+
+        /// No rule of the policy allows this.
+        #[refusal(NotAllowed, "{} Without READ permission, the console does not delete `{path}`; {GET_ACCESS}", protection.sentence())]
+        UnreadableProtected { path: FactPath, protection: Protection },
+
+        /// ZooKeeper withholds the stats of the znode and of its parent.
+        #[refusal(NoAuth, "without READ permission on `{parent}`, the console would not notice if the znode was recreated; {GET_ACCESS}")]
+        ParentUnreadable { parent: FactPath },
+
+        #[refusal(NoAuth, "the console has no DELETE permission on the parent `{parent}`; {GET_ACCESS}")]
+        ParentForbidsDeletion { parent: FactPath },
 
         #[refusal(NotAllowed, "`{path}` belongs to ZooKeeper and cannot be changed here")]
         ReservedByZookeeper { path: FactPath },
@@ -48,7 +66,11 @@ reasons! {
         #[refusal(DataTooLarge, "`{path}` has more than {max_znodes} znodes; delete it in parts")]
         SubtreeTooLarge { path: FactPath, max_znodes: u32 },
 
-        #[refusal(NoAuth, "the console has no READ permission on `{path}`, so it would not be able to restore it")]
+        #[refusal(
+            NoAuth,
+            "the console has no READ permission on `{path}` in this subtree. An administrator can delete that znode first if it has no \
+             children. Otherwise {GET_ACCESS}"
+        )]
         DescendantUnreadable { path: FactPath },
 
         #[refusal(SameData, "`{path}` already has this data")]
@@ -97,6 +119,8 @@ fact!(
         Recreated,
         Owner,
         Data,
+        /// ZooKeeper withheld the stat then and shows it now, or the reverse.
+        Access,
     }
 );
 
@@ -106,6 +130,7 @@ fn target_changed(path: &FactPath, change: TargetChange) -> String {
         TargetChange::Recreated => "it was deleted and recreated",
         TargetChange::Owner => "another session owns it",
         TargetChange::Data => "its data was changed",
+        TargetChange::Access => "it has another ACL",
     };
     format!("`{path}` has changed since you opened it: {change}. Reload it, and try again")
 }

@@ -29,6 +29,7 @@ fn actions() -> Vec<AuditDetail> {
             count: 12,
             first: Some(path("config")),
         },
+        NothingSaved,
         LockReleased {
             lock: path("locks/pay"),
             client: client(),

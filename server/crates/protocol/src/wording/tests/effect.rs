@@ -134,6 +134,7 @@ fn znode_effects() -> Vec<Effect> {
     vec![
         Effect::ZnodesDeleted { count: 1, size: 1 },
         Effect::ZnodesDeleted { count: 4, size: 94 },
+        Effect::UnreadableDeleted,
         Effect::AtomicDeletion,
         saved(SavedContent::Item),
         saved(SavedContent::Znodes),

@@ -60,6 +60,11 @@ fn guards() {
             znode: TouchedZnode::Claim,
         },
         Guard::ParentPinned,
+        Guard::StillUnreadable,
+        Guard::NoSiblingDeleted {
+            parent: path("config"),
+        },
+        Guard::NoChildren,
         Guard::ConsumerDisconnected,
         Guard::NotTaken {
             claims: path("jobs/taken"),

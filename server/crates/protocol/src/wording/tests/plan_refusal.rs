@@ -172,8 +172,31 @@ fn znode_refusals() {
             path: path("config"),
             change: TargetChange::Data,
         },
+        ZnodeRefusal::TargetChanged {
+            path: path("config"),
+            change: TargetChange::Access,
+        },
         ZnodeRefusal::TargetUnreadable {
             path: path("config"),
+        },
+        ZnodeRefusal::UnreadableHasChildren {
+            path: path("config"),
+        },
+        ZnodeRefusal::UnreadableMember {
+            path: path("locks/pay/a"),
+            owner: directory(DirectoryKind::Lock),
+        },
+        ZnodeRefusal::UnreadableProtected {
+            path: path("config"),
+            protection: Protection::ProtectedRecipe {
+                description: from_recipe(),
+            },
+        },
+        ZnodeRefusal::ParentUnreadable {
+            parent: path("config"),
+        },
+        ZnodeRefusal::ParentForbidsDeletion {
+            parent: path("config"),
         },
         ZnodeRefusal::ReservedByZookeeper {
             path: path("config"),

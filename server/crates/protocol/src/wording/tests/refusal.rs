@@ -295,6 +295,9 @@ fn access_refusals() {
         DeadLetterExposed {
             directory: path("dead"),
         },
+        UnreadableNeedsAdmin {
+            path: path("config"),
+        },
         AclOfMaskedZnode {
             path: path("config"),
         },
@@ -368,6 +371,12 @@ fn execution_refusals() {
         AclForbids,
         ReadPermissionNeeded {
             path: path("config"),
+        },
+        ReadableAgain {
+            path: path("config"),
+        },
+        SiblingDeleted {
+            parent: path("config"),
         },
         WritePermissionNeeded { path: path("jobs") },
         AclIncomplete { path: path("jobs") },

@@ -58,6 +58,7 @@ fn lock_warnings() -> Vec<Warning> {
         no_undo(IrreversibleChange::GiveBack),
         no_undo(IrreversibleChange::DeleteInsideLock),
         no_undo(IrreversibleChange::OnlyEphemerals),
+        no_undo(IrreversibleChange::Unreadable),
         no_undo(IrreversibleChange::AboveLimit {
             max_znodes: 100_000,
             max_mib: 256,
@@ -194,6 +195,7 @@ fn znode_warnings() -> Vec<Warning> {
             more_owners: 2,
         },
         Warning::UnreadableZnodes { count: 2 },
+        Warning::StatWithheld,
         Warning::CountersRestart {
             recipes: vec![directory(DirectoryKind::Queue)],
             others: vec![path("ids")],
