@@ -25,6 +25,7 @@ mod reactive;
 mod review;
 mod tile;
 mod toast;
+mod unreadable;
 mod virtual_rows;
 
 pub(crate) use self::action::*;
@@ -52,4 +53,5 @@ pub(crate) use self::reactive::*;
 pub(crate) use self::review::*;
 pub(crate) use self::tile::*;
 pub(crate) use self::toast::*;
+pub(crate) use self::unreadable::*;
 pub(crate) use self::virtual_rows::*;

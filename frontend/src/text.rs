@@ -77,8 +77,12 @@ pub const NO_NODE_BODY: &str =
 pub const CHOOSE_BODY: &str =
     "Select a znode in the tree. Use the arrow keys to move, expand and collapse.";
 pub const SORTED_BY_NAME: &str = "More than 10\u{202f}000 children are sorted by name.";
-pub const NOT_READABLE: &str =
-    "The console is not allowed to read this znode. Its data and children are unknown.";
+pub const NOT_READABLE: &str = "The ACL does not let the console read this znode.";
+pub const NOT_READABLE_FIXES: [&str; 3] = [
+    "Give the console credentials that the ACL names.",
+    "Or repair the ACL in `zkCli.sh`, with such credentials or as ZooKeeper's super user (`superDigest`).",
+    "Or delete the znode from its menu. This needs an administrator and a znode without children, and cannot be undone.",
+];
 
 pub const STAT_WITHHELD: &str = "Unknown. Without READ permission, ZooKeeper withholds the times, versions, size and owner too.";
 
@@ -337,6 +341,10 @@ pub fn step(step: &Step) -> (&'static str, String) {
             "Touch",
             format!("{path} by rewriting its data (version {version})"),
         ),
+        Step::Delete {
+            path,
+            version: Step::ANY_VERSION,
+        } => ("Delete", format!("{path} at any version")),
         Step::Delete { path, version } => ("Delete", format!("{path} at version {version}")),
         Step::RequestRelease { path, version } => (
             "Write",

@@ -11,7 +11,7 @@ use crate::components::{
     CopyButton, age, data_change, dialog_section, dynamic, level_class, level_mark, local_and_utc,
     prose, team_note,
 };
-use crate::format::{Level, format_number, or_unknown, visible_name};
+use crate::format::{Level, UNKNOWN, format_number, or_unknown, visible_name};
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -26,12 +26,11 @@ pub(crate) fn identity_table(
     let fields: [Field; 5] = [
         ("path", |znode| znode.path.to_string()),
         ("session", |znode| {
-            znode
-                .session
-                .map_or_else(|| "none".to_owned(), |id| id.to_string())
+            let session = znode.session.map(|id| id.to_string());
+            session.unwrap_or_else(|| stat_field(znode, "none"))
         }),
-        ("czxid", |znode| znode.czxid.to_string()),
-        ("version", |znode| znode.version.to_string()),
+        ("czxid", |znode| stat_field(znode, znode.czxid)),
+        ("version", |znode| stat_field(znode, znode.version)),
         ("client", |znode| or_unknown(znode.identity.clone())),
     ];
 
@@ -54,7 +53,6 @@ pub(crate) fn identity_table(
         .into_iter()
         .filter(|(name, _)| has_name || *name != "client");
     let rows: Vec<_> = fields.map(row).collect();
-    let created = seen.created;
 
     view! {
         <table class="identities mono">
@@ -69,12 +67,27 @@ pub(crate) fn identity_table(
                 {rows}
                 <tr>
                     <th scope="row">"age"</th>
-                    <td title=local_and_utc(created)>{age(created)}</td>
-                    <td>{now.map(|now| age(now.created))}</td>
+                    {age_cell(Some(seen))}
+                    {age_cell(now)}
                 </tr>
             </tbody>
         </table>
     }
+}
+
+fn stat_field(znode: &ExpectedZnode, value: impl ToString) -> String {
+    or_unknown(znode.has_stat().then(|| value.to_string()))
+}
+
+fn age_cell(znode: Option<&ExpectedZnode>) -> AnyView {
+    let Some(created) = znode
+        .filter(|znode| znode.has_stat())
+        .map(|znode| znode.created)
+    else {
+        return view! { <td>{UNKNOWN}</td> }.into_any();
+    };
+
+    view! { <td title=local_and_utc(created)>{age(created)}</td> }.into_any()
 }
 
 pub(crate) fn plan_details(plan: &Plan) -> impl IntoView + use<> {
@@ -275,7 +288,6 @@ pub(crate) fn znode_table(
     let count = rows.len();
 
     let row = |ZnodeRow { znode, change }: &ZnodeRow| {
-        let created = znode.created;
         view! {
             <tr class:differs=change.is_some() data-testid="plan-znode" data-path=znode.path.to_string()>
                 <td>
@@ -283,9 +295,9 @@ pub(crate) fn znode_table(
                     {znode.identity.clone().map(|data| view! { <span class="soft">" " {data}</span> })}
                     {change.map(|label| view! { <span class="differing">" " {level_mark(Level::Warn)} {label}</span> })}
                 </td>
-                <td>{znode.czxid.to_string()}</td>
-                <td>{znode.version}</td>
-                <td title=local_and_utc(created)>{age(created)}</td>
+                <td>{stat_field(znode, znode.czxid)}</td>
+                <td>{stat_field(znode, znode.version)}</td>
+                {age_cell(Some(znode))}
             </tr>
         }
         .into_any()

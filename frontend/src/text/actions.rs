@@ -152,6 +152,7 @@ pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
         | WarningCode::OriginalsGone
         | WarningCode::PersistentHolder
         | WarningCode::ProcessedTwice
+        | WarningCode::StatWithheld
         | WarningCode::ZnodesLeftOut => Some(first_sentence(warning)),
         _ => Some(warning),
     }
@@ -401,6 +402,8 @@ pub fn job_toast(job: &Operation, progress: &JobProgress) -> String {
 
 pub const NULL_DATA: &str = "The data is null. ZooKeeper keeps this apart from empty data.";
 
+/// Replaces "Unchanged" for a znode whose stat is withheld.
+pub const CHANGES_UNKNOWN: &str = "Changes of its data are unknown";
 pub const DATA_MASKED: &str =
     "The configuration hides this data. It is stored, so that the znode can be restored.";
 

@@ -50,11 +50,16 @@ pub(super) fn is_folded(code: EffectCode) -> bool {
 }
 
 fn target_card(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
+    let created = seen.created;
+    let created = seen
+        .has_stat()
+        .then(|| view! { <span class="soft">"created " {age(created)} " ago"</span> });
+
     view! {
         <li class="plan-target">
             <span class="quiet">{kind}</span>
             <span class="mono strong">{visible_name(seen.path.name())}</span>
-            <span class="soft">"created " {age(seen.created)} " ago"</span>
+            {created}
         </li>
     }
     .into_any()
@@ -105,10 +110,17 @@ pub(super) fn details(
             .map(|plan| text::plan_size(plan.work.steps.len(), plan.work.guards.len()))
     };
 
+    let lacks_stat = review
+        .read_value()
+        .seen
+        .as_ref()
+        .is_some_and(|seen| !seen.has_stat());
     let state = move || {
         if changed.get() {
             view! { <span class="warn">{level_mark(Level::Warn)} " Changed since you opened it"</span> }
                 .into_any()
+        } else if lacks_stat {
+            view! { <span>{text::CHANGES_UNKNOWN}</span> }.into_any()
         } else {
             view! { <span class="ok">{icon(Icon::CHECK)} " Unchanged since you opened it"</span> }
                 .into_any()

@@ -23,12 +23,15 @@ pub(super) fn current_znodes(card: Card, znodes: &[ExpectedZnode]) -> AnyView {
     let more = u32::try_from(znodes.len() - compared.len()).unwrap_or(u32::MAX);
     let tables = compared.map(|znode| comparison(cluster.clone(), znode, check_plan));
 
+    let has_stats = znodes.iter().all(ExpectedZnode::has_stat);
     let has_changed = Memo::new(move |_| card.has_changed());
     let summary = move || {
         let (level, text) = if has_changed.get() {
             (Level::Warn, text::CHANGED_SINCE_REQUEST)
-        } else {
+        } else if has_stats {
             (Level::Ok, "Unchanged since the request")
+        } else {
+            (Level::Info, text::CHANGES_UNKNOWN)
         };
 
         view! {

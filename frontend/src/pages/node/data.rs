@@ -5,7 +5,7 @@ use zooscope_protocol::Node;
 use zooscope_protocol::request::{NodeDataRequest, NodeRequest};
 
 use crate::components::{
-    CopyButton, dynamic, footnote, live_data_text, section, segmented_control,
+    CopyButton, dynamic, footnote, live_data_text, section, segmented_control, unreadable_note,
 };
 use crate::format::{Charset, DataFormat, ZnodeData};
 use crate::pages::node::{FetchedNode, data_size};
@@ -63,7 +63,11 @@ pub(super) fn data_section(
     let content = move || match readable.get() {
         true if is_null.get() => footnote(text::NULL_DATA),
         true => data_view_in(charset, Signal::derive(stored), Some(load_rest)),
-        false => view! { <p class="warn footnote">{text::NOT_READABLE}</p> }.into_any(),
+        false => node
+            .read_untracked()
+            .as_ref()
+            .map(|node| unreadable_note(&node.path))
+            .into_any(),
     };
     let head = view! { <span class="quiet num">{dynamic(length)}</span> {dynamic(download)} {edit_button} };
     section("Data", head, dynamic(content))
