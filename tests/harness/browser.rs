@@ -2,6 +2,7 @@
 
 mod devtools;
 mod driver;
+mod editor;
 mod performance;
 mod queries;
 
