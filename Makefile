@@ -54,7 +54,7 @@ test-all: test test-actions test-problems test-servers test-ecosystem test-appli
 
 # Formatting and lints, for the frontend also with the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
 check:
-	.ci/install frontend
+	.ci/install check
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
 	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown --profile browser -- --deny warnings
@@ -135,7 +135,7 @@ pictures:
 	cargo build --locked --bin zooscope
 	cargo test --locked --workspace --test pictures
 
-# Software bills of materials (CycloneDX 1.5): target/sbom/server.json and frontend.json.
+# Software bills of materials (CycloneDX 1.5): target/sbom/server.json, frontend.json and editor.json.
 SBOM := $(CARGO_TARGET_DIR)/tools/bin/cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --override-filename part.sbom
 sbom:
 	.ci/install frontend
@@ -145,4 +145,5 @@ sbom:
 	sed 's|file://$(CURDIR)|file://.|g' server/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/server.json
 	$(SBOM) --manifest-path frontend/Cargo.toml --target wasm32-unknown-unknown
 	sed 's|file://$(CURDIR)|file://.|g' frontend/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/frontend.json
+	cd frontend/editor && npx --yes npm@10.9.4 sbom --sbom-format cyclonedx --package-lock-only --omit dev > $(CARGO_TARGET_DIR)/sbom/editor.json
 	rm -f server/part.sbom.json server/crates/*/part.sbom.json frontend/part.sbom.json frontend/*/part.sbom.json tests/part.sbom.json

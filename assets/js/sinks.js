@@ -34,6 +34,12 @@
       },
     });
   };
+
+  // The editor reads its text nodes back, so it writes them unchanged and marks these characters itself (`frontend/editor/build.js`).
+  Document.prototype.createVerbatimTextNode = Document.prototype.createTextNode;
+  Object.defineProperty(Node.prototype, "verbatimNodeValue", Object.getOwnPropertyDescriptor(Node.prototype, "nodeValue"));
+  window.invisibleCharacters = Object.freeze({ pattern: hidden, escape: shown });
+
   method(Document.prototype, "createTextNode", ([text]) => [shown(text)]);
   setter(CharacterData.prototype, "data");
   setter(Node.prototype, "nodeValue");

@@ -36,7 +36,7 @@ fn text_never_becomes_markup() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();
     let mut files = 0;
-    for directory in ["src", "../assets/js"] {
+    for directory in ["src", "editor/src", "../assets/js"] {
         search(&root.join(directory), &mut found, &mut files);
     }
     assert!(files > 50, "found only {files} files");

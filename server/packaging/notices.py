@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints the licences of everything in the binary: the crates of the server and the frontend, the fonts, and the C library."""
+"""Prints the licences of everything in the binary: the crates of the server and the frontend, the editor, the fonts, and the C library."""
 
 import json
 import re
@@ -22,6 +22,12 @@ def crates(package, target):
     return [crate for crate in metadata["packages"] if crate["source"] and (crate["name"], "v" + crate["version"]) in used]
 
 
+def editor_packages():
+    installed = ROOT / "target/peers/editor"
+    locked = json.loads((installed / "installed.json").read_text())["packages"]
+    return [(installed / folder, package) for folder, package in locked.items() if folder and not package.get("dev")]
+
+
 users_of_text = defaultdict(set)
 for crate in crates("zooscope", run("rustc --print host-tuple").strip()) + crates("zooscope-frontend", "wasm32-unknown-unknown"):
     # Subfolders have the licences of bundled C code.
@@ -30,6 +36,10 @@ for crate in crates("zooscope", run("rustc --print host-tuple").strip()) + crate
     authors = ", ".join(crate["authors"]) or f"the authors of {crate['name']}"
     for text in texts or [f"Copyright {authors}. The crate has no licence file; the standard text of its licence applies."]:
         users_of_text[text].add(f"{crate['name']} {crate['version']} ({crate['license']}) {crate['repository'] or ''}".strip())
+for folder, package in editor_packages():
+    name = json.loads((folder / "package.json").read_text())["name"]
+    [file] = [file for file in folder.iterdir() if LICENCE_FILE.match(file.name)]
+    users_of_text[file.read_text().strip()].add(f"{name} {package['version']} ({package['license']})")
 for file in sorted(ROOT.glob("assets/fonts/*.OFL.txt")):
     users_of_text[file.read_text()].add("the font " + file.name.split(".")[0])
 users_of_text[Path("/usr/share/doc/musl/copyright").read_text()].add("musl")

@@ -9,7 +9,7 @@ for root in tar deb; do
   for file in doc/zooscope/LICENSE man/man1/zooscope-who.1.gz bash-completion/completions/zooscope; do
     test -s $root/usr/share/$file
   done
-  for part in axum leptos musl 'the font inter'; do
+  for part in axum leptos @codemirror/view musl 'the font inter'; do
     grep -q "^$part" $root/usr/share/doc/zooscope/THIRD-PARTY-NOTICES
   done
   # The links of the documents also work where they are installed.

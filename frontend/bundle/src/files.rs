@@ -55,10 +55,16 @@ pub(crate) fn remove_directory(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Hashes everything the frontend depends on: the compiled program, the assets, the profile and this bundler.
-pub(crate) fn hash_inputs(program: &Path, sources: &Path, release: bool) -> Result<String> {
+/// Hashes everything the frontend depends on: the compiled program, the editor, the assets, the profile and this bundler.
+pub(crate) fn hash_inputs(
+    program: &Path,
+    editor: &[u8],
+    sources: &Path,
+    release: bool,
+) -> Result<String> {
     let mut hasher = Sha256::new();
     hasher.update([u8::from(release)]);
+    hasher.update(Sha256::digest(editor));
     let bundler = std::env::current_exe().context("cannot find the path of the bundler")?;
     for path in [bundler, program.to_path_buf()]
         .into_iter()

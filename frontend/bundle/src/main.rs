@@ -1,10 +1,11 @@
 //! `cargo bundle [--release]` builds the frontend that the server embeds.
 //!
-//! It compiles `zooscope-frontend` to WebAssembly, generates its JavaScript bindings, adds a content hash to the name of
-//! each asset and writes compressed copies. The frontend is built in a temporary directory and moved into place at the end.
-//! Nothing happens if no input has changed.
+//! It compiles `zooscope-frontend` to WebAssembly, generates its JavaScript bindings, builds the editor's script, adds a
+//! content hash to the name of each asset and writes compressed copies. The frontend is built in a temporary directory and
+//! moved into place at the end. Nothing happens if no input has changed.
 
 mod assets;
+mod editor;
 mod files;
 mod wasm;
 
@@ -28,8 +29,9 @@ fn main() -> Result<()> {
     let frontend = workspace.target.join("frontend");
     let stamp = workspace.target.join("frontend.inputs");
 
+    let editor = editor::build(&workspace.root)?;
     let program = wasm::compile(&workspace, release)?;
-    let inputs = files::hash_inputs(&program, &sources, release)?;
+    let inputs = files::hash_inputs(&program, &editor, &sources, release)?;
     if frontend.join("index.html").is_file()
         && fs::read_to_string(&stamp).is_ok_and(|old| old == inputs)
     {
@@ -44,6 +46,7 @@ fn main() -> Result<()> {
     files::remove_directory(&next)?;
     write_frontend(
         &program,
+        &editor,
         &sources,
         &next,
         &workspace.target.join("frontend.bindings"),
@@ -67,7 +70,13 @@ fn main() -> Result<()> {
 }
 
 /// Writes all files of the frontend. A file must be written before those that mention its name.
-fn write_frontend(program: &Path, sources: &Path, frontend: &Path, bindings: &Path) -> Result<()> {
+fn write_frontend(
+    program: &Path,
+    editor: &[u8],
+    sources: &Path,
+    frontend: &Path,
+    bindings: &Path,
+) -> Result<()> {
     let mut assets = Assets::new(frontend.join("assets"));
     for path in files::list_files(&sources.join("fonts"))? {
         assets.add(&files::relative_name(sources, &path)?, &files::read(&path)?)?;
@@ -92,6 +101,7 @@ fn write_frontend(program: &Path, sources: &Path, frontend: &Path, bindings: &Pa
         assets.write(&name, &name, &files::read(&path)?)?;
     }
 
+    assets.add("editor.js", editor)?;
     for script in ["theme.js", "sinks.js", "boot.js"] {
         let text = files::read_text(&sources.join("js").join(script))?;
         assets.add(script, assets.fill_placeholders(&text)?.as_bytes())?;
