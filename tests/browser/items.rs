@@ -38,7 +38,9 @@ async fn item_is_added_moved_deleted_and_restored() {
     wait_for_rows(&browser, "item", &names).await;
 
     browser.click("put-button").await;
-    browser.fill("put-data", "{\"to\": \"nobody\"}").await;
+    browser
+        .replace_editor_text("put-data", "{\"to\": \"nobody\"}")
+        .await;
     check_appearance(&browser, "put").await;
     browser.click("put-review").await;
     wait_for_focus(&browser, "[data-testid=plan-reason]").await;

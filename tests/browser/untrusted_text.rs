@@ -475,7 +475,7 @@ async fn lookalike_name_does_not_confirm_plan() {
     .await;
 
     browser.click("put-button").await;
-    browser.fill("put-data", "two").await;
+    browser.replace_editor_text("put-data", "two").await;
     browser.click("put-review").await;
     assert!(plan_text(&browser).await.contains(name));
     assert_harmless(&browser, "the plan").await;

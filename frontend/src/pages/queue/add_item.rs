@@ -4,8 +4,11 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, Permission, QueueKind};
 
-use crate::components::{InputLabels, dynamic, guarded_button, input_dialog, segmented_control};
-use crate::format::{Draft, Encoding};
+use crate::components::{
+    CodeEditor, EditorStatus, InputLabels, code_editor, dynamic, guarded_button, input_dialog,
+    segmented_control,
+};
+use crate::format::{Draft, Encoding, Language};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
 use crate::state::Reviews;
@@ -63,6 +66,26 @@ pub(crate) fn put_dialog(context: QueueContext) -> impl IntoView {
             .get()
             .then(|| untrack(|| put_form(context)))
     })
+}
+
+fn data_field(data: RwSignal<String>, base64: RwSignal<bool>) -> AnyView {
+    let language = Signal::derive(move || match base64.get() {
+        true => Language::Text,
+        false => Language::detect("", &data.read()),
+    });
+
+    let editor = code_editor(CodeEditor {
+        label: "Data",
+        testid: "put-data",
+        text: data.into(),
+        original: Signal::stored(None),
+        language,
+        read_only: Signal::stored(false),
+        on_input: Callback::new(move |text| data.set(text)),
+        on_save: Callback::new(|()| {}),
+        status: EditorStatus::default(),
+    });
+    view! { <div class="code-field">{editor}</div> }.into_any()
 }
 
 fn put_form(context: QueueContext) -> AnyView {
@@ -126,16 +149,7 @@ fn put_form(context: QueueContext) -> AnyView {
     let content = view! {
         <p class="soft">{text::PUT_BODY}</p>
         {segmented_control("Format", formats, move || base64.get(), move |is_base64| base64.set(is_base64))}
-        <label>
-            <span>"Data"</span>
-            <textarea
-                rows="5"
-                class="mono"
-                spellcheck="false"
-                data-testid="put-data"
-                bind:value=data
-            ></textarea>
-        </label>
+        {data_field(data, base64)}
         {has_id.then(|| ID.view(id))}
         {has_priority.then(|| PRIORITY.view(priority))}
         {has_time.then(|| NOT_BEFORE.view(time))}
