@@ -9,6 +9,7 @@ mod edits;
 mod ensemble;
 mod files;
 mod folder;
+pub(crate) mod help;
 pub(crate) mod invite;
 mod jobs;
 mod lock_argument;
@@ -48,19 +49,6 @@ use self::views::{Content, Output};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-const RELEASE_EXAMPLES: &str = "Examples:
-  zooscope release /app/locks/billing --dry-run
-  zooscope release /app/locks/billing --reason 'The worker hangs' --confirm billing";
-
-const REQUEUE_EXAMPLES: &str = "Examples:
-  zooscope requeue /jobs/mail --dry-run
-  zooscope requeue /jobs/mail --reason 'The first item blocks the others'";
-
-const HISTORY_EXAMPLES: &str = "Examples:
-  zooscope history /app/locks/billing
-  zooscope history /app/locks/billing --since 2d --url https://ops.example.com:9180
-  zooscope history /app/locks/billing --from /var/lib/zookeeper";
-
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     #[command(flatten)]
@@ -80,8 +68,9 @@ pub(crate) enum Command {
     ///
     /// A large subtree is deleted by a job, which skips znodes that change meanwhile. The command then exits with 4. Needs a running console.
     Rm(RemoveFlags),
-    /// Release a lock by force. Needs a running console.
-    #[command(after_help = RELEASE_EXAMPLES)]
+    /// Release a lock by force.
+    ///
+    /// Needs a running console.
     Release {
         /// The lock, or the znode of its holder.
         #[arg(value_parser = LockArgument::parse)]
@@ -92,8 +81,9 @@ pub(crate) enum Command {
         #[command(flatten)]
         flags: ActionFlags,
     },
-    /// Move an item to the end of its queue. Needs a running console.
-    #[command(after_help = REQUEUE_EXAMPLES)]
+    /// Move an item to the end of its queue.
+    ///
+    /// Needs a running console.
     Requeue {
         /// The znode of the item, or a queue for its first item.
         #[arg(value_parser = ZnodePath::parse_openable)]
@@ -101,15 +91,25 @@ pub(crate) enum Command {
         #[command(flatten)]
         flags: ActionFlags,
     },
-    /// Save a znode and everything below it in a file. Exits with 4 if the file lacks some.
+    /// Save a znode and everything below it in a file.
+    ///
+    /// Exits with 4 if the file lacks some.
     Export(ExportFlags),
-    /// Compare a subtree or an export with a subtree. Exits with 3 unless they are the same.
+    /// Compare a subtree or an export with a subtree.
+    ///
+    /// Exits with 3 unless they are the same.
     Diff(DiffFlags),
-    /// Create the znodes of an export or a folder. Exits with 4 if some are left out. Needs a running console.
+    /// Create the znodes of an export or a folder.
+    ///
+    /// Exits with 4 if some are left out. Needs a running console.
     Import(ImportFlags),
-    /// Copy, move or rename a subtree, also between clusters. Exits with 4 if znodes are left out. Needs a running console.
+    /// Copy, move or rename a subtree, also between clusters.
+    ///
+    /// Exits with 4 if znodes are left out. Needs a running console.
     Copy(CopyFlags),
-    /// Undo an action or a job. Exits with 4 if znodes are left out. Needs a running console.
+    /// Undo an action or a job.
+    ///
+    /// Exits with 4 if znodes are left out. Needs a running console.
     Undo {
         /// The ID of the action in the audit log.
         #[arg(required_unless_present = "job")]
@@ -126,7 +126,9 @@ pub(crate) enum Command {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ViewCommand {
-    /// List the locks with their holders. A family of locks, such as /locks/order-*, is one row.
+    /// List the locks with their holders.
+    ///
+    /// A family of locks, such as /locks/order-*, is one row.
     Locks {
         /// List the locks of the family with this pattern instead.
         #[arg(long, value_name = "PATTERN", value_parser = ZnodePath::parse_openable)]
@@ -138,7 +140,9 @@ pub(crate) enum ViewCommand {
     Queues(ViewFlags),
     /// List the applications that use ZooKeeper, and the other subtrees at the top.
     Applications(ViewFlags),
-    /// Show who holds a lock and who waits for it. With a running console, --at also works without files.
+    /// Show who holds a lock and who waits for it.
+    ///
+    /// With a running console, --at also works without files.
     Who(LockFlags),
     /// Draw the tree below a path.
     Tree {
@@ -150,7 +154,9 @@ pub(crate) enum ViewCommand {
     },
     /// List the children of a znode.
     Ls(DirectoryFlags),
-    /// Print the data of a znode. Pipes and files get the exact bytes.
+    /// Print the data of a znode.
+    ///
+    /// Pipes and files get the exact bytes.
     Get(PathFlags),
     /// Show the versions, times and ACL of a znode.
     Stat(PathFlags),
@@ -168,8 +174,10 @@ pub(crate) enum ViewCommand {
         #[command(flatten)]
         flags: ViewFlags,
     },
-    /// Show who held a lock earlier, and how each hold ended. Needs a running console or --from.
-    #[command(after_help = HISTORY_EXAMPLES, mut_args(hide_direct_flags))]
+    /// Show who held a lock earlier, and how each hold ended.
+    ///
+    /// Needs a running console or --from.
+    #[command(mut_args(hide_direct_flags))]
     History {
         #[command(flatten)]
         lock: LockFlags,

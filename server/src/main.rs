@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
@@ -45,7 +45,7 @@ use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{AuthMode, ZnodePath};
 use zooscope_replay::DirectoryListing;
 
-use crate::cli::{Failure, print};
+use crate::cli::{Failure, help, print};
 
 /// Returns the memory of a tree that shrinks to the operating system. The allocator of the C library keeps it.
 #[global_allocator]
@@ -65,16 +65,17 @@ struct Cli {
 enum Command {
     /// Serve the console (default).
     Serve(config::Flags),
-    /// Serve the console for the snapshots and transaction logs of a ZooKeeper, without a running server.
+    /// Serve the console for ZooKeeper's snapshots and logs, without a running server.
     Open(OpenFlags),
     #[command(flatten)]
     Client(cli::Command),
-    /// List or sum up the transactions in a data directory of ZooKeeper, or find a deletion.
-    #[command(after_help = cli::log::LOG_EXAMPLES)]
+    /// List or sum up the transactions in ZooKeeper's files, or find a deletion.
     Log(cli::log::LogFlags),
     /// Start a private ensemble, clients that use it, and the console.
     Demo(DemoFlags),
-    /// Run only the clients of the demo. They write below /app, /jobs, /kafka and /locks, so use a ZooKeeper for tests.
+    /// Run only the clients of the demo.
+    ///
+    /// They write below /app, /jobs, /kafka and /locks, so use a ZooKeeper for tests.
     DemoClients {
         /// The ZooKeeper, as HOST:PORT.
         #[arg(long, value_name = "CONNECT")]
@@ -84,29 +85,41 @@ enum Command {
     },
     /// Print the configuration in force and the source of each value, without secrets.
     Config(config::Flags),
-    /// Hash a password for `[[auth.user]]`. Reads it from the terminal or from the first line of the standard input.
+    /// Hash a password for `[[auth.user]]`.
+    ///
+    /// Reads it from the terminal or from the first line of the standard input.
     HashPassword,
-    /// Print the link with which other users reach a console on this machine in the mode `none`. It gives the role `auth.loopback_role`.
+    /// Print the link with which other users of this machine reach the console.
+    ///
+    /// This is for the mode `none`. The link gives the role `auth.loopback_role`.
     Link(DataDirFlags),
-    /// Print a link that signs in one viewer, for a console on this machine in the mode `key`.
+    /// Print a link that signs in one viewer.
+    ///
+    /// This is for a console on this machine in the mode `key`.
     Invite {
         #[command(flatten)]
         flags: cli::invite::InviteFlags,
         #[command(flatten)]
         console: DataDirFlags,
     },
-    /// Check the configuration and the data folder, and list the clusters that a start would serve.
+    /// Check the configuration and the data folder.
+    ///
+    /// Lists the clusters that a start would serve.
     CheckConfig(config::Flags),
-    /// Remove a cluster that was added in the browser, with its password, while the console is stopped.
+    /// Remove a cluster that was added in the browser, with its password.
+    ///
+    /// The console must be stopped.
     RemoveCluster {
         /// The name of the saved cluster, as `check-config` lists it.
         name: String,
         #[command(flatten)]
         console: DataDirFlags,
     },
-    /// Send a test alert to each receiver in `[[alert]]`. Exits with 1 if one does not accept it.
+    /// Send a test alert to each receiver in `[[alert]]`.
+    ///
+    /// Exits with 1 if one does not accept it.
     TestAlert(config::Flags),
-    /// Work with the audit log.
+    /// Verify the audit log, or set a damaged one aside.
     #[command(subcommand)]
     Audit(AuditCommand),
     /// Print the completions for a shell.
@@ -118,9 +131,13 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum AuditCommand {
-    /// Check that no entry was changed or removed, also while the server runs. Exits with 1 at the first wrong entry, or after a loss.
+    /// Check that no entry was changed or removed, also while the server runs.
+    ///
+    /// Exits with 1 at the first wrong entry, or after a loss.
     Verify(VerifyFlags),
-    /// Rename a damaged log and begin a new one, so that actions work again. The console needs no restart.
+    /// Rename a damaged log and begin a new one, so that actions work again.
+    ///
+    /// The console needs no restart.
     SetAside(DataDirFlags),
 }
 
@@ -219,7 +236,10 @@ const VERSION: &str = concat!(
 
 fn main() -> ExitCode {
     // Exits with 2 if a flag is wrong.
-    let cli = Cli::parse();
+    let cli = help::with_pages(Cli::command())
+        .try_get_matches()
+        .and_then(|matches| Cli::from_arg_matches(&matches))
+        .unwrap_or_else(|stop| help::exit(&stop));
     telemetry::start(matches!(cli.command, Some(Command::Client(_))));
     protect_memory();
 
@@ -251,7 +271,7 @@ fn run(command: Command) -> Result<(), Failure> {
             cli::print_bytes(script)?;
         }
         Command::Man { folder } => {
-            clap_mangen::generate_to(Cli::command(), folder)
+            clap_mangen::generate_to(help::with_examples(Cli::command()), folder)
                 .context("cannot write the man pages")?;
         }
         Command::HashPassword => println!("{}", hash_password().map_err(Failure::usage)?.as_str()),

@@ -18,11 +18,6 @@ use self::line::Kind;
 use super::Failure;
 use super::moment::Moment;
 
-pub(crate) const LOG_EXAMPLES: &str = "Examples:
-  zooscope log --from /var/lib/zookeeper /app --kind deleted --since 30m
-  zooscope log --from /var/lib/zookeeper --sum path --depth 3
-  zooscope log --from /var/lib/zookeeper --deletion /app/config";
-
 #[derive(Debug, Args)]
 pub(crate) struct LogFlags {
     /// Only changes of this znode and below it.

@@ -25,12 +25,6 @@ use super::plans::{difference_line, summary};
 use super::source::Source;
 use super::{Failure, folder, one_line, print};
 
-const DIFF_EXAMPLES: &str = "Examples:
-  zooscope diff /app /app --source-cluster staging --cluster prod
-  zooscope diff /app --from DIR --at 01:35                      the files against the live cluster
-  zooscope diff /app --from DIR --at 01:35 --target-at 01:40    two moments in the files
-  zooscope diff /app --from DIR --at 01:35 --file app.jsonl.gz  an export against the files";
-
 /// The changed lines of each znode cost a request.
 const MAX_DETAILED_ZNODES: u64 = 100;
 
@@ -54,7 +48,7 @@ pub(crate) struct ExportFlags {
 }
 
 #[derive(Debug, Args)]
-#[command(allow_missing_positional = true, after_help = DIFF_EXAMPLES)]
+#[command(allow_missing_positional = true)]
 pub(crate) struct DiffFlags {
     /// The top znode of the source. With --from, the default is the path of the target.
     #[arg(value_parser = ZnodePath::parse_openable, required_unless_present_any = ["file", "from"])]

@@ -35,8 +35,9 @@ fn help(command: &[&str]) -> String {
     lines.join("\n")
 }
 
+/// They are listed before the options, in one or several groups.
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let list = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let names = list.map_while(|line| line.split_whitespace().next());
-    names.filter(|name| *name != "help")
+    let lists = help.lines().take_while(|line| !line.starts_with("Options"));
+    let names = lists.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    names.filter(|name| name.starts_with(char::is_lowercase) && *name != "help")
 }
