@@ -18,6 +18,7 @@ mod moment;
 mod plans;
 mod problems;
 mod source;
+mod table;
 pub(crate) mod terminal;
 mod trees;
 mod views;
@@ -409,10 +410,8 @@ async fn show_files(
 
     // Files in which nothing is intact have a verdict, too.
     if files.is_err() && is_about_problems && flags.json {
-        print(format!(
-            "{}\n",
-            serde_json::json!({ "start": start_checks })
-        ))?;
+        let body = serde_json::json!({ "start": start_checks });
+        print(terminal::visible_json(&body.to_string()) + "\n")?;
     }
 
     let mut files = files?;
@@ -450,7 +449,7 @@ async fn show(
             // Keep watching. For example, ZooKeeper deletes the directory of an idle lock.
             Err(failure) if is_watching && failure.exit_code == 1 && !is_check => {
                 if shown.take().is_some() {
-                    note!("zooscope: {}", one_line(&failure.message));
+                    terminal::error(&failure.message);
                 }
             }
             Err(failure) => return Err(failure),
@@ -510,6 +509,11 @@ fn print_content(content: Content, source: &Source, flags: &ViewFlags) -> Result
 /// Prints text, with its colours if the standard output has any. Returns `false` if the reader is gone, as after `| head`.
 pub(crate) fn print(text: impl AsRef<str>) -> Result<bool, Failure> {
     print_bytes(Stream::Output.adapt(text.as_ref()))
+}
+
+/// Prints a message that is the result of a command. It may be untrusted.
+pub(crate) fn say(message: &str) -> Result<(), Failure> {
+    print(Stream::Output.wrap_message(&one_line(message)) + "\n").map(drop)
 }
 
 /// Like [`print`], but changes nothing.

@@ -45,7 +45,8 @@ use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{AuthMode, ZnodePath};
 use zooscope_replay::DirectoryListing;
 
-use crate::cli::{Failure, help, print};
+use crate::cli::terminal::{self, Stream, Tone};
+use crate::cli::{Failure, help, print, say};
 
 /// Returns the memory of a tree that shrinks to the operating system. The allocator of the C library keeps it.
 #[global_allocator]
@@ -248,7 +249,7 @@ fn main() -> ExitCode {
         Err(Failure {
             exit_code, message, ..
         }) => {
-            note!("zooscope: {message}");
+            terminal::error(&message);
             ExitCode::from(exit_code)
         }
     }
@@ -329,29 +330,30 @@ fn check_config(config: &Config) -> Result<(), Failure> {
     data_dir::check_versions(&config.data_dir).map_err(zooscope::Error::from)?;
     let clusters = KnownClusters::load(config).map_err(zooscope::Error::from)?;
 
-    println!("listen on {}", config.listen.url(config.listen.address));
-    println!("{}", describe_auth_mode(config));
+    say(&format!(
+        "listen on {}",
+        config.listen.url(config.listen.address)
+    ))?;
+    say(&describe_auth_mode(config))?;
 
-    print(
-        clusters
-            .wanted()
-            .iter()
-            .map(describe_cluster)
-            .collect::<String>(),
-    )?;
+    let wanted: String = clusters.wanted().iter().map(describe_cluster).collect();
+    wanted.lines().try_for_each(say)?;
     for (name, reason) in clusters.unused() {
-        println!("the saved cluster `{name}` is not used: {reason}");
+        say(&format!("the saved cluster `{name}` is not used: {reason}"))?;
     }
 
     if config.read_only {
-        println!("actions are disabled");
+        say("actions are disabled")?;
     }
     for receiver in &config.alerts {
-        println!("alerts to {}", receiver.host);
+        say(&format!("alerts to {}", receiver.host))?;
     }
 
     for recipe in config.recipes.iter() {
-        println!("recipe `declared.{}` at {}", recipe.name, recipe.path);
+        say(&format!(
+            "recipe `declared.{}` at {}",
+            recipe.name, recipe.path
+        ))?;
     }
     Ok(())
 }
@@ -395,9 +397,28 @@ async fn remove_cluster(name: &str, folder: &Path) -> Result<(), Failure> {
 }
 
 fn print_settings(config: &Config) -> Result<(), Failure> {
-    let line =
-        |Setting { key, value, source }| format!("{:60} # {source}\n", format!("{key} = {value}"));
-    print(config.settings()?.into_iter().map(line).collect::<String>()).map(drop)
+    let columns = Stream::Output.width();
+    let settings = config.settings()?;
+
+    let lines = settings
+        .iter()
+        .map(|setting| setting_lines(setting, columns));
+    print(lines.collect::<String>()).map(drop)
+}
+
+/// The source is a comment beside the setting, or above a long one.
+fn setting_lines(Setting { key, value, source }: &Setting, columns: usize) -> String {
+    const COMMENT_COLUMN: usize = 60;
+
+    let setting = terminal::one_line(&format!("{key} = {value}"));
+    let comment = Tone::Muted.paint(terminal::one_line(&format!("# {source}")));
+    let room = columns.saturating_sub(terminal::width(&comment) + 1);
+
+    if terminal::width(&setting) <= room {
+        let setting = terminal::pad(&setting, room.min(COMMENT_COLUMN));
+        return format!("{setting} {comment}\n");
+    }
+    format!("{comment}\n{}\n", terminal::wrap(&setting, columns))
 }
 
 fn describe_auth_mode(config: &Config) -> String {

@@ -2,8 +2,7 @@
 //!
 //! Common fields are `cluster`, `path`, `session`, `audit_id` and `error`. An error is logged once, where it is handled.
 
-use std::io::IsTerminal;
-
+use anstream::{AutoStream, ColorChoice};
 use tracing_subscriber::EnvFilter;
 
 /// The ZooKeeper client would log each failed attempt with the address of the internal relay.
@@ -14,7 +13,7 @@ pub fn start(is_quiet: bool) {
     let default = if is_quiet { "off" } else { DEFAULT_FILTER };
     let filter =
         EnvFilter::try_from_env("ZOOSCOPE_LOG").unwrap_or_else(|_| EnvFilter::new(default));
-    let colours = std::io::stderr().is_terminal();
+    let colours = AutoStream::choice(&std::io::stderr()) != ColorChoice::Never;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(colours)

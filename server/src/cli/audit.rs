@@ -7,7 +7,7 @@ use zooscope::audit::{self, AuditLog, ExpectedEntry, VerifiedLog, VerifyError};
 use zooscope::{config, data_dir};
 use zooscope_protocol::audit::{AuditDetail, AuditEntry};
 
-use super::Failure;
+use super::{Failure, say};
 
 /// A running console looks for a request once a second.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,18 +31,20 @@ pub(crate) fn verify(
     } else {
         "valid, but incomplete"
     };
-    println!("{entries} entries, hash chain {state}, last hash {hash} (entry {seq})");
+    say(&format!(
+        "{entries} entries, hash chain {state}, last hash {hash} (entry {seq})"
+    ))?;
     for loss in &losses {
         let detail = loss.detail.as_ref().map(ToString::to_string);
-        println!(
+        say(&format!(
             "entry {} at {:#}: {}",
             loss.seq,
             loss.at,
             detail.unwrap_or_default()
-        );
+        ))?;
     }
     if !end_checked && archive.is_none() {
-        println!("the file audit.head is missing or damaged, so entries may be missing at the end");
+        say("the file audit.head is missing or damaged, so entries may be missing at the end")?;
     }
 
     if !losses.iter().all(was_set_aside) {
@@ -50,8 +52,9 @@ pub(crate) fn verify(
             "entries were lost; to accept that and check the rest, add: --expect {seq}:{hash}"
         )));
     }
-    println!("to detect missing entries next time, add: --expect {seq}:{hash}");
-    Ok(())
+    say(&format!(
+        "to detect missing entries next time, add: --expect {seq}:{hash}"
+    ))
 }
 
 fn was_set_aside(loss: &AuditEntry) -> bool {
@@ -73,15 +76,14 @@ pub(crate) fn set_aside(folder: &Path) -> Result<(), Failure> {
     let started = Instant::now();
     while audit::is_set_aside_pending(folder) {
         if started.elapsed() > SET_ASIDE_TIMEOUT {
-            println!("no console has answered; the next one that starts will set the log aside");
+            say("no console has answered; the next one that starts will set the log aside")?;
             return Ok(());
         }
         std::thread::sleep(POLL_INTERVAL);
     }
 
-    println!("a new log has begun; its first entry says what became of the old one");
-    println!("actions work again, but earlier ones can no longer be undone");
-    Ok(())
+    say("a new log has begun; its first entry says what became of the old one")?;
+    say("actions work again, but earlier ones can no longer be undone")
 }
 
 /// Nobody may use this command to get rid of a good log.

@@ -1,6 +1,5 @@
 //! `zooscope ensemble`. It does not depend on the mirror, so it also works while ZooKeeper has no quorum.
 
-use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -8,7 +7,10 @@ use zooscope_protocol::ensemble::{ClientHost, ClientHosts, Ensemble, EnsembleSer
 use zooscope_protocol::request::{ClientHostsRequest, EnsembleRequest};
 
 use super::client::{Client, ConnectionFlags, Json};
-use super::views::{cell, table};
+use super::problems::severity;
+use super::table::table;
+use super::terminal::{Stream, Tone, paragraph, visible_json};
+use super::views::cell;
 use super::{Failure, one_line, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -47,7 +49,7 @@ pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
     }
 
     let output = if flags.json {
-        format!("{}\n", body.value)
+        visible_json(&body.value.to_string()) + "\n"
     } else {
         report(&body.parse()?)
     };
@@ -76,7 +78,7 @@ async fn show_clients(client: &Client, flags: &EnsembleFlags) -> Result<(), Fail
     }
 
     let output = if flags.json {
-        format!("{}\n", body.value)
+        visible_json(&body.value.to_string()) + "\n"
     } else {
         client_report(&body.parse()?)
     };
@@ -106,22 +108,22 @@ fn client_report(clients: &ClientHosts) -> String {
 
     let mut report = match clients.summary() {
         Some(summary) => format!(
-            "{summary}.\n\n{}\n",
+            "{}\n{}\n",
+            paragraph(&format!("{summary}.")),
             table(headings, clients.hosts.iter().map(row))
         ),
         None => "No server has listed its clients.\n".to_owned(),
     };
 
     let whitelist = clients.whitelist().map(whitelist_note);
-    for note in clients.caveats().into_iter().chain(whitelist) {
-        // Writing to a string never fails.
-        let _ = writeln!(report, "{}", one_line(&note));
-    }
+    let caveats = clients.caveats().into_iter();
+    report.extend(caveats.map(|note| paragraph(&note)).chain(whitelist));
     report
 }
 
 fn whitelist_note(line: &str) -> String {
-    format!("The missing values need this line in zoo.cfg: {line}")
+    let line = Tone::Name.paint(one_line(line));
+    format!("The missing values need this line in zoo.cfg:\n  {line}\n")
 }
 
 async fn wait_for_samples(client: &Client, count: usize) -> Result<Json<Ensemble>, Failure> {
@@ -146,36 +148,51 @@ async fn wait_for_samples(client: &Client, count: usize) -> Result<Json<Ensemble
 }
 
 fn report(ensemble: &Ensemble) -> String {
-    let headings = EnsembleServer::HEADINGS.map(str::to_uppercase);
-    let row = |server: &EnsembleServer| server.cells(|number| number.to_string()).map(cell);
-    let servers = table(
-        headings.each_ref().map(String::as_str),
-        ensemble.servers.iter().map(row),
-    );
-
     let verdict = format!("{}. {}", ensemble.summary(), ensemble.caveats());
-    let mut report = format!("{}\n\n{servers}\n", verdict.trim_end());
-    for note in notes(ensemble) {
-        // Writing to a string never fails.
-        let _ = writeln!(report, "{}", one_line(&note));
-    }
-    report
+
+    // All columns together need about 140.
+    let health = server_table(ensemble, [0, 1, 2, 3, 4, 5, 6]);
+    let size = server_table(ensemble, [0, 7, 8, 9, 10, 11, 12]);
+
+    let notes = notes(ensemble);
+    format!(
+        "{}\n{health}\n{size}\n{notes}",
+        paragraph(verdict.trim_end())
+    )
 }
 
-fn notes(ensemble: &Ensemble) -> Vec<String> {
-    let findings = ensemble.findings.iter();
-    let findings = findings.map(|finding| format!("Problem: {}", finding.statement));
+/// `columns` are positions in [`EnsembleServer::HEADINGS`].
+fn server_table<const N: usize>(ensemble: &Ensemble, columns: [usize; N]) -> String {
+    let headings = columns.map(|column| EnsembleServer::HEADINGS[column].to_uppercase());
+    let row = |server: &EnsembleServer| {
+        let cells = server.cells(|number| number.to_string());
+        columns.map(|column| cell(&cells[column]))
+    };
 
-    let blind_spots = ensemble
-        .servers
-        .iter()
-        .filter_map(|server| Some(format!("{}: {}", server.name, server.blind_spot?.advice())));
+    table(
+        headings.each_ref().map(String::as_str),
+        ensemble.servers.iter().map(row),
+    )
+}
+
+fn notes(ensemble: &Ensemble) -> String {
+    let findings = ensemble.findings.iter().map(|finding| {
+        let label = Tone::from(finding.severity)
+            .paint(format_args!("Problem ({}):", severity(finding.severity)));
+        let text = one_line(&finding.statement.to_string());
+        Stream::Output.wrap(&format!("{label} {text}\n"))
+    });
+
+    let blind_spots = ensemble.servers.iter().filter_map(|server| {
+        let advice = server.blind_spot?.advice();
+        Some(paragraph(&format!("{}: {advice}", server.name)))
+    });
 
     let whitelist = ensemble.whitelist.as_deref().map(whitelist_note);
 
     let figures = ensemble.console.figures();
     let figures = figures.map(|(name, value)| format!("{name}: {}", cell(value)));
-    let load = format!("Load of this console. {}.", figures.join(". "));
+    let load = paragraph(&format!("Load of this console. {}.", figures.join(". ")));
 
     let notes = findings.chain(blind_spots).chain(whitelist);
     notes.chain([load]).collect()

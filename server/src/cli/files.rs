@@ -12,8 +12,9 @@ use zooscope_replay::{
     self as replay, DataDirectory, DirectoryListing, LoadOptions, Outline, Position,
 };
 
+use super::Failure;
 use super::moment::Moment;
-use super::{Failure, one_line};
+use super::terminal::warn;
 
 #[derive(Debug, Args)]
 pub(super) struct FilesFlags {
@@ -92,7 +93,7 @@ impl FilesFlags {
 
 pub(crate) fn warn_of_shortages(listing: &DirectoryListing, options: &LoadOptions) {
     for shortage in open::shortages(listing, options) {
-        note!("Warning: {}", one_line(&shortage.to_string()));
+        warn(shortage);
     }
 }
 
@@ -129,7 +130,7 @@ fn load(
     warn_of_shortages(listing, &options);
     let directory = open::load(listing, moment, options)?;
     for warning in directory.summary().warnings() {
-        note!("Warning: {}", one_line(&warning.to_string()));
+        warn(warning);
     }
 
     let Some(until) = locate(&directory, moment) else {

@@ -7,7 +7,8 @@ use clap::Args;
 use zooscope::invitations::socket::{self, Answer, Request};
 use zooscope_protocol::invitation::{Invitation, InvitationLink, NewInvitation};
 
-use super::{Failure, print};
+use super::table::table;
+use super::{Failure, one_line, print};
 
 #[derive(Debug, Args)]
 pub(crate) struct InviteFlags {
@@ -49,7 +50,10 @@ pub(crate) async fn run(flags: InviteFlags, data_dir: &Path) -> Result<(), Failu
             note!("This link works once, until {expires:#}. To end it, add: --revoke {id}");
             link + "\n"
         }
-        Answer::Listed(invitations) => invitations.iter().map(line).collect(),
+        Answer::Listed(invitations) => table(
+            ["ID", "STATE", "UNTIL", "GUEST"],
+            invitations.iter().map(row),
+        ),
         Answer::Revoked => "revoked\n".to_owned(),
         Answer::Refused(refusal) => {
             return Err(Failure::runtime(format!("{refusal} ({})", refusal.code)));
@@ -58,10 +62,15 @@ pub(crate) async fn run(flags: InviteFlags, data_dir: &Path) -> Result<(), Failu
     print(output).map(drop)
 }
 
-fn line(invitation: &Invitation) -> String {
+fn row(invitation: &Invitation) -> [String; 4] {
     let Invitation {
         id, guest, expires, ..
     } = invitation;
     let state = if invitation.is_used { "used" } else { "open" };
-    format!("{id}  {state}  until {expires:#}  {guest}\n")
+    [
+        id.clone(),
+        state.to_owned(),
+        format!("{expires:#}"),
+        one_line(guest),
+    ]
 }

@@ -14,7 +14,7 @@ use zooscope_protocol::request::OperationRequest;
 use super::client::{Client, from_json};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};
 use super::plans::MAX_LISTED_ZNODES;
-use super::{Failure, one_line};
+use super::{Failure, one_line, terminal};
 
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RESULTS_PER_PAGE: u32 = 1_000;
@@ -54,7 +54,7 @@ pub(super) async fn follow(
 
         let path = format!("plans/{}/stop", job.id);
         if let Err(failure) = client.post(&path, &json!({})).await {
-            bar.suspend(|| note!("zooscope: cannot stop the job: {}", failure.message));
+            bar.suspend(|| terminal::error(&format!("cannot stop the job: {}", failure.message)));
         }
         again.await;
     };
@@ -109,7 +109,7 @@ pub(super) async fn report(
         note!("{}", one_line(&reason.to_string()));
     }
     if let Err(failure) = list_failures(client, &job.id, changed + failed + unknown).await {
-        note!("zooscope: {}", failure.message);
+        terminal::error(&failure.message);
     }
 
     if state == JobState::Done && done + changed == count {

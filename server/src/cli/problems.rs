@@ -5,13 +5,12 @@ use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, Problem
 use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::{Severity, Timestamp, ZnodePath};
 
+use super::terminal::{Stream, Tone, hang, pad};
 use super::{Failure, left_out, one_line};
 
-/// In characters, without the first column.
-const TEXT_WIDTH: usize = 88;
 const LABEL_WIDTH: usize = 12;
 const MAX_NAMED_CLIENTS: usize = 5;
-const EXPLAIN_HINT: &str = "\nAdd --explain for the meaning and the fix of each problem.\n";
+const EXPLAIN_HINT: &str = "Add --explain for the meaning and the fix of each problem.";
 
 /// The text that follows that of [`describe_start`].
 pub(super) fn describe(
@@ -26,9 +25,9 @@ pub(super) fn describe(
 
     if list.total == 0 {
         let text = if list.incomplete {
-            "Problems are unknown: the data is not live."
+            Tone::Warning.paint("Problems are unknown: the data is not live.")
         } else {
-            "No problems found."
+            Tone::Good.paint("No problems found.")
         };
         return format!("{text}\n");
     }
@@ -36,7 +35,10 @@ pub(super) fn describe(
     let describe = |problem| describe_problem(problem, explain, now);
     let problems: Vec<String> = list.items.iter().map(describe).collect();
     let omitted = left_out(list.total.saturating_sub(list.items.len() as u32));
-    let hint = if explain { "" } else { EXPLAIN_HINT };
+    let hint = match explain {
+        true => String::new(),
+        false => format!("\n{}\n", Tone::Muted.paint(EXPLAIN_HINT)),
+    };
 
     format!("{}{omitted}{hint}", problems.join("\n"))
 }
@@ -68,8 +70,12 @@ pub(super) fn check(
     list.incomplete.then(|| Failure::runtime(message))
 }
 
+fn painted(level: Severity) -> String {
+    Tone::from(level).paint(severity(level))
+}
+
 /// The word that the frontend uses.
-fn severity(severity: Severity) -> &'static str {
+pub(super) fn severity(severity: Severity) -> &'static str {
     match severity {
         Severity::Info => "info",
         Severity::Warn => "warning",
@@ -79,10 +85,10 @@ fn severity(severity: Severity) -> &'static str {
 
 fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> String {
     let label = match problem.state {
-        ProblemState::Open => severity(problem.finding.severity),
-        ProblemState::Unconfirmed => "unconfirmed",
-        ProblemState::Unwatched => "unwatched",
-        ProblemState::Resolved => "resolved",
+        ProblemState::Open => painted(problem.finding.severity),
+        ProblemState::Unconfirmed => Tone::Muted.paint("unconfirmed"),
+        ProblemState::Unwatched => Tone::Muted.paint("unwatched"),
+        ProblemState::Resolved => Tone::Muted.paint("resolved"),
     };
     let title = match problem.count {
         0 | 1 => problem.title.clone(),
@@ -113,27 +119,27 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
             .map(|text| format!("Fix: {}", text.fix)),
     ];
 
-    labelled(label, paragraphs.into_iter().flatten())
+    labelled(&label, paragraphs.into_iter().flatten())
 }
 
 /// Whether ZooKeeper starts from the files of each server.
 pub(super) fn describe_start(checks: &[StartCheck]) -> String {
     let describe = |check: &StartCheck| {
-        labelled(
-            check.severity().map_or("start", severity),
-            check.paragraphs(),
-        ) + "\n"
+        let label = check.severity().map_or_else(|| "start".to_owned(), painted);
+        labelled(&label, check.paragraphs()) + "\n"
     };
     checks.iter().map(describe).collect()
 }
 
-fn labelled(mut label: &str, paragraphs: impl IntoIterator<Item = String>) -> String {
-    let mut text = String::new();
-    for line in paragraphs.into_iter().flat_map(|text| wrap(&text)) {
-        text += &format!("{label:LABEL_WIDTH$}{line}\n");
-        label = "";
-    }
-    text
+/// The first paragraph is the title.
+fn labelled(label: &str, paragraphs: impl IntoIterator<Item = String>) -> String {
+    let columns = Stream::Output.text_width();
+    let lines = |label: &str, text: &str| hang(&pad(label, LABEL_WIDTH), text, columns) + "\n";
+
+    let mut paragraphs = paragraphs.into_iter().map(|text| one_line(&text));
+    let title = Tone::Heading.paint(paragraphs.next().unwrap_or_default());
+    let body: String = paragraphs.map(|text| lines("", &text)).collect();
+    lines(label, &title) + &body
 }
 
 fn blocked(problem: &ProblemRow) -> Option<String> {
@@ -169,36 +175,4 @@ fn clients(problem: &ProblemRow, is_waiter: bool) -> Option<String> {
 
     let heading = problem.client_heading(is_waiter);
     (!names.is_empty()).then(|| format!("{heading}: {}{others}", names.join(", ")))
-}
-
-/// A longer word, such as a path, stays whole, so that it can be copied.
-fn wrap(text: &str) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-
-    for word in one_line(text).split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < TEXT_WIDTH => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_are_short_and_keep_words_whole() {
-        let path = "/a".repeat(TEXT_WIDTH);
-        let text = format!("{}{path} end", "word ".repeat(20));
-
-        let lines = wrap(&text);
-        let lengths: Vec<usize> = lines.iter().map(String::len).collect();
-        assert_eq!(lengths, [84, 14, path.len(), 3]);
-        assert_eq!(lines.join(" "), text);
-    }
 }

@@ -8,6 +8,7 @@ use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, Zxid, notice};
 
+use super::terminal::{Tone, visible_json};
 use super::{Failure, one_line};
 
 pub(super) struct Source {
@@ -85,11 +86,18 @@ impl Source {
             None => self.freshness.is_live() || self.freshness.status == DataStatus::Past,
         };
         if !(as_json && is_expected) {
-            note!("{}", one_line(&self.sentence()));
+            let tone = if is_expected {
+                Tone::Muted
+            } else {
+                Tone::Warning
+            };
+            note!("{}", tone.paint(one_line(&self.sentence())));
         }
 
         if !as_json {
-            self.notices().iter().for_each(|notice| note!("{notice}"));
+            for notice in self.notices() {
+                note!("{}", Tone::Warning.paint(one_line(&notice)));
+            }
         }
     }
 
@@ -149,7 +157,7 @@ impl Source {
         if let Some(fields) = body.as_object_mut() {
             fields.insert("freshness".to_owned(), freshness);
         }
-        format!("{body}\n")
+        visible_json(&body.to_string()) + "\n"
     }
 
     fn sentence(&self) -> String {

@@ -10,7 +10,7 @@ use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
 use console::{Term, measure_text_width};
 use zooscope_protocol::Severity;
-use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::escape::{escape_invisible, is_invisible};
 
 /// The columns of a pipe or a file, and the most for sentences.
 pub(crate) const STANDARD_WIDTH: usize = 100;
@@ -90,9 +90,22 @@ impl Stream {
         self.terminal_width().unwrap_or(STANDARD_WIDTH)
     }
 
+    /// The columns for sentences.
+    pub(crate) fn text_width(self) -> usize {
+        self.width().min(STANDARD_WIDTH)
+    }
+
     /// Wraps sentences for this stream. See [`wrap`].
     pub(crate) fn wrap(self, text: &str) -> String {
-        wrap(text, self.width().min(STANDARD_WIDTH))
+        wrap(text, self.text_width())
+    }
+
+    /// Wraps a message only for a terminal, because a log needs it on one line.
+    pub(crate) fn wrap_message(self, text: &str) -> String {
+        match self.terminal_width() {
+            Some(_) => self.wrap(text),
+            None => text.to_owned(),
+        }
     }
 
     /// Removes the colours, unless this is a terminal and `NO_COLOR` is not set.
@@ -109,12 +122,22 @@ impl Stream {
     }
 }
 
-/// Prints a line on the standard error. Only a terminal gets it wrapped, because a log needs one line for each message.
+/// Prints a message on the standard error.
 pub(crate) fn note(text: &str) {
-    match Stream::Error.terminal_width() {
-        Some(_) => note_unwrapped(&Stream::Error.wrap(text)),
-        None => note_unwrapped(text),
-    }
+    let line = Stream::Error.adapt(&Stream::Error.wrap_message(text)) + "\n";
+    let _ = std::io::stderr().write_all(line.as_bytes());
+}
+
+/// Prints a warning on the standard error. The text may be untrusted.
+pub(crate) fn warn(text: impl Display) {
+    let label = Tone::Warning.paint("Warning:");
+    note(&format!("{label} {}", one_line(&text.to_string())));
+}
+
+/// Prints an error on the standard error. The text may be untrusted, and keeps its line breaks.
+pub(crate) fn error(text: &str) {
+    let label = Tone::Bad.paint("zooscope:");
+    note(&format!("{label} {}", escape_invisible(text)));
 }
 
 /// Like [`note`], for data and commands, whose lines must stay as they are.
@@ -128,7 +151,27 @@ pub(crate) fn one_line(text: &str) -> String {
     escape_invisible(text).replace(['\n', '\r', '\t'], " ")
 }
 
-/// Unlike the libraries' functions, this leaves all other control characters, which a JSON string may contain.
+/// Untrusted sentences as whole lines for the standard output.
+pub(crate) fn paragraph(text: &str) -> String {
+    Stream::Output.wrap(&one_line(text)) + "\n"
+}
+
+/// JSON allows most invisible characters in strings, but it may be printed to a terminal.
+pub(crate) fn visible_json(json: &str) -> String {
+    let mut visible = String::with_capacity(json.len());
+    for c in json.chars() {
+        if !is_invisible(c) {
+            visible.push(c);
+            continue;
+        }
+        for unit in c.encode_utf16(&mut [0; 2]) {
+            visible += &format!("\\u{unit:04x}");
+        }
+    }
+    visible
+}
+
+/// The text without the colours of [`Tone::paint`].
 pub(crate) fn unpainted(text: &str) -> String {
     let mut pieces = text.split(ESCAPE);
     let start = pieces.next().unwrap_or_default();
@@ -161,6 +204,11 @@ fn wrap_line(line: &str, columns: usize) -> String {
     }
 
     let (label, text) = split_label(line, columns.saturating_sub(MIN_TEXT_WIDTH));
+    hang(label, text, columns)
+}
+
+/// A label and one line of text, which is wrapped beside the label as in [`wrap`].
+pub(crate) fn hang(label: &str, text: &str, columns: usize) -> String {
     let indent = width(label);
 
     let mut lines = Vec::new();
@@ -200,4 +248,47 @@ fn split_label(line: &str, max_width: usize) -> (&str, &str) {
         .map(|text| line.split_at(line.len() - text.len()))
         .find(|(label, _)| width(label) <= max_width)
         .unwrap_or(("", content))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_line_continues_beside_its_label() {
+        let label = Tone::Name.paint("--json");
+        let text = format!("  {label}  {}\n\nEnd\n", ["word"; 10].join(" "));
+
+        assert_eq!(
+            unpainted(&wrap(&text, 44)),
+            "  --json  word word word word word word word\n          word word word\n\nEnd\n"
+        );
+        assert_eq!(wrap(&text, 59), text);
+    }
+
+    #[test]
+    fn long_word_stays_whole_and_moves_left() {
+        let path = "/a".repeat(9);
+        assert_eq!(
+            hang("Note  ", &format!("see {path} now"), 20),
+            format!("Note  see\n  {path}\n      now")
+        );
+
+        let path = "/a".repeat(30);
+        assert_eq!(hang("Note  ", &path, 20), format!("Note\n{path}"));
+    }
+
+    #[test]
+    fn chinese_characters_take_two_columns() {
+        assert_eq!(wrap("订单 订单 订单", 10), "订单 订单\n订单");
+        assert_eq!(pad("订单", 5), "订单 ");
+    }
+
+    #[test]
+    fn untrusted_text_has_no_escape_sequences() {
+        let name = one_line("a\x1b[31mb\u{9b}m\nc");
+        assert_eq!(name, r"a\u{1b}[31mb\u{9b}m c");
+        assert_eq!(unpainted(&Tone::Bad.paint(&name)), name);
+        assert_eq!(visible_json("\"\u{9b}é\""), r#""\u009bé""#);
+    }
 }

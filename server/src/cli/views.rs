@@ -23,6 +23,8 @@ use zooscope_protocol::{
 use super::client::{Client, Json};
 use super::files::FilesFlags;
 use super::moment::Moment;
+use super::table::table;
+use super::terminal::{Stream, Tone};
 use super::znodes::{self, read_children, read_node};
 use super::{Failure, ViewCommand, left_out, one_line, problems};
 
@@ -420,7 +422,10 @@ fn applications(list: ApplicationList) -> String {
     let row = |application: Application| {
         let usage = application.usage;
         let problems = match application.severity {
-            Some(severity) => format!("{} ({})", application.problems, cell(severity)),
+            Some(severity) => {
+                let word = problems::severity(severity);
+                Tone::from(severity).paint(format_args!("{} ({word})", application.problems))
+            }
             None => cell(0),
         };
 
@@ -493,12 +498,14 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
     let usual =
         usual_hold(lock).map_or_else(String::new, |usual| format!(", usually held for {usual}"));
 
-    format!(
-        "{}: {}, {recipe} ({}){usual}\n{members}",
-        cell(path),
+    let title = format!(
+        "{}: {}, {} ({}){usual}",
+        Tone::Name.paint(cell(path)),
         kind(lock),
+        one_line(&recipe.to_string()),
         cell(confidence)
-    )
+    );
+    format!("{}\n{members}", Stream::Output.wrap(&title))
 }
 
 /// How long a member has held or waited. A znode only tells when its client started to wait.
@@ -550,7 +557,14 @@ fn history(mut timeline: LockTimeline) -> String {
         .contenders
         .sort_by_key(|row| (row.acquired.is_none(), row.acquired, row.joined));
 
-    let time = |at: Option<Timestamp>| cell(at.map(|at| format!("{at:#}")));
+    // Two whole dates leave no room for the client.
+    let times = timeline.contenders.iter();
+    let day = common_day(times.flat_map(|row| [row.acquired, row.ended]).flatten());
+    let time = |at: Option<Timestamp>| {
+        let text = cell(at.map(|at| format!("{at:#}")));
+        let time_of_day = day.as_ref().and_then(|day| text.strip_prefix(day.as_str()));
+        time_of_day.unwrap_or(&text).trim_start().to_owned()
+    };
     let rows = timeline.contenders.into_iter().map(|row| {
         let end = row.ended.unwrap_or(timeline.to);
         let ends_in_gap = timeline.gaps.iter().any(|gap| gap.until == Some(end));
@@ -579,12 +593,14 @@ fn history(mut timeline: LockTimeline) -> String {
         ]
     });
 
-    let mut text = table(
+    let holds = table(
         [
             "CLIENT", "SESSION", "WAITED", "ACQUIRED", "HELD", "ENDED", "RESULT",
         ],
         rows,
     );
+
+    let mut text = day.map_or_else(String::new, |day| format!("These times are on {day}.\n"));
     for RecordingGap {
         since,
         until,
@@ -605,7 +621,14 @@ fn history(mut timeline: LockTimeline) -> String {
         None => text += "Very short attempts may be missing. Their number is unknown.\n",
     }
 
-    text + &left_out(timeline.left_out)
+    holds + &Stream::Output.wrap(&text) + &left_out(timeline.left_out)
+}
+
+/// The date in UTC, if all times have the same.
+fn common_day(times: impl Iterator<Item = Timestamp>) -> Option<String> {
+    let mut days = times.map(|at| Some(format!("{at:#}").split_once(' ')?.0.to_owned()));
+    let first = days.next()?;
+    days.all(|day| day == first).then_some(first).flatten()
 }
 
 fn result(contender: &RecordedContender) -> String {
@@ -644,34 +667,16 @@ pub(super) fn cell(value: impl Serialize) -> String {
     }
 }
 
-pub(super) fn table<const N: usize>(
-    headings: [&str; N],
-    rows: impl Iterator<Item = [String; N]>,
-) -> String {
-    /// A longer cell shifts only its own row.
-    const MAX_WIDTH: usize = 100;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    let rows: Vec<_> = [headings.map(str::to_owned)]
-        .into_iter()
-        .chain(rows)
-        .collect();
+    #[test]
+    fn date_is_left_out_only_within_one_day() {
+        let day = |times: &[i64]| common_day(times.iter().copied().map(Timestamp));
 
-    let width = |column: usize| {
-        rows.iter()
-            .map(|row| row[column].chars().count())
-            .max()
-            .unwrap_or(0)
-            .min(MAX_WIDTH)
-    };
-
-    let widths: [usize; N] = std::array::from_fn(width);
-    let line = |row: &[String; N]| {
-        let cells: String = row
-            .iter()
-            .zip(widths)
-            .map(|(cell, width)| format!("{cell:width$}  "))
-            .collect();
-        format!("{}\n", cells.trim_end())
-    };
-    rows.iter().map(line).collect()
+        assert_eq!(day(&[0, 86_399_999]).as_deref(), Some("1970-01-01"));
+        assert_eq!(day(&[0, 86_400_000]), None);
+        assert_eq!(day(&[]), None);
+    }
 }

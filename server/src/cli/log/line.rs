@@ -10,6 +10,8 @@ use zooscope_protocol::AclEntry;
 use zooscope_protocol::escape::is_invisible;
 use zooscope_replay::{CreateMode, Operation, Transaction};
 
+use crate::cli::terminal::{Tone, hang, visible_json, width};
+
 /// The length of the longest name of a [`Kind`].
 const KIND_WIDTH: usize = "session_created".len();
 
@@ -48,6 +50,8 @@ pub(super) struct Style {
     pub(super) is_json: bool,
     pub(super) has_data: bool,
     pub(super) has_hashes: bool,
+    /// Set for text on a terminal. A pipe gets one line for each change, however long, so that `grep` works.
+    pub(super) columns: Option<usize>,
 }
 
 /// Writes ` name=value`, or `,"name":value`.
@@ -73,6 +77,28 @@ impl Kind {
             Operation::Multi(_) => return None,
         })
     }
+
+    fn tone(self) -> Tone {
+        match self {
+            Self::Created => Tone::Good,
+            Self::Deleted => Tone::Bad,
+            Self::DataSet | Self::AclSet => Tone::Name,
+            Self::Failed | Self::RolledBack | Self::SessionExpired => Tone::Warning,
+            Self::Checked | Self::SessionCreated | Self::SessionClosed => Tone::Muted,
+        }
+    }
+}
+
+/// Paints the kind, which is the first word of a line that is no number. In a long line, the rest moves to the next one.
+fn fit(line: &str, kind: Kind, columns: usize) -> String {
+    let name: &str = kind.into();
+    let (numbers, rest) = line.split_once(name).unwrap_or((line, ""));
+    let head = Tone::Muted.paint(numbers) + &kind.tone().paint(name);
+
+    if width(line) <= columns {
+        return head + rest;
+    }
+    format!("{head}\n{}", hang("    ", rest.trim_start(), columns))
 }
 
 impl Line<'_> {
@@ -89,6 +115,7 @@ impl Line<'_> {
             ..
         } = self.transaction;
         let kind: &str = self.kind.into();
+        let start = buffer.len();
 
         if style.is_json {
             write!(
@@ -114,6 +141,11 @@ impl Line<'_> {
         self.write_details(&mut Fields { buffer, style }, is_masked)?;
         if style.is_json {
             buffer.push(b'}');
+        }
+        if let Some(columns) = style.columns {
+            let line = buffer.split_off(start);
+            let fitted = fit(&String::from_utf8_lossy(&line), self.kind, columns);
+            buffer.extend_from_slice(fitted.as_bytes());
         }
         buffer.push(b'\n');
         Ok(())
@@ -237,7 +269,7 @@ impl Fields<'_> {
         self.name("acl");
         if self.style.is_json {
             let json = serde_json::to_string(&entries)?;
-            return write_visible_json(self.buffer, &json);
+            return self.buffer.write_all(visible_json(&json).as_bytes());
         }
 
         for (index, entry) in entries.iter().enumerate() {
@@ -333,21 +365,7 @@ fn write_json_text(buffer: &mut Vec<u8>, text: &str) -> io::Result<()> {
     if is_plain(text.as_bytes()) {
         return write_quoted(buffer, text.as_bytes());
     }
-    write_visible_json(buffer, &serde_json::to_string(text)?)
-}
-
-/// JSON allows most invisible characters in strings, but it may be printed to a terminal.
-pub(super) fn write_visible_json(buffer: &mut Vec<u8>, json: &str) -> io::Result<()> {
-    for c in json.chars() {
-        if !is_invisible(c) {
-            buffer.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
-            continue;
-        }
-        for unit in c.encode_utf16(&mut [0; 2]) {
-            write!(buffer, "\\u{unit:04x}")?;
-        }
-    }
-    Ok(())
+    buffer.write_all(visible_json(&serde_json::to_string(text)?).as_bytes())
 }
 
 #[cfg(test)]
@@ -375,6 +393,19 @@ mod tests {
 
         assert!(buffer.is_ascii());
         assert_eq!(serde_json::from_slice::<String>(&buffer).unwrap(), text);
+    }
+
+    #[test]
+    fn long_line_continues_with_its_path() {
+        let head = "2026-01-31T03:12:00.000Z 0x15f 0x01000033e56a0004 deleted";
+        let line = format!("{head}         /shop/deleted cause=removed");
+        let fitted = |columns| crate::cli::terminal::unpainted(&fit(&line, Kind::Deleted, columns));
+
+        assert_eq!(fitted(line.len()), line);
+        assert_eq!(
+            fitted(line.len() - 1),
+            format!("{head}\n    /shop/deleted cause=removed")
+        );
     }
 
     #[test]

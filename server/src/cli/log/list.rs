@@ -14,6 +14,7 @@ use zooscope_replay::{
 use super::line::{Kind, Line, Style};
 use super::{LogFlags, Rules};
 use crate::cli::moment::Moment;
+use crate::cli::terminal::{Stream, warn};
 use crate::cli::{self, Failure, one_line};
 
 const BUFFER_BYTES: usize = 256 * 1024;
@@ -22,6 +23,7 @@ struct Printer<'a> {
     flags: &'a LogFlags,
     rules: &'a Rules,
     buffer: Vec<u8>,
+    style: Style,
     /// The newest transaction with a line.
     last_printed: Option<Zxid>,
 }
@@ -41,6 +43,12 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
         flags,
         rules,
         buffer: Vec::with_capacity(2 * BUFFER_BYTES),
+        style: Style {
+            is_json: flags.json,
+            has_data: flags.data,
+            has_hashes: flags.hashes,
+            columns: Stream::Output.terminal_width().filter(|_| !flags.json),
+        },
         last_printed: None,
     };
 
@@ -96,7 +104,7 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
             return Ok(());
         }
         if let Some(warning) = warning {
-            note!("Warning: {}", one_line(&warning));
+            warn(warning);
         }
     }
 
@@ -109,7 +117,7 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
         .map(|count| count.saturating_sub(MAX_SIMILAR_WARNINGS))
         .sum();
     if omitted > 0 {
-        note!("Warning: {omitted} more like those above.");
+        warn(format_args!("{omitted} more like those above."));
     }
     report_coverage(if is_partial {
         outline.start().zip(outline.end())
@@ -256,20 +264,18 @@ impl Printer<'_> {
             return Ok(());
         }
 
-        let style = Style {
-            is_json: flags.json,
-            has_data: flags.data,
-            has_hashes: flags.hashes,
-        };
         let is_masked = flags.data && line.path.is_some_and(|path| !self.rules.can_see_data(path));
 
         self.last_printed = Some(line.transaction.zxid);
-        line.write(&mut self.buffer, style, is_masked)
+        line.write(&mut self.buffer, self.style, is_masked)
     }
 
     /// Returns `false` if the reader is gone.
     fn flush(&mut self) -> Result<bool, Failure> {
-        let has_reader = cli::print_bytes(&self.buffer)?;
+        let has_reader = match self.style.columns {
+            Some(_) => cli::print(String::from_utf8_lossy(&self.buffer))?,
+            None => cli::print_bytes(&self.buffer)?,
+        };
         self.buffer.clear();
         Ok(has_reader)
     }

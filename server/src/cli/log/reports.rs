@@ -15,11 +15,11 @@ use zooscope_replay::{
     Position, StepKind, Sum,
 };
 
-use super::line::write_visible_json;
 use super::{LogFlags, Rules, SumBy};
 use crate::cli::files::{resolve, warn_of_shortages};
-use crate::cli::views::table;
-use crate::cli::{Failure, one_line, print, print_bytes};
+use crate::cli::table::table;
+use crate::cli::terminal::{Tone, paragraph, visible_json};
+use crate::cli::{Failure, one_line, print};
 
 const DEFAULT_DEPTH: usize = 2;
 
@@ -112,34 +112,38 @@ pub(super) fn print_deletion(
         _ if deletion.session == SessionId(0) => "ZooKeeper itself".to_owned(),
         _ => format!("session {}", deletion.session),
     };
-    let mut lines = vec![format!(
+    let mut text = paragraph(&format!(
         "{path} was deleted by {cause} at {} (zxid {:#x}).",
         last.time, last.zxid.0
-    )];
-    lines.extend(znodes.map(|znodes| format!("Deleted znodes: {znodes}.")));
+    ));
+    text.extend(znodes.map(|znodes| format!("Deleted znodes: {znodes}.\n")));
 
-    lines.push(format!(
+    text += &paragraph(&format!(
         "The last moment before the deletes is zxid {:#x}: {}. {}",
         before.zxid.0,
         certainty.label(),
         certainty.explanation()
     ));
-    match command {
-        Some(command) => lines.extend(["Export it with:".to_owned(), format!("  {command}")]),
-        None => lines.push(
-            "To export it, add an older snapshot or another server's files with --from.".to_owned(),
-        ),
-    }
+    text += &match command {
+        Some(command) => format!("Export it with:\n{}", command_line(&command)),
+        None => {
+            paragraph("To export it, add an older snapshot or another server's files with --from.")
+        }
+    };
 
     if let Some(peak) = peak {
-        lines.extend([
-            format!("Until {}, it had more znodes: +{}. If an earlier attempt deleted them, export that moment instead:", peak.until, peak.more_znodes),
-            format!("  {}", export_command(flags, path, peak.zxid)),
-        ]);
+        text += &paragraph(&format!(
+            "Until {}, it had more znodes: +{}. If an earlier attempt deleted them, export that moment instead:",
+            peak.until, peak.more_znodes
+        ));
+        text += &command_line(&export_command(flags, path, peak.zxid));
     }
+    print(text).map(drop)
+}
 
-    let lines: Vec<String> = lines.iter().map(|line| one_line(line)).collect();
-    print(lines.join("\n") + "\n").map(drop)
+/// It is not wrapped, so that it can be pasted into a shell.
+fn command_line(command: &str) -> String {
+    format!("  {}\n", Tone::Name.paint(one_line(command)))
 }
 
 /// Replays the files for `--since` and `--until`, and reports their period and all doubts. The range is `None` if it is empty.
@@ -315,13 +319,12 @@ fn session_table(rows: &[SumRow]) -> String {
 }
 
 fn print_json(rows: &[impl Serialize]) -> Result<(), Failure> {
-    let mut buffer = Vec::new();
+    let mut lines = String::new();
     for row in rows {
         let json = serde_json::to_string(row).context("cannot format the JSON")?;
-        write_visible_json(&mut buffer, &json).context("cannot format the JSON")?;
-        buffer.push(b'\n');
+        lines += &(visible_json(&json) + "\n");
     }
-    print_bytes(buffer).map(drop)
+    print(lines).map(drop)
 }
 
 fn export_command(flags: &LogFlags, path: &ZnodePath, zxid: Zxid) -> String {
