@@ -1,5 +1,7 @@
 //! `zooscope locks` and the other commands.
 
+mod terminal;
+
 use harness::console::run_command_with_env;
 use harness::queue_fixture::{child_names, create_items};
 use harness::service::Service;
@@ -127,6 +129,8 @@ async fn reading_works_directly_and_through_console() {
         .await
         .unwrap();
     watch.wait_for_word("bob", 0).await;
+
+    terminal::check_listings(&fixture).await;
 }
 
 #[tokio::test]

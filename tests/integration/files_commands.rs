@@ -24,10 +24,12 @@ async fn run_on(folder: &Path, command: &str, code: i32) -> String {
     output
 }
 
+/// An indented line continues the one before it, as in a row that is too wide.
 #[track_caller]
 fn assert_has_line(output: &str, parts: &[&str]) {
     let has_parts = |line: &str| parts.iter().all(|part| line.contains(part));
-    assert!(output.lines().any(has_parts), "{parts:?} in {output}");
+    let joined = output.replace("\n  ", "  ");
+    assert!(joined.lines().any(has_parts), "{parts:?} in {output}");
 }
 
 #[tokio::test]
