@@ -32,9 +32,9 @@ use zooscope_cluster::Mirror;
 use zooscope_protocol::action::refusal::{OperationRefusal, RequestRefusal};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{
-    self as api, ExecutionBody, OperationBody, OperationPlanBody, PlanRequest,
+    self as api, ExecutionBody, OperationBody, OperationPlanBody, PlanOptions, PlanRequest,
 };
-use zooscope_protocol::{Plan, Refusal};
+use zooscope_protocol::{ActionKind, Plan, Refusal};
 
 use self::caller::{Caller, Clusters};
 use self::plan::{ReviewedPlan, plan_action, plan_job};
@@ -74,8 +74,11 @@ impl From<Refusal> for ExecuteError {
 pub async fn plan_operation(
     reviews: &Reviews,
     request: PlanRequest,
+    options: PlanOptions,
 ) -> Result<OperationPlanBody, Refusal> {
-    let caller = &reviews.caller;
+    let mut caller = reviews.caller.clone();
+    caller.is_dry_run = options.dry_run && is_typed_in_form(&request);
+    let caller = &caller;
 
     // An undo must not take a finished action for one that was not done.
     caller.app.audit.write_pending_outcomes().await?;
@@ -87,7 +90,9 @@ pub async fn plan_operation(
 
     let plan = planned.map_err(|refusal| redacted_refusal(caller, refusal))?;
     let body = redacted_plan(caller, &plan);
-    reviews.add(plan)?;
+    if !options.dry_run {
+        reviews.add(plan)?;
+    }
 
     Ok(body)
 }
@@ -187,6 +192,15 @@ impl Actions {
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.store.changes()
     }
+}
+
+/// Whether the frontend plans such a request while the user types. All other denials are audited, also in a dry run.
+fn is_typed_in_form(request: &PlanRequest) -> bool {
+    let kind = match request {
+        PlanRequest::Action(action) => action.kind(),
+        PlanRequest::Job(job) => job.action.kind(),
+    };
+    matches!(kind, ActionKind::Create | ActionKind::SetAcl)
 }
 
 fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {

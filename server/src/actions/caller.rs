@@ -20,6 +20,8 @@ pub(super) struct Caller {
     pub(super) cluster: MirroredCluster,
     pub(super) mirror: Mirror,
     pub(super) principal: Principal,
+    /// A form plans half-typed input, which is no attempt to act.
+    pub(super) is_dry_run: bool,
     clusters: Arc<RwLock<Clusters>>,
     /// The generation of the clusters when the request began.
     generation: u64,
@@ -50,6 +52,7 @@ impl Caller {
             cluster,
             mirror,
             principal,
+            is_dry_run: false,
             clusters: clusters.clone(),
             generation: current.generation,
         })
@@ -114,6 +117,10 @@ impl Caller {
         path: Option<&ZnodePath>,
         result: Result<T, Refusal>,
     ) -> Result<T, Refusal> {
+        if self.is_dry_run {
+            return result;
+        }
+
         self.app
             .audit
             .record_if_denied(&self.principal, kind, Some(self.name()), path, result)

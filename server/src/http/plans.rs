@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{
-    ApprovalDecision, ApprovalRequired, Operation, OperationPlanBody, PlanRequest,
+    ApprovalDecision, ApprovalRequired, Operation, OperationPlanBody, PlanOptions, PlanRequest,
 };
 use zooscope_protocol::request::{
     ChangeContentRequest, OperationRequest, OperationsRequest, PlannedChangesRequest, Request,
@@ -32,9 +32,10 @@ pub(super) struct Id {
 
 pub(super) async fn create(
     reviews: Reviews,
+    Query(options): Query<PlanOptions>,
     Body(request): Body<PlanRequest, MAX_LONG_BODY_BYTES>,
 ) -> Result<Json<OperationPlanBody>, HttpError> {
-    Ok(Json(plan_operation(&reviews, request).await?))
+    Ok(Json(plan_operation(&reviews, request, options).await?))
 }
 
 pub(super) async fn list(reviews: Reviews) -> Answer<OperationsRequest> {

@@ -20,6 +20,16 @@ pub enum PlanRequest {
     Job(JobRequest),
 }
 
+/// The query of `POST /clusters/C/plans`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct PlanOptions {
+    /// For a form that plans while the user types. The plan cannot be executed, and a denial of `create` or `set_acl` is not audited.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
 /// The answer to `POST /clusters/C/plans`.
 pub type OperationPlanBody = PlanWithRequirements<OperationPlan>;
 
