@@ -138,7 +138,7 @@ pub(super) async fn make_plan(
 ) -> Result<(Plan, Payloads), Refusal> {
     if let Action::Restore(restore) = action {
         return match plan_undo(caller, restore).await? {
-            PlannedUndo::Transaction(plan, payloads) => Ok((*plan, payloads)),
+            PlannedUndo::Transaction(plan, payloads) => Ok((*plan, *payloads)),
             PlannedUndo::Job(_) => Err(OperationRefusal::PlanMissing.into()),
         };
     }

@@ -36,9 +36,13 @@ struct UndoCheck<'a, P> {
     promise: Promise,
 }
 
-/// What the audit log saves for the plan of a deletion, an edit or an ACL change. `None` for other plans, and for those that already
-/// rule out an undo.
+/// What the audit log saves for the plan of a creation, a deletion, an edit or an ACL change. `None` for other plans, and for those
+/// that already rule out an undo.
 pub fn saved_content(plan: &Plan) -> Option<SavedContent> {
+    if matches!(plan.work.action, Action::Create(_)) {
+        return Some(SavedContent::Creation);
+    }
+
     let saved = saved_by(&plan.work.action)?;
     if plan.rules_out_undo() {
         return None;
@@ -59,6 +63,12 @@ pub async fn promise_steps(
     steps: &[Step],
     saved: SavedContent,
 ) -> Result<(Vec<Warning>, Vec<Effect>), Refusal> {
+    if saved == SavedContent::Creation {
+        let can_undo = can_undo_creation(probe, revision, steps).await?;
+        let effect = can_undo.then_some(Effect::CanBeRestored { saved });
+        return Ok((Vec::new(), Vec::from_iter(effect)));
+    }
+
     let mut changes: Vec<Change> = steps
         .iter()
         .filter_map(|step| change_of(revision, step))
@@ -66,6 +76,41 @@ pub async fn promise_steps(
 
     let promise = check_undo(probe, revision, &mut changes).await?;
     Ok(promise.statements(saved))
+}
+
+/// A creation destroys nothing, so a missing undo is no reason for a warning.
+async fn can_undo_creation(
+    probe: &mut impl Probe,
+    revision: &Revision,
+    steps: &[Step],
+) -> Result<bool, Refusal> {
+    let mut changes = Vec::new();
+    for step in steps {
+        let (path, acl_of, size) = match step {
+            Step::CreateDirectory { path, acl_of } => (path, acl_of, 0),
+            Step::Create {
+                prefix,
+                acl_of,
+                data,
+                ..
+            } => (prefix, acl_of, data.0.len()),
+            _ => continue,
+        };
+        let Answer::Found(acl, _) = probe.acl(acl_of).await? else {
+            return Ok(false);
+        };
+
+        let kind = ChangeKind::Create {
+            data: Data::Long(size),
+            acl,
+            claim: None,
+        };
+        changes.push(Change::new(path.clone(), kind));
+    }
+
+    // Deletions fit below every quota.
+    let promise = check_znodes(probe, revision, &mut changes).await?;
+    Ok(promise.obstacle.is_none())
 }
 
 fn saved_by(action: &Action) -> Option<SavedContent> {

@@ -7,7 +7,7 @@ use zooscope_changes::{Acl, Payloads, SavedChange, Saving, ZnodeSnapshot, data_h
 use zooscope_cluster::zookeeper::{SessionHandle, Write};
 use zooscope_model::check_reserved;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::{Plan, Stat, Step, ZnodePath};
+use zooscope_protocol::{Action, Plan, Stat, Step, ZnodePath};
 
 use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
@@ -25,6 +25,8 @@ pub(super) async fn snapshots(
     let mut ephemerals = Vec::new();
     let mut lacking_acl = Vec::new();
     let no_acl = Acl::default();
+    let saves_created = payloads.saving == Saving::ChangedAndCreated
+        || matches!(plan.work.action, Action::Create(_));
 
     for (step, write) in transaction.planned_writes(plan) {
         let (path, change) = match (step, write) {
@@ -33,9 +35,11 @@ pub(super) async fn snapshots(
                 let written = data_hash(data.as_deref());
                 (path, SavedChange::DataReplaced { written })
             }
-            (Step::Recreate { path, .. }, Write::Create { data, .. })
-                if payloads.saving == Saving::ChangedAndCreated =>
-            {
+            // A sequential znode is saved under its prefix, because it has no number yet.
+            (
+                Step::Recreate { .. } | Step::CreateDirectory { .. } | Step::Create { .. },
+                Write::Create { path, data, .. },
+            ) if saves_created => {
                 let written = data_hash(data.as_deref());
                 let change = SavedChange::Created { written };
                 snapshots.push(ZnodeSnapshot::bare(path.clone(), Stat::default(), change));

@@ -12,6 +12,7 @@ impl Wording for AuditDetail {
                 count: 1,
                 first: Some(path),
             } => format!("`{}` was saved", path.text()),
+            Self::ZnodesSaved { count: 0, .. } => "the new znodes were recorded for an undo".into(),
             Self::ZnodesSaved { count, .. } => format!("{count} znodes were saved"),
             Self::NothingSaved => {
                 "no data was kept, because the console could not read the znode".to_owned()

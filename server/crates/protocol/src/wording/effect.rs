@@ -166,14 +166,18 @@ fn item_dead_lettered(dead_letter: &FactPath) -> String {
     format!("The item moves to `{directory}`, where no consumer of the queue takes it.")
 }
 
-fn creates_parents(parent: &FactPath, count: u32) -> String {
-    let parent = parent.text();
-    match count.saturating_sub(1) {
-        0 => format!("Also creates `{parent}`."),
-        more => format!(
-            "Also creates `{parent}` and {} above it.",
-            counted(more, "znode")
-        ),
+/// `last` is the innermost of `count` new parents.
+fn creates_parents(last: &FactPath, count: u32) -> String {
+    let last = last.text();
+    let above = (count as usize).checked_sub(2);
+    let first_end = above.and_then(|above| last.rmatch_indices('/').nth(above));
+
+    match (count, first_end.map(|(end, _)| &last[..end])) {
+        (0 | 1, _) => format!("Also creates the parent `{last}`."),
+        (2, Some(first)) => format!("Also creates the parents `{first}` and `{last}`."),
+        (_, Some(first)) => format!("Also creates {count} parents, from `{first}` to `{last}`."),
+        // The path is hidden.
+        (_, None) => format!("Also creates {count} parents."),
     }
 }
 
@@ -206,6 +210,7 @@ fn can_be_restored(saved: SavedContent) -> String {
         SavedContent::Znodes => "Data and ACLs are",
         SavedContent::Data => "The old data is",
         SavedContent::Acls => "Old ACLs are",
+        SavedContent::Creation => return "An undo deletes it again, unless it has changed.".into(),
         SavedContent::Changes => {
             return "The changes are saved in the audit log first, and can be undone from there."
                 .into();

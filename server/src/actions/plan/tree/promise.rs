@@ -10,7 +10,7 @@ use super::probe::ZooKeeperProbe;
 use crate::actions::caller::Caller;
 use crate::actions::digest_key::without_undo;
 
-/// Does nothing unless the plan is a deletion, an edit or an ACL change.
+/// Does nothing unless the plan is a creation, a deletion, an edit or an ACL change.
 pub(in crate::actions) async fn add_promise(
     caller: &Caller,
     revision: &Revision,
@@ -19,6 +19,10 @@ pub(in crate::actions) async fn add_promise(
     let Some(saved) = saved_content(plan) else {
         return Ok(());
     };
+    // The check needs a session, and changes neither the digest nor the warnings of a creation.
+    if caller.is_dry_run && saved == SavedContent::Creation {
+        return Ok(());
+    }
 
     let (warnings, effects) = promise_steps(caller, revision, &plan.work.steps, saved).await?;
     plan.effects.extend(Statement::all(effects));

@@ -9,9 +9,10 @@ use zooscope_changes::{
 use zooscope_cluster::Reread;
 use zooscope_protocol::action::refusal::{OperationRefusal, RestoreRefusal};
 use zooscope_protocol::action::{
-    AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer,
+    AclGrant, Confirmation, Create, CreateMode, Effect, Guard, Preview, Prompt, Restore, Transfer,
+    Warning,
 };
-use zooscope_protocol::audit::AuditOutcome;
+use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
 use zooscope_protocol::compare::{ShownData, TreeSource};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Permission, Plan, Refusal, Step, ZnodePath};
@@ -29,7 +30,7 @@ use crate::audit::recorded_plan;
 /// The undo of one action.
 #[derive(Debug)]
 pub(in crate::actions) enum PlannedUndo {
-    Transaction(Box<Plan>, Payloads),
+    Transaction(Box<Plan>, Box<Payloads>),
     Job(Box<PlannedJob>),
 }
 
@@ -66,14 +67,27 @@ pub(in crate::actions) async fn plan_undo(
     }
 
     let transaction = (restore.audit_id.clone(), caller.name().to_owned());
-    let undo = draft_undo(caller, vec![transaction]).await?;
+    let mut undo = draft_undo(caller, vec![transaction]).await?;
+    undo.draft.warnings.extend(protection_of_creation(&lines));
     if undo.draft.job.batch_count() > 1 {
         let job = finish_undo_job(caller, undo)?;
         return Ok(PlannedUndo::Job(Box::new(job)));
     }
 
     let (plan, payloads) = single_plan(caller, undo.draft).await?;
-    Ok(PlannedUndo::Transaction(Box::new(plan), payloads))
+    Ok(PlannedUndo::Transaction(Box::new(plan), Box::new(payloads)))
+}
+
+/// The undo of a creation needs the same rule of the policy as the creation did.
+fn protection_of_creation(lines: &[AuditEntry]) -> Option<Warning> {
+    let plan = lines.iter().find_map(recorded_plan)?;
+    if !matches!(plan.work.action, Action::Create(_)) {
+        return None;
+    }
+
+    let mut warnings = plan.warnings.iter().filter_map(Statement::fact);
+    let protection = warnings.find(|warning| matches!(warning, Warning::Protection { .. }));
+    protection.cloned()
 }
 
 /// Undoes the transactions of a job, the last one first. Those of a move can be in two clusters.
@@ -149,6 +163,10 @@ async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<Un
         transactions.push(saved_transaction(caller, audit_id, cluster).await?);
     }
 
+    if let (Some(Action::Create(create)), [transaction]) = (&action, transactions.as_mut_slice()) {
+        add_sequence_number(caller, create, transaction).await?;
+    }
+
     let changed = undo_scopes(&transactions);
     let regions = undo_regions(caller, &changed, moved);
 
@@ -170,6 +188,31 @@ async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<Un
         scopes,
         regions,
     })
+}
+
+/// A sequential znode was saved before it got its number, which only the outcome has. If the reply was lost, it is left out.
+async fn add_sequence_number(
+    caller: &Caller,
+    create: &Create,
+    transaction: &mut SavedTransaction,
+) -> Result<(), Refusal> {
+    if create.mode != CreateMode::Sequential {
+        return Ok(());
+    }
+
+    let action = caller.app.audit.action(&transaction.audit_id).await?;
+    let mut lines = action.into_iter().flat_map(|action| action.lines);
+    let created = lines.find_map(|entry| ZnodePath::parse(&entry.created?).ok());
+
+    let znodes = &mut transaction.znodes;
+    match (
+        created,
+        znodes.iter_mut().find(|znode| znode.path == create.path),
+    ) {
+        (Some(created), Some(znode)) => znode.path = created,
+        _ => znodes.retain(|znode| znode.path != create.path),
+    }
+    Ok(())
 }
 
 /// `changed` has the scope in each cluster with saved znodes.

@@ -241,6 +241,8 @@ fact!(
         Acls,
         /// Those of an import, a copy or a move.
         Changes,
+        /// The paths of a new znode and its new parents, with a hash of their data.
+        Creation,
     }
 );
 

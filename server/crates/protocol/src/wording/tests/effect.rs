@@ -197,6 +197,9 @@ fn job_effects() -> Vec<Effect> {
         Effect::CanBeRestored {
             saved: SavedContent::Changes,
         },
+        Effect::CanBeRestored {
+            saved: SavedContent::Creation,
+        },
         Effect::CreatedZnodesDeleted { count: 1 },
         Effect::CreatedZnodesDeleted { count: 4 },
         written(0, 0, 0, 0),
