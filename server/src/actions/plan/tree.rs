@@ -2,6 +2,7 @@
 //! This module gathers its input and checks the policy.
 
 mod draft;
+mod lockout;
 mod probe;
 pub(super) mod promise;
 pub(super) mod selection;

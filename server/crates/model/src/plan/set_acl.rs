@@ -15,7 +15,6 @@ use super::subtree::{CheckedTree, recipe_warnings};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
-const READ: u32 = 1;
 const ADMIN: u32 = 16;
 
 /// The Base64 text of a SHA-1 hash. Servers can be configured to use longer hashes.
@@ -37,8 +36,7 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
 
     let draft = set_acl_part(state, action)?;
     current_znode(state, target)?;
-    let mut warnings = check_change(state, &target.path)?;
-    warnings.extend(access_warning(acl));
+    let warnings = check_change(state, &target.path)?;
 
     let mut guards = identity_guards(target);
     guards.push(Guard::SameAclVersion {
@@ -119,7 +117,6 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
         warnings.push(Warning::UnreadableZnodes { count });
     }
 
-    warnings.extend(access_warning(acl));
     Ok(CheckedTree {
         znodes,
         warnings,
@@ -201,15 +198,6 @@ fn is_ip_range(id: &str) -> bool {
     };
     let max_bits = if address.is_ipv4() { 32 } else { 128 };
     bits.is_none_or(|bits| bits.parse::<u8>().is_ok_and(|bits| bits <= max_bits))
-}
-
-fn access_warning(acl: &[AclEntry]) -> Option<Warning> {
-    let keeps_access = READ | ADMIN;
-    let is_safe = acl
-        .iter()
-        .any(|entry| entry.scheme == "world" && entry.permissions & keeps_access == keeps_access);
-
-    (!is_safe).then_some(Warning::ConsoleMayLoseAccess)
 }
 
 fn effects(acl: &[AclEntry]) -> Vec<Effect> {

@@ -1,7 +1,7 @@
 //! Plans to replace ACLs.
 
 use zooscope_model::{Revision, acl_tree};
-use zooscope_protocol::action::{Batch, SetAcl, WarningCode};
+use zooscope_protocol::action::{Batch, SetAcl};
 use zooscope_protocol::fact::Fact as _;
 use zooscope_protocol::{AclEntry, Action, Plan, RefusalCode, Step};
 
@@ -44,7 +44,7 @@ fn app() -> Revision {
 }
 
 #[test]
-fn set_acl_warns_if_console_may_lose_access() {
+fn set_acl_describes_entries_without_hashes() {
     let revision = app();
     let acl = [anyone(31), entry("ip", "10.0.0.0/8", 1)];
     let plan = set_acl(&revision, "/app/config", &acl).unwrap();
@@ -60,7 +60,6 @@ fn set_acl_warns_if_console_may_lose_access() {
 
     let acl = [anyone(1), entry("digest", &format!("ana:{HASH}"), 31)];
     let mut plan = set_acl(&revision, "/app/config", &acl).unwrap();
-    assert_eq!(plan.warnings[0].code(), WarningCode::ConsoleMayLoseAccess);
     assert_eq!(
         plan.effects[0].to_string(),
         "The new ACL: `world:anyone` may read; `digest:ana` may read, write, create, delete, administer."
@@ -140,12 +139,6 @@ fn acl_is_set_for_locks_in_use() {
     assert_eq!(
         codes("/app", &[anyone(31)]),
         Ok((4, vec!["contains_recipes".to_owned()]))
-    );
-    assert_eq!(
-        codes("/app/config", &[anyone(1), entry("ip", "::1", 31)])
-            .unwrap()
-            .1,
-        ["console_may_lose_access"]
     );
     assert_eq!(
         codes("/app", &[anyone(15)]),

@@ -187,6 +187,11 @@ fact!(
         },
         FileWithoutAcls,
         AclsNotCompared,
+        /// ZooKeeper has confirmed that a new ACL denies these to the console: 1 read, 16 admin, or their sum.
+        ConsoleLosesAccess {
+            permissions: u32,
+        },
+        /// The console cannot find out whether a new ACL names its users.
         ConsoleMayLoseAccess,
         InvalidJson,
         TtlNeedsExtendedTypes,

@@ -96,7 +96,8 @@ impl Wording for Warning {
             Self::UncertainMoment { certainty } => format!("This export may not be an exact snapshot. {}", certainty.explanation()),
             Self::FileWithoutAcls => "The file has no ACLs. New znodes get the ACL of their parent, which may protect them less.".into(),
             Self::AclsNotCompared => "The ACLs of existing znodes were not compared, because there are too many. They stay as they are.".into(),
-            Self::ConsoleMayLoseAccess => "The console may lose access. Its own user needs an entry with the permissions READ and ADMIN.".into(),
+            Self::ConsoleLosesAccess { permissions } => console_loses_access(*permissions).into(),
+            Self::ConsoleMayLoseAccess => "The console may lose access. It cannot confirm that this ACL lets its own users read and administer.".into(),
             Self::InvalidJson => "The old data is JSON. The new data is not.".into(),
             Self::TtlNeedsExtendedTypes => "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.".into(),
         }
@@ -269,6 +270,14 @@ fn no_undo(change: &IrreversibleChange) -> String {
             format!("Do not count on an undo. {cause} {DOWNLOAD}")
         }
         _ => format!("This cannot be undone. {cause} {DOWNLOAD}"),
+    }
+}
+
+fn console_loses_access(permissions: u32) -> &'static str {
+    match permissions {
+        1 => "The console will no longer see the data or the children. No entry lets it read.",
+        16 => "The console will not be able to change this ACL again. No entry lets it administer.",
+        _ => "This locks the console out. No entry lets it read or administer.",
     }
 }
 

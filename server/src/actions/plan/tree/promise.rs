@@ -1,11 +1,12 @@
-//! Adds to the plan of one transaction whether it can be undone.
+//! Adds to the plan of one transaction whether it can be undone, and whether its ACL locks the console out.
 
 use zooscope_changes::saved_content;
 use zooscope_model::Revision;
 use zooscope_protocol::action::{Effect, SavedContent, Warning};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::{Plan, Refusal, Step};
+use zooscope_protocol::{Action, Plan, Refusal, Step};
 
+use super::lockout::lockout_warning;
 use super::probe::ZooKeeperProbe;
 use crate::actions::caller::Caller;
 use crate::actions::digest_key::without_undo;
@@ -24,7 +25,16 @@ pub(in crate::actions) async fn add_promise(
         return Ok(());
     }
 
-    let (warnings, effects) = promise_steps(caller, revision, &plan.work.steps, saved).await?;
+    let config = &caller.cluster.config;
+    let mut probe = ZooKeeperProbe::open(config).await?;
+    let promise = zooscope_changes::promise_steps(&mut probe, revision, &plan.work.steps, saved);
+    let (mut warnings, effects) = promise.await?;
+
+    if let Action::SetAcl(action) = &plan.work.action {
+        let lockout = lockout_warning(&mut probe, config, &action.target.path, &action.acl);
+        warnings.extend(lockout.await?);
+    }
+
     plan.effects.extend(Statement::all(effects));
     plan.warnings.splice(0..0, Statement::all(warnings));
 

@@ -8,6 +8,7 @@ use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
 
 use super::draft::finish_job;
+use super::lockout::lockout_warning;
 use super::side::PlannedCluster;
 use crate::actions::caller::Caller;
 use crate::actions::plan::job::PlannedJob;
@@ -32,10 +33,15 @@ pub(in crate::actions) async fn plan_subtree(
 
     let draft = if let Some(Action::SetAcl(set_acl)) = action.for_item(target.clone()) {
         check_acl_version(caller, &top, set_acl.acl_version).await?;
-        let tree = acl_tree(revision, &set_acl)?;
+        let mut tree = acl_tree(revision, &set_acl)?;
         cluster.check_tree(Permission::SetAcl, &tree)?;
 
-        let side = cluster.open_side().await?;
+        let mut side = cluster.open_side().await?;
+        let lockout = lockout_warning(&mut side.probe, &caller.cluster.config, &top, &set_acl.acl);
+        if let Some(warning) = lockout.await? {
+            tree.warnings.insert(0, warning);
+        }
+
         plan_acl_change(side, action, top, tree, set_acl.acl.into()).await?
     } else {
         let tree = deletable_tree(revision, target, TreeLimit::JOB)?;

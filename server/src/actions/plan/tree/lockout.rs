@@ -1,0 +1,78 @@
+//! Finds out whether a new ACL would lock the console out. Actions need READ and ADMIN, and the mirror needs READ.
+
+use zooscope_changes::{ADMIN, Probe, READ};
+use zooscope_cluster::zookeeper::Credentials;
+use zooscope_protocol::action::Warning;
+use zooscope_protocol::{AclEntry, Refusal, ZnodePath};
+
+use crate::actions::plan::passwords::digest_id;
+use crate::config::Cluster;
+
+/// `None` if the console keeps its access to a znode at `path` with this ACL.
+pub(super) async fn lockout_warning(
+    probe: &mut impl Probe,
+    config: &Cluster,
+    path: &ZnodePath,
+    acl: &[AclEntry],
+) -> Result<Option<Warning>, Refusal> {
+    // To try an ACL, the probe must know a directory in which the console may create znodes.
+    probe.directory_rights(path).await?;
+
+    let mut permissions = 0;
+    let mut is_certain = true;
+    for permission in [READ, ADMIN] {
+        match probe.grants(acl, permission).await? {
+            Some(true) => {}
+            Some(false) => permissions |= permission,
+            None => is_certain = false,
+        }
+    }
+
+    // A mirror with a login of its own may still read what actions cannot.
+    let has_one_login = config.mirror_access == config.action_access;
+    if !has_one_login && permissions & READ != 0 {
+        permissions &= !READ;
+        is_certain = false;
+    }
+    if permissions != 0 {
+        return Ok(Some(Warning::ConsoleLosesAccess { permissions }));
+    }
+
+    let is_safe = is_certain && (has_one_login || mirror_can_read(probe, config, acl).await?);
+    Ok((!is_safe).then_some(Warning::ConsoleMayLoseAccess))
+}
+
+/// The mirror never writes, so it cannot try an ACL. `false` proves nothing: it may be a super user, or have a mapped Kerberos name.
+async fn mirror_can_read(
+    probe: &mut impl Probe,
+    config: &Cluster,
+    acl: &[AclEntry],
+) -> Result<bool, Refusal> {
+    let mut readers = acl.to_vec();
+    readers.retain(|entry| entry.permissions & READ != 0);
+
+    let credentials = config.mirror_access.credentials.as_ref();
+    if readers.iter().any(|entry| names_login(entry, credentials)) {
+        return Ok(true);
+    }
+
+    // Both sessions come from one host, and may have one certificate.
+    let has_same_certificate = config.mirror_access.tls == config.action_access.tls;
+    readers.retain(|entry| entry.scheme == "ip" || entry.scheme == "x509" && has_same_certificate);
+
+    // A super user passes every trial, even one without entries.
+    Ok(!readers.is_empty()
+        && probe.grants(&readers, READ).await? == Some(true)
+        && probe.grants(&[], READ).await? == Some(false))
+}
+
+fn names_login(entry: &AclEntry, credentials: Option<&Credentials>) -> bool {
+    match (entry.scheme.as_str(), credentials) {
+        ("world", _) => true,
+        ("digest", Some(Credentials::Digest { user, password })) => {
+            entry.id == digest_id(user, password.expose())
+        }
+        ("sasl", Some(Credentials::DigestMd5 { user, .. })) => entry.id == *user,
+        _ => false,
+    }
+}
