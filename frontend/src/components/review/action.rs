@@ -7,7 +7,7 @@ use zooscope_protocol::{Action, Outcome};
 
 use super::handover::handover;
 use super::options::release_options;
-use super::plan_view::{details, summary};
+use super::plan_view::{details, marker_note, summary};
 use super::target::{replan_on_change, successor};
 use super::{Content, Dialog, closing_footer};
 use crate::browser::{find_element, set_focus};
@@ -84,6 +84,7 @@ fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHand
                 handover(dialog, review, target, plan),
                 dynamic(notes),
                 options,
+                dynamic(move || marker_note(plan.read().as_ref()?)),
             )
                 .into_any()
         }

@@ -50,6 +50,10 @@ impl<'a> Outline<'a> {
     fn warns(&self, code: WarningCode) -> bool {
         self.warnings.iter().any(|warning| warning.code() == code)
     }
+
+    fn has_effect(&self, code: EffectCode) -> bool {
+        self.effects.iter().any(|effect| effect.code() == code)
+    }
 }
 
 /// The requirements of the policy, and those that follow from the risk.
@@ -62,7 +66,10 @@ pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements
     required.reason |= required.approvals > 0;
 
     let outline = Outline::of(plan);
-    let is_harmless = outline.kind == ActionKind::Restore || copies_to_empty_path(plan);
+    // The first write to a cluster is reviewed, so that the user learns of the markers.
+    let is_first_write = outline.has_effect(EffectCode::CreatesMarkerDirectory);
+    let is_harmless =
+        outline.kind == ActionKind::Restore || copies_to_empty_path(plan) && !is_first_write;
     let is_plain = outline.warnings.is_empty() && outline.is_complete;
     required.one_click = is_harmless && is_plain && required == Requirements::default();
 
@@ -93,9 +100,8 @@ pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
 
 fn can_undo(caller: &Caller, plan: &ReviewedPlan) -> bool {
     let outline = Outline::of(plan);
-    let mut effects = outline.effects.iter();
 
-    effects.any(|effect| effect.code() == EffectCode::CanBeRestored)
+    outline.has_effect(EffectCode::CanBeRestored)
         && !outline.warns(WarningCode::NoUndo)
         && is_allowed_instead(caller, plan, Permission::Restore)
 }

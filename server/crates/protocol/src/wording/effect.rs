@@ -78,8 +78,7 @@ impl Wording for Effect {
             Self::AclsReplacedOneByOne => "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes \
                  before that are skipped.".into(),
             Self::InBatches { transactions, unit } => in_batches(*transactions, *unit),
-            Self::CreatesMarkerDirectory => "Also creates `/zooscope/ops`, if ZooKeeper allows it. The console keeps a small znode \
-                 there for each action, to learn its result after a lost connection.".into(),
+            Self::CreatesMarkerDirectory => "Also creates `/zooscope/ops` if allowed, where the console keeps markers of its writes.".into(),
         }
     }
 }

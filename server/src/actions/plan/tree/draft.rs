@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zooscope_changes::{TreeDraft, TreeJob, to_u32};
+use zooscope_changes::{Change, TreeDraft, TreeJob, to_u32};
 use zooscope_protocol::action::{Confirmation, Effect, JobUnit, Prompt};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::job::{Job, JobAction, JobPlan};
@@ -48,9 +48,7 @@ pub(super) fn finish_job(
     } else {
         let unit = JobUnit::Znodes;
         draft.effects.push(Effect::InBatches { transactions, unit });
-        draft
-            .effects
-            .extend(marker_directory_effect(&caller.mirror.current()));
+        draft.effects.extend(marker_effect(caller, &draft.job));
     }
 
     // A review or an approval with the promise does not cover a job without it.
@@ -82,6 +80,19 @@ pub(super) fn finish_job(
 
     let work = JobWork::Tree(draft.job);
     Ok(PlannedJob::new(plan, work, needs, requirements, regions))
+}
+
+/// A move writes in two clusters. ACLs are replaced without a marker, also by an undo.
+fn marker_effect(caller: &Caller, job: &TreeJob) -> Option<Effect> {
+    let needs_marker = |change: &Change| change.permission() != Permission::SetAcl;
+    let parts = job.parts.iter();
+
+    parts
+        .filter(|part| part.changes.iter().any(needs_marker))
+        .find_map(|part| {
+            let revision = caller.in_cluster(&part.cluster).ok()?.mirror.current();
+            marker_directory_effect(&revision)
+        })
 }
 
 /// The permissions for the changes. An undo needs one permission for all of them.
