@@ -1,6 +1,6 @@
 //! Differences between two texts, and merges of two changed versions of a text.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use crate::escape::escape_invisible;
@@ -23,7 +23,7 @@ pub enum DiffKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiffLine {
     pub kind: DiffKind,
-    /// Without line end, and with invisible characters escaped.
+    /// Without line end, and with invisible characters escaped. If nothing but its white space has changed, that is written out too.
     pub text: String,
 }
 
@@ -33,26 +33,44 @@ pub fn diff_lines(before: &str, after: &str) -> Vec<DiffLine> {
     let after = split_lines(after);
     let mut lines = Vec::new();
 
-    let mut push = |kind, range: &[Line]| {
-        lines.extend(range.iter().map(|line| DiffLine {
-            kind,
-            text: line.display(),
-        }));
-    };
-
     let mut next_before = 0;
     let mut next_after = 0;
 
     for (same_before, same_after) in common_lines(&before, &after) {
-        push(DiffKind::Removed, &before[next_before..same_before]);
-        push(DiffKind::Added, &after[next_after..same_after]);
-        push(DiffKind::Same, &before[same_before..=same_before]);
+        let removed = &before[next_before..same_before];
+        lines.extend(replacement(removed, &after[next_after..same_after]));
+        lines.push(DiffLine {
+            kind: DiffKind::Same,
+            text: before[same_before].display(),
+        });
+
         next_before = same_before + 1;
         next_after = same_after + 1;
     }
 
-    push(DiffKind::Removed, &before[next_before..]);
-    push(DiffKind::Added, &after[next_after..]);
+    lines.extend(replacement(&before[next_before..], &after[next_after..]));
+    lines
+}
+
+/// A line that differs from one on the other side only in white space would look the same, so it shows its white space.
+fn replacement(removed: &[Line<'_>], added: &[Line<'_>]) -> Vec<DiffLine> {
+    let sides = [
+        (DiffKind::Removed, removed, added),
+        (DiffKind::Added, added, removed),
+    ];
+
+    let mut lines = Vec::new();
+    for (kind, own, others) in sides {
+        let others: HashSet<String> = others.iter().map(Line::without_white_space).collect();
+
+        lines.extend(own.iter().map(|line| {
+            let text = match others.contains(&line.without_white_space()) {
+                true => line.display_white_space(),
+                false => line.display(),
+            };
+            DiffLine { kind, text }
+        }));
+    }
     lines
 }
 
@@ -252,17 +270,37 @@ impl Line<'_> {
             self.text.trim_end_matches('\n')
         };
 
-        format!(
-            "{}{}",
-            "  ".repeat(self.depth.min(MAX_INDENTATION)),
-            escape_invisible(text)
-        )
+        self.indented(text)
+    }
+
+    fn display_white_space(&self) -> String {
+        let mut text = String::new();
+        for character in self.text.trim_end_matches('\n').chars() {
+            match character {
+                ' ' => text.push('·'),
+                other if other.is_whitespace() => text.extend(other.escape_default()),
+                other => text.push(other),
+            }
+        }
+
+        self.indented(&text)
+    }
+
+    fn indented(&self, text: &str) -> String {
+        "  ".repeat(self.depth.min(MAX_INDENTATION)) + &escape_invisible(text)
+    }
+
+    fn without_white_space(&self) -> String {
+        self.text.split_whitespace().collect()
     }
 }
 
 fn split_lines(text: &str) -> Vec<Line<'_>> {
     let is_single_line = !text.trim_end().contains('\n');
-    if is_single_line && (text.starts_with('{') || text.starts_with("[{")) {
+    let content = text.trim_start_matches('\u{feff}').trim();
+    let is_array = content.starts_with("[{") || content.starts_with('[') && content.ends_with(']');
+
+    if is_single_line && (content.starts_with('{') || is_array) {
         return split_json(text);
     }
     text.split_inclusive('\n')
@@ -470,6 +508,18 @@ mod tests {
     }
 
     #[test]
+    fn single_line_array_is_compared_by_element() {
+        assert_eq!(summary("[1,2]", "[1,3]"), "=[ =  1, -  2 +  3 =]");
+    }
+
+    #[test]
+    fn white_space_is_shown_if_only_it_has_changed() {
+        assert_eq!(summary("a b\n", "a\tb \r\n"), r"-a·b +a\tb·\r");
+        assert_eq!(summary("[1,2]", "[1, 2]"), "=[ =  1, -  2 +  ·2 =]");
+        assert_eq!(summary("a b\n", "a c\n"), "-a b +a c");
+    }
+
+    #[test]
     fn deeply_nested_json_is_compared() {
         const LEVELS: usize = 100_000;
 
@@ -544,7 +594,12 @@ mod tests {
             let lines = diff_lines(&before, &after);
             for (text, other) in [(&before, DiffKind::Added), (&after, DiffKind::Removed)] {
                 let found: Vec<_> = lines.iter().filter(|line| line.kind != other).map(|line| line.text.clone()).collect();
-                prop_assert_eq!(found, split_lines(text).iter().map(Line::display).collect::<Vec<_>>());
+                let expected = split_lines(text);
+
+                prop_assert_eq!(found.len(), expected.len());
+                for (found, line) in found.iter().zip(expected) {
+                    prop_assert!([line.display(), line.display_white_space()].contains(found));
+                }
             }
         }
 
