@@ -181,6 +181,7 @@ pub(crate) fn znode_diff(
         footnote("The data is masked or unreadable.")
     } else {
         data_change(
+            Charset::Utf8,
             before.and_then(|side| side.data.as_ref()),
             after.and_then(|side| side.data.as_ref()),
         )

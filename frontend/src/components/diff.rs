@@ -49,7 +49,7 @@ pub(crate) fn diff_line(
     .into_any()
 }
 
-/// The differences of texts, also compressed ones. For other data only the sizes are shown.
+/// The differences of texts, also compressed ones. Other data is compared in hexadecimal.
 pub(crate) fn data_diff(before: &[u8], after: &[u8]) -> AnyView {
     data_diff_in(Charset::Utf8, before, after)
 }
@@ -64,16 +64,34 @@ pub(crate) fn data_diff_in(charset: Charset, before: &[u8], after: &[u8]) -> Any
     };
 
     match texts {
-        (Some(before), Some(after)) => diff_view(&before, &after),
-        _ => {
-            let [before, after] = [before, after].map(|data| format_size(data.len() as u64));
-            footnote(format!("Binary data: {before} before, {after} after."))
-        }
+        // Different invalid bytes can decode to the same text.
+        (Some(old), Some(new)) if old != new || before == after => diff_view(&old, &new),
+        _ => binary_diff(before, after),
     }
 }
 
+fn binary_diff(before: &[u8], after: &[u8]) -> AnyView {
+    let is_small = before.len().max(after.len()) <= MAX_PREVIEW_BYTES;
+    let dump = |bytes: &[u8]| {
+        let data = ZnodeData {
+            bytes: bytes.to_vec(),
+            ..ZnodeData::default()
+        };
+        data.render(DataFormat::Hex, usize::MAX)
+    };
+    let diff = is_small.then(|| diff_view(&dump(before), &dump(after)));
+
+    let [before, after] = [before, after].map(|data| format_size(data.len() as u64));
+    let sizes = footnote(format!("Binary data: {before} before, {after} after."));
+    (diff, sizes).into_any()
+}
+
 /// The differences of two values, or the only value. Says so if one is null or truncated.
-pub(crate) fn data_change(before: Option<&ShownData>, after: Option<&ShownData>) -> AnyView {
+pub(crate) fn data_change(
+    charset: Charset,
+    before: Option<&ShownData>,
+    after: Option<&ShownData>,
+) -> AnyView {
     fn bytes(data: &ShownData) -> &[u8] {
         data.bytes.as_ref().map_or(&[], |bytes| &bytes.0)
     }
@@ -95,7 +113,7 @@ pub(crate) fn data_change(before: Option<&ShownData>, after: Option<&ShownData>)
         true => truncated_text(bytes(data)).map_or(bytes(data), str::as_bytes),
         false => bytes(data),
     });
-    let diff = (old != new).then(|| data_diff(old, new));
+    let diff = (old != new).then(|| data_diff_in(charset, old, new));
 
     let note = (is_truncated || has_null).then(|| {
         let [old, new] = [before, after].map(text::data_size);

@@ -11,7 +11,7 @@ use crate::components::{
     CopyButton, age, data_change, dialog_section, dynamic, level_class, level_mark, local_and_utc,
     prose, team_note,
 };
-use crate::format::{Level, UNKNOWN, format_number, or_unknown, visible_name};
+use crate::format::{Charset, Level, UNKNOWN, format_number, or_unknown, visible_name};
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -94,16 +94,16 @@ pub(crate) fn plan_details(plan: &Plan) -> impl IntoView + use<> {
     view! {
         {dialog_section("Effects", sentences(&plan.effects, "effects"))}
         {warning_list(&plan.warnings, &plan.notes)}
-        {plan_changes(plan)}
+        {plan_changes(plan, Charset::Utf8)}
         {excluded_znodes(&plan.excluded)}
         {steps_and_checks(plan)}
     }
 }
 
 /// The data that the plan changes, and the znodes of a subtree that it deletes.
-pub(crate) fn plan_changes(plan: &Plan) -> AnyView {
+pub(crate) fn plan_changes(plan: &Plan, charset: Charset) -> AnyView {
     let data = plan.work.preview.as_ref().map(|preview| {
-        let change = data_change(preview.before.as_ref(), preview.after.as_ref());
+        let change = data_change(charset, preview.before.as_ref(), preview.after.as_ref());
         dialog_section("Data", change)
     });
 

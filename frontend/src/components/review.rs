@@ -89,7 +89,8 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
 
     let replacement = content.replacement;
     let body = view! {
-        <div class="sheet-body" class:changed=dialog.has_changed data-action=action_kind>
+        // Until the form has the focus, an early Enter must not press Close.
+        <div class="sheet-body" tabindex="-1" autofocus=true class:changed=dialog.has_changed data-action=action_kind>
             {dialog_head(title, Some(&subject), move || dialog.close())}
             {dynamic(move || stage_banner(dialog, replacement))}
             {when(move || matches!(*stage.read(), Stage::Planning), || skeleton(9))}

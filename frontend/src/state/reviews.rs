@@ -6,7 +6,7 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::action::{
-    ExecutionResult, ExpectedZnode, OperationPlan, Restore, Transaction,
+    ExecutionResult, ExpectedZnode, OperationPlan, Restore, SetData, Transaction,
 };
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::fact::NameSources;
@@ -14,12 +14,13 @@ use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{
-    Action, ActionKind, Item, Member, Node, Outcome, RefusalCode, RevisionId, SessionId, ZnodePath,
+    Action, ActionKind, Bytes, Item, Member, Node, Outcome, RefusalCode, RevisionId, SessionId,
+    ZnodePath,
 };
 
 use crate::api::{ApiError, Execution, StoredPlan};
 use crate::browser::after_dialog_closes;
-use crate::format::{Level, identity_name};
+use crate::format::{Charset, Level, identity_name};
 use crate::router::{Page, Route, Router};
 use crate::state::{Stream, Toast, ToastAction, ToastLink, Toasts};
 use crate::{api, text};
@@ -41,6 +42,8 @@ pub(crate) struct ActionReview {
     pub(crate) scope: ZnodePath,
     /// The target when the dialog was opened; `None` if the action has no existing target.
     pub(crate) seen: Option<ExpectedZnode>,
+    /// In which the user has edited the data.
+    pub(crate) charset: Charset,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -65,6 +68,21 @@ pub(crate) enum JobSource {
 }
 
 impl Review {
+    pub(crate) fn new_action(
+        cluster: String,
+        scope: ZnodePath,
+        action: Action,
+        seen: Option<ExpectedZnode>,
+    ) -> Self {
+        Self::Action(ActionReview {
+            cluster,
+            action,
+            scope,
+            seen,
+            charset: Charset::default(),
+        })
+    }
+
     pub(crate) fn new_job(cluster: String, scope: ZnodePath, request: JobRequest) -> Self {
         Self::Job(JobReview {
             cluster,
@@ -118,6 +136,7 @@ impl Review {
             scope: plan.scope.clone(),
             action: work.action.clone(),
             seen: seen.cloned(),
+            charset: Charset::default(),
         })
     }
 
@@ -419,6 +438,22 @@ impl Reviews {
         self.open.set(self.action_review(scope, action, seen));
     }
 
+    /// Opens the dialog that saves new data. It shows the differences in `charset`.
+    pub(crate) fn start_save(self, seen: ExpectedZnode, data: Vec<u8>, charset: Charset) {
+        let action = Action::SetData(SetData {
+            target: seen.target(),
+            data: Bytes(data),
+        });
+
+        self.open.set(Some(Review::Action(ActionReview {
+            cluster: untrack(|| self.router.cluster()),
+            action,
+            scope: seen.path.clone(),
+            seen: Some(seen),
+            charset,
+        })));
+    }
+
     /// Like [`Self::start`], but waits until the current dialog has closed.
     pub(crate) fn start_next(self, scope: ZnodePath, action: Action, seen: Option<ExpectedZnode>) {
         if let Some(review) = self.action_review(scope, action, seen) {
@@ -521,12 +556,8 @@ impl Reviews {
         action: Action,
         seen: Option<ExpectedZnode>,
     ) -> Option<Review> {
-        Some(Review::Action(ActionReview {
-            cluster: self.router.route_untracked()?.cluster,
-            action,
-            scope,
-            seen,
-        }))
+        let cluster = self.router.route_untracked()?.cluster;
+        Some(Review::new_action(cluster, scope, action, seen))
     }
 
     /// Executes the plan of `stage`. A complete success closes the dialog and becomes a toast, as does any result if it was closed.

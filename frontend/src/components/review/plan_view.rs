@@ -22,13 +22,14 @@ pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
         Some(target_card(if is_znode { "Znode" } else { "Item" }, seen))
     });
 
+    let charset = review.map(|review| review.charset).unwrap_or_default();
     let effects = plan.effects.iter();
     let effects = effects.filter(|effect| !is_folded(effect.code()));
 
     view! {
         <ul class="plan-summary" data-testid="plan-course">{card} {effects.map(sentence).collect_view()}</ul>
         {risk_summary(&plan.warnings, &plan.notes)}
-        {plan_changes(plan)}
+        {plan_changes(plan, charset)}
         {excluded_znodes(&plan.excluded)}
     }
     .into_any()
