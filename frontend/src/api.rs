@@ -16,7 +16,7 @@ use zooscope_protocol::connection_test::ConnectionTest;
 use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::invitation::{InvitationKey, InvitationLink, NewInvitation};
 use zooscope_protocol::operation::{
-    ApprovalDecision, Operation, OperationPlanBody, PlanRequest, Requirements,
+    ApprovalDecision, Operation, OperationPlanBody, PlanOptions, PlanRequest, Requirements,
 };
 use zooscope_protocol::problem::DismissRequest;
 use zooscope_protocol::recipe::RecipeTrial;
@@ -213,8 +213,13 @@ pub(crate) async fn dismiss_problem(cluster: &str, path: ZnodePath) -> Result<()
     send("POST", &url, Some(&body)).await.map(drop)
 }
 
-pub(crate) async fn plan(cluster: &str, request: &PlanRequest) -> Result<OperationPlanBody> {
-    post(&format!("{}/plans", cluster_url(cluster)), request).await
+pub(crate) async fn plan(
+    cluster: &str,
+    request: &PlanRequest,
+    options: PlanOptions,
+) -> Result<OperationPlanBody> {
+    let query = if options.dry_run { "?dry_run=true" } else { "" };
+    post(&format!("{}/plans{query}", cluster_url(cluster)), request).await
 }
 
 pub(crate) enum Execution {

@@ -12,7 +12,7 @@ use crate::components::{
     Icon, data_change, data_diff, dialog_section, dynamic, error_message, figure, footnote, icon,
     path_text, skeleton, when,
 };
-use crate::format::format_number;
+use crate::format::{Charset, format_number};
 use crate::state::{Fetch, Load, use_fetch};
 use crate::text;
 

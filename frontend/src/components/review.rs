@@ -5,6 +5,7 @@ mod approval;
 mod changes;
 mod form;
 mod handover;
+mod input;
 mod job;
 mod options;
 mod plan_view;
@@ -19,6 +20,7 @@ use zooscope_protocol::{ActionKind, RefusalCode};
 use crate::api::ApiError;
 use crate::components::review::approval::{approval_status, matching_approval};
 use crate::components::review::form::{ConfirmFields, confirm_form};
+use crate::components::review::input::InputState;
 use crate::components::{
     DialogKind, button, dialog_head, dynamic, form_footer, level_class, level_mark, modal, prose,
     skeleton, step_up_form, when,
@@ -27,6 +29,7 @@ use crate::format::Level;
 use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
+pub(crate) use self::input::{ReviewForm, review_form};
 pub(crate) use self::job::{job_figures, job_plan};
 
 /// The state of the open dialog.
@@ -44,6 +47,9 @@ struct Dialog {
     has_changed: Memo<bool>,
     /// The user's request for approval of this plan, reason and ticket.
     approval: Memo<Option<Operation>>,
+    /// Set if the dialog also has the fields from which its review is made.
+    input: Option<InputState>,
+    on_close: Callback<()>,
 }
 
 /// Among the ways to free a lock.
@@ -66,8 +72,14 @@ struct Content {
 pub(crate) fn review_dialog(review: Review) -> AnyView {
     let title = review.title();
     let subject = review.subject();
-    let dialog = Dialog::open(review.clone());
+    let reviews = expect_context::<Reviews>();
+    let close = Callback::new(move |()| reviews.open.set(None));
+    let dialog = Dialog::new(review.clone(), None, close);
+
     let stage = dialog.stage;
+    if matches!(*stage.read_untracked(), Stage::Planning) {
+        dialog.start();
+    }
 
     let action_kind = review.kind().to_string();
     let job = job::content(dialog);
@@ -115,7 +127,7 @@ fn closing_footer(dialog: Dialog, others: impl IntoView + 'static) -> AnyView {
 }
 
 impl Dialog {
-    fn open(review: Review) -> Self {
+    fn new(review: Review, input: Option<InputState>, on_close: Callback<()>) -> Self {
         let stage = RwSignal::new(Stage::first(&review));
         let fields = ConfirmFields::default();
 
@@ -124,7 +136,7 @@ impl Dialog {
             other => other.plan().cloned(),
         });
 
-        let dialog = Self {
+        Self {
             reviews: expect_context(),
             stage,
             fields,
@@ -136,12 +148,9 @@ impl Dialog {
             }),
             approval: matching_approval(review.cluster().to_owned(), stage, fields),
             review: StoredValue::new(review),
-        };
-
-        if matches!(*stage.read_untracked(), Stage::Planning) {
-            dialog.start();
+            input,
+            on_close,
         }
-        dialog
     }
 
     /// Requests the first plan, and executes it at once if it needs no review.
@@ -166,13 +175,16 @@ impl Dialog {
     }
 
     fn plan(self) {
-        spawn_local(request_plan(self.stage, self.review));
+        match self.input {
+            Some(input) => input.dry_run(self),
+            None => spawn_local(request_plan(self.stage, self.review)),
+        }
     }
 
     fn execute(self) {
         let request = self.fields.request(self.idempotency_key.get_value());
         self.reviews
-            .execute(self.review.get_value(), self.stage, request);
+            .execute(self.review.get_value(), self.stage, request, self.on_close);
     }
 
     fn review_again(self) {
@@ -197,7 +209,7 @@ impl Dialog {
     }
 
     fn close(self) {
-        self.reviews.open.set(None);
+        self.on_close.run(());
     }
 
     /// Closes the dialog, and then opens another review.

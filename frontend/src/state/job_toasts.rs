@@ -26,7 +26,7 @@ struct FollowedJob {
     toast: Option<u32>,
 }
 
-/// Follows the jobs that were running when the cluster was opened, and those that the review dialog has shown.
+/// Follows the jobs that were running when the cluster was opened, and those that a dialog has started or shown.
 pub(crate) fn show_job_toasts(
     stream: Stream,
     operations: Operations,
@@ -57,6 +57,11 @@ pub(crate) fn show_job_toasts(
             for job in operations.matching(&is_running_here) {
                 follow(job.cluster, job.id);
             }
+        }
+
+        reviews.background_job.track();
+        if let Some(job) = reviews.background_job.write_untracked().take() {
+            follow(job.cluster, job.id);
         }
 
         let shown = reviews.shown_job.get();

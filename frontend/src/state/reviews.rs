@@ -11,11 +11,11 @@ use zooscope_protocol::action::{
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
-use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanRequest};
+use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanOptions, PlanRequest};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{
     Action, ActionKind, Bytes, Item, Member, Node, Outcome, RefusalCode, RevisionId, SessionId,
-    ZnodePath,
+    Step, ZnodePath,
 };
 
 use crate::api::{ApiError, Execution, StoredPlan};
@@ -184,7 +184,10 @@ impl Review {
         }
     }
 
-    async fn load_plan(self) -> Result<OperationPlanBody, ApiError> {
+    pub(crate) async fn load_plan(
+        self,
+        options: PlanOptions,
+    ) -> Result<OperationPlanBody, ApiError> {
         let cluster = self.cluster().to_owned();
         let request = match self {
             Self::Action(review) => PlanRequest::Action(review.action),
@@ -199,7 +202,7 @@ impl Review {
             },
         };
 
-        api::plan(&cluster, &request).await
+        api::plan(&cluster, &request, options).await
     }
 }
 
@@ -235,7 +238,15 @@ impl ActionReview {
     }
 
     /// Says what an action that is done has achieved.
-    pub(crate) fn result_message(&self, result: &ExecutionResult) -> String {
+    pub(crate) fn result_message(
+        &self,
+        plan: Option<&OperationPlan>,
+        result: &ExecutionResult,
+    ) -> String {
+        if let Some([innermost, ..]) = plan.and_then(undone_creation).as_deref() {
+            return format!("Undid the creation of {innermost}");
+        }
+
         let subject = match (&self.action, &result.created) {
             (Action::Revoke(_), _) if result.gone == Some(true) => {
                 return format!("The holder released {}", self.scope);
@@ -272,6 +283,16 @@ impl ActionReview {
             .cloned()
             .collect()
     }
+}
+
+/// The znodes that the undo of a creation deletes, children first. `None` for other plans.
+fn undone_creation(plan: &OperationPlan) -> Option<Vec<&ZnodePath>> {
+    let work = plan.transaction()?;
+    if work.action.kind() != ActionKind::Restore {
+        return None;
+    }
+
+    work.steps.iter().map(Step::deletes).collect()
 }
 
 pub(crate) struct DisplacedClient {
@@ -349,7 +370,7 @@ pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Rev
         return;
     };
 
-    let response = review.load_plan().await;
+    let response = review.load_plan(PlanOptions::default()).await;
 
     // The dialog may be closed or in another stage now.
     let next = stage.try_with_untracked(|stage| {
@@ -374,6 +395,11 @@ struct ActionTarget {
     path: ZnodePath,
 }
 
+pub(crate) struct StartedJob {
+    pub(crate) cluster: String,
+    pub(crate) id: String,
+}
+
 struct RequestedJob {
     digest: String,
     review: Review,
@@ -384,6 +410,8 @@ pub(crate) struct Reviews {
     pub(crate) open: RwSignal<Option<Review>>,
     /// The ID of the job whose progress the dialog shows.
     pub(crate) shown_job: RwSignal<Option<String>>,
+    /// A job that a form has just started. Toasts take it from here, and report its progress.
+    pub(crate) background_job: RwSignal<Option<StartedJob>>,
     /// The last jobs for which this page has requested approval. The console does not keep their selection.
     requested_jobs: StoredValue<Vec<RequestedJob>>,
     /// Whether the next review comes from an Undo button.
@@ -425,6 +453,7 @@ impl Reviews {
         Self {
             open: RwSignal::new(None),
             shown_job: RwSignal::new(None),
+            background_job: RwSignal::new(None),
             requested_jobs: StoredValue::new(Vec::new()),
             is_undo_next: StoredValue::new(false),
             progress,
@@ -534,10 +563,12 @@ impl Reviews {
             )
         });
         let created = result.created.as_ref().map(ToString::to_string);
+        let created =
+            created.filter(|path| !self.shows_znode(&review.cluster, |shown| shown == path));
         let created = created.map(|path| link("Open znode", "toast-open", Page::Tree(Some(path))));
         let audit = ToastLink::audit(&review.cluster, &result.audit_id);
 
-        let message = review.result_message(result);
+        let message = review.result_message(Some(&body.plan), result);
         let toast = match shortfall {
             Some(shortfall) => Toast::new(Level::Warn, format!("{message}. {shortfall}")),
             None => Toast::new(Level::Ok, message),
@@ -548,6 +579,34 @@ impl Reviews {
             links: session.into_iter().chain(created).chain([audit]).collect(),
             ..toast
         });
+    }
+
+    /// Selects a new znode, and leaves it again after its undo.
+    fn select_result(self, review: &ActionReview, plan: &OperationPlan, result: &ExecutionResult) {
+        let selected = match (&review.action, undone_creation(plan)) {
+            (Action::Create(_), _) => result.created.clone(),
+            (_, Some(deleted)) => {
+                let is_deleted = |shown: &str| deleted.iter().any(|path| path.as_str() == shown);
+                let is_shown = self.shows_znode(&review.cluster, is_deleted);
+                deleted
+                    .last()
+                    .filter(|_| is_shown)
+                    .and_then(|top| top.parent())
+            }
+            _ => None,
+        };
+
+        if let Some(path) = selected {
+            let page = Page::Tree(Some(path.to_string()));
+            self.router.navigate(Route::new(&review.cluster, page));
+        }
+    }
+
+    fn shows_znode(self, cluster: &str, matches: impl Fn(&str) -> bool) -> bool {
+        self.router.route_untracked().is_some_and(|route| {
+            route.cluster == cluster
+                && matches!(&route.page, Page::Tree(Some(path)) if matches(path))
+        })
     }
 
     fn action_review(
@@ -561,7 +620,13 @@ impl Reviews {
     }
 
     /// Executes the plan of `stage`. A complete success closes the dialog and becomes a toast, as does any result if it was closed.
-    pub(crate) fn execute(self, review: Review, stage: RwSignal<Stage>, request: ExecuteRequest) {
+    pub(crate) fn execute(
+        self,
+        review: Review,
+        stage: RwSignal<Stage>,
+        request: ExecuteRequest,
+        close: Callback<()>,
+    ) {
         let Some(plan) = stage.read_untracked().plan().cloned() else {
             return;
         };
@@ -600,8 +665,9 @@ impl Reviews {
                     return self.show_result(review, &executed, result, shortfall);
                 }
                 if shortfall.is_none() {
-                    self.show_result(review, &executed, result, None);
-                    return self.open.set(None);
+                    close.run(());
+                    self.select_result(review, &executed.plan, result);
+                    return self.show_result(review, &executed, result, None);
                 }
             }
 

@@ -131,7 +131,9 @@ fn result_view(
     result: &ExecutionResult,
     done: Option<&OperationPlanBody>,
 ) -> AnyView {
-    let message = review.read_value().result_message(result);
+    let message = review
+        .read_value()
+        .result_message(done.map(|body| &body.plan), result);
     let excluded = done.map_or(0, |body| body.plan.excluded_count());
 
     let displaced = done.and_then(|body| review.read_value().displaced_client(&body.plan));

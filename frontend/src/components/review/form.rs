@@ -75,7 +75,17 @@ impl Dialog {
     }
 
     /// `None` if the plan can be executed. Empty if the dialog shows the reason elsewhere.
-    fn disabled_reason(self, cluster: ClusterState) -> Option<String> {
+    pub(super) fn disabled_reason(self, cluster: ClusterState) -> Option<String> {
+        if let Some(input) = self.input {
+            if let Some(problem) = input.problem() {
+                return Some(problem);
+            }
+            // The plan is on its way. Until then, only an earlier one can tell what is required.
+            if input.is_outdated() && !matches!(*self.stage.read(), Stage::Ready(_)) {
+                return cluster.disabled_reason.get();
+            }
+        }
+
         if self.has_changed.get() {
             return Some("Review the change first.".to_owned());
         }
@@ -116,7 +126,7 @@ impl Dialog {
         match self.shown_plan.read().as_ref().map(|body| &body.plan.work) {
             Some(Work::Transaction(work)) => text::execute_button(work.action.kind()).to_owned(),
             Some(Work::Job(work)) => text::job_button(&work.action, work.count),
-            None => String::new(),
+            None => text::execute_button(self.review.read_value().kind()).to_owned(),
         }
     }
 }
@@ -172,8 +182,10 @@ fn execution_form(dialog: Dialog) -> AnyView {
 
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        if disabled_reason.with_untracked(Option::is_none) {
-            dialog.execute();
+        match dialog.input {
+            Some(input) => input.submit(dialog),
+            None if disabled_reason.with_untracked(Option::is_none) => dialog.execute(),
+            None => {}
         }
     };
 
@@ -211,8 +223,8 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
     let ConfirmFields { reason, ticket, .. } = dialog.fields;
 
     let reason_field = NodeRef::new();
-    // A release begins with its options.
-    if dialog.review.read_value().kind() != ActionKind::Release {
+    // A release begins with its options, and a form with its fields.
+    if dialog.input.is_none() && dialog.review.read_value().kind() != ActionKind::Release {
         focus_field_on_mount(reason_field);
     }
 
@@ -329,7 +341,9 @@ fn notes(dialog: Dialog) -> AnyView {
         let plan = dialog.shown_plan.read();
         plan.as_ref().is_some_and(|body| {
             let mut effects = body.plan.effects.iter();
-            !body.requirements.undo
+            // A new znode can simply be deleted.
+            dialog.review.read_value().kind() != ActionKind::Create
+                && !body.requirements.undo
                 && effects.any(|effect| effect.code() == EffectCode::CanBeRestored)
         })
     };

@@ -35,6 +35,27 @@ pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     .into_any()
 }
 
+/// The plan below the fields of a form, which show its data and its ACL already.
+pub(super) fn input_summary(plan: &Plan) -> AnyView {
+    let is_shown = |code| !is_folded(code) && code != EffectCode::NewAcl;
+    let effects = plan.effects.iter().filter(|effect| is_shown(effect.code()));
+    let size = text::plan_size(plan.work.steps.len(), plan.work.guards.len());
+
+    view! {
+        <ul class="plan-summary" data-testid="plan-course">{effects.map(sentence).collect_view()}</ul>
+        {risk_summary(&plan.warnings, &plan.notes)}
+        <details class="technical" data-testid="plan-details">
+            <summary>
+                <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
+                <span class="strong">"Details"</span>
+                <span class="soft count">{size}</span>
+            </summary>
+            {folded_parts(plan)}
+        </details>
+    }
+    .into_any()
+}
+
 /// Whether an effect is the same for most plans, and so belongs in the details.
 pub(super) fn is_folded(code: EffectCode) -> bool {
     code.is_detail()
@@ -98,20 +119,6 @@ pub(super) fn details(
         }
     };
 
-    let effects_and_steps = move || {
-        let plan = plan.read();
-        let plan = plan.as_ref()?;
-        let effects: Vec<Statement<action::Effect>> = plan
-            .effects
-            .iter()
-            .filter(|effect| is_folded(effect.code()))
-            .cloned()
-            .collect();
-        let effects = (!effects.is_empty())
-            .then(|| dialog_section("Effects", sentences(&effects, "effects")));
-        Some(view! { {warning_list(&plan.warnings, &[])} {effects} {steps_and_checks(plan)} })
-    };
-
     let count = move || {
         plan.read()
             .as_ref()
@@ -145,9 +152,18 @@ pub(super) fn details(
             </summary>
             {dynamic(move || target_section(&stage.read(), &review.read_value()))}
             {other_znodes(stage, review)}
-            {dynamic(effects_and_steps)}
+            {dynamic(move || plan.read().as_ref().map(folded_parts))}
         </details>
     }
+}
+
+fn folded_parts(plan: &Plan) -> AnyView {
+    let mut effects = plan.effects.clone();
+    effects.retain(|effect| is_folded(effect.code()));
+    let effects =
+        (!effects.is_empty()).then(|| dialog_section("Effects", sentences(&effects, "effects")));
+
+    view! { {warning_list(&plan.warnings, &[])} {effects} {steps_and_checks(plan)} }.into_any()
 }
 
 /// Compares the target with its state when the dialog was opened.

@@ -8,13 +8,13 @@ use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    EDIT_ACL, InputLabels, action_button, dynamic, footnote, input_dialog, keyed_rows, prose,
+    EDIT_ACL, ReviewForm, action_button, dynamic, footnote, keyed_rows, prose, review_form,
     section, when,
 };
 use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
-use crate::state::{Load, Review, Reviews, expected_node, use_view};
+use crate::state::{Load, Review, expected_node, use_view};
 use crate::text;
 
 const READ: u32 = 1;
@@ -74,11 +74,8 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
         opened.set(untrack(current));
     });
 
-    let form = move || {
-        opened
-            .get()
-            .map(|acl| untrack(|| acl_form(acl, move || opened.set(None))))
-    };
+    let close = Callback::new(move |()| opened.set(None));
+    let form = move || opened.get().map(|acl| untrack(|| acl_form(acl, close)));
     section("Access", edit, view! { {dynamic(entries)} {dynamic(form)} })
 }
 
@@ -108,6 +105,27 @@ impl OpenedAcl {
             version: node.stat.aversion,
             entries: node.acl.clone()?,
         })
+    }
+
+    fn review(&self, cluster: String, acl: Vec<AclEntry>, includes_tree: bool) -> Review {
+        let path = self.znode.path.clone();
+        let target = self.znode.target();
+        let acl_version = self.version;
+
+        if includes_tree {
+            let request = JobRequest {
+                action: JobAction::SetAcl { acl_version, acl },
+                select: Selection::Tree(SelectedTree { tree: target }),
+            };
+            return Review::new_job(cluster, path, request);
+        }
+
+        let action = Action::SetAcl(SetAcl {
+            target,
+            acl_version,
+            acl,
+        });
+        Review::new_action(cluster, path, action, Some(self.znode.clone()))
     }
 }
 
@@ -189,66 +207,32 @@ impl EntryFields {
     }
 }
 
-fn acl_form(opened: OpenedAcl, close: impl Fn() + Copy + 'static) -> AnyView {
-    let reviews = expect_context::<Reviews>();
-    let router = expect_context::<Router>();
-    let OpenedAcl {
-        znode,
-        version,
-        entries,
-    } = opened;
+fn acl_form(opened: OpenedAcl, close: Callback<()>) -> AnyView {
+    let cluster = expect_context::<Router>().cluster();
+    let blank = opened.review(cluster.clone(), Vec::new(), false);
 
     let fields = (0..)
-        .zip(&entries)
+        .zip(&opened.entries)
         .map(|(key, entry)| EntryFields::new(key, entry));
     let rows = RwSignal::new(fields.collect::<Vec<_>>());
-    let acl = Memo::new(move |_| checked_acl(&rows.read()).map_err(str::to_owned));
-
     let includes_tree = RwSignal::new(false);
-    let path = znode.path.to_string();
-    let scope = scope_choice(znode.path.clone(), includes_tree);
+    let scope = scope_choice(opened.znode.path.clone(), includes_tree);
 
-    let review = move |acl| {
-        let Some(route) = router.route_untracked() else {
-            return;
-        };
-
-        let znode = znode.clone();
-        let target = znode.target();
-
-        if includes_tree.get_untracked() {
-            let action = JobAction::SetAcl {
-                acl_version: version,
-                acl,
-            };
-            let request = JobRequest {
-                action,
-                select: Selection::Tree(SelectedTree { tree: target }),
-            };
-            reviews.open_next(Review::new_job(route.cluster, znode.path, request));
-        } else {
-            let action = Action::SetAcl(SetAcl {
-                target,
-                acl_version: version,
-                acl,
-            });
-            reviews.start_next(znode.path.clone(), action, Some(znode));
+    let review = Memo::new(move |_| {
+        let acl = checked_acl(&rows.read()).map_err(str::to_owned)?;
+        if acl == opened.entries && !includes_tree.get() {
+            return Err("Change an entry.".to_owned());
         }
-    };
+        Ok(opened.review(cluster.clone(), acl, includes_tree.get()))
+    });
 
-    let content = view! { {entry_list(rows)} {scope} };
-    input_dialog(
-        InputLabels {
-            title: "Edit access to",
-            submit_label: "Review…",
-        },
-        "acl",
-        path,
-        acl,
+    let form = ReviewForm {
+        title: "Edit access to",
+        blank,
         review,
         close,
-        content,
-    )
+    };
+    review_form(form, move |_| (entry_list(rows), scope).into_any())
 }
 
 /// Fails if a field is empty, or if nobody could change the ACL again. Reactive.

@@ -7,77 +7,114 @@ use zooscope_protocol::{Action, Bytes, ZnodePath};
 
 use super::TreeDialogs;
 use crate::components::{
-    InputLabels, PathField, dynamic, focus_field_on_mount, input_dialog, segmented_control,
+    CodeEditor, EditorStatus, PathField, ReviewForm, code_editor, focus_field_on_mount,
+    review_form, segmented_control, syntax_label, when,
 };
-use crate::format::parse_duration;
+use crate::format::{Language, parse_duration};
 use crate::lists::join_path;
-use crate::state::Reviews;
+use crate::router::Router;
+use crate::state::Review;
+
+#[derive(Clone, Copy)]
+struct Fields {
+    name: RwSignal<String>,
+    data: RwSignal<String>,
+    mode: RwSignal<CreateMode>,
+    lifetime: RwSignal<String>,
+}
 
 pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
-    let reviews = expect_context::<Reviews>();
-    let close = move || dialogs.set(None);
-    let name = RwSignal::new(String::new());
-    let data = RwSignal::new(String::new());
-    let mode = RwSignal::new(CreateMode::Persistent);
-    let lifetime = RwSignal::new("1h".to_owned());
-    let shown_path = parent.clone();
-    let base = parent.clone();
+    let cluster = untrack(|| expect_context::<Router>().cluster());
+    let fields = Fields {
+        name: RwSignal::default(),
+        data: RwSignal::default(),
+        mode: RwSignal::default(),
+        lifetime: RwSignal::new("1h".to_owned()),
+    };
 
-    let request = Memo::new(move |_| {
-        Ok(Create {
-            path: new_path(&parent, &name.read())?,
-            data: Bytes(data.get().into_bytes()),
-            mode: with_lifetime(mode.get(), &lifetime.read())?,
-        })
+    let review_of = move |create: Create| {
+        let scope = create.path.clone();
+        Review::new_action(cluster.clone(), scope, Action::Create(create), None)
+    };
+    let blank = review_of(Create {
+        path: ZnodePath::parse(&parent).unwrap_or_default(),
+        data: Bytes::default(),
+        mode: CreateMode::default(),
     });
 
-    let review =
-        move |create: Create| reviews.start_next(create.path.clone(), Action::Create(create), None);
+    let base = parent.clone();
+    let form = ReviewForm {
+        title: "New znode in",
+        blank,
+        review: Memo::new(move |_| fields.request(&parent).map(&review_of)),
+        close: Callback::new(move |()| dialogs.set(None)),
+    };
+    review_form(form, move |submit| fields.view(base, submit))
+}
 
-    let field = NodeRef::<Input>::new();
-    focus_field_on_mount(field);
+impl Fields {
+    /// Reactive.
+    fn request(self, parent: &str) -> Result<Create, String> {
+        Ok(Create {
+            path: new_path(parent, &self.name.read())?,
+            data: Bytes(self.data.get().into_bytes()),
+            mode: with_lifetime(self.mode.get(), &self.lifetime.read())?,
+        })
+    }
 
-    let modes = vec![
-        (CreateMode::Persistent, "Persistent"),
-        (CreateMode::Sequential, "Sequential"),
-        (CreateMode::Container, "Container"),
-        (CreateMode::Ttl(0), "TTL"),
-    ];
+    fn view(self, base: String, submit: Callback<()>) -> AnyView {
+        let Self {
+            name,
+            data,
+            mode,
+            lifetime,
+        } = self;
 
-    let lifetime_field = move || {
-        matches!(mode.get(), CreateMode::Ttl(_)).then(|| {
+        let field = NodeRef::<Input>::new();
+        focus_field_on_mount(field);
+
+        let status = EditorStatus::default();
+        let language = Memo::new(move |_| Language::detect(&name.read(), &data.read()));
+        let editor = code_editor(CodeEditor {
+            label: "Data",
+            testid: "create-data",
+            text: data.into(),
+            original: Signal::stored(None),
+            language: language.into(),
+            read_only: Signal::stored(false),
+            on_input: Callback::new(move |text| data.set(text)),
+            on_save: submit,
+            status,
+        });
+
+        let modes = vec![
+            (CreateMode::Persistent, "Persistent"),
+            (CreateMode::Sequential, "Sequential"),
+            (CreateMode::Container, "Container"),
+            (CreateMode::Ttl(0), "TTL"),
+        ];
+        let lifetime_field = move || {
             view! {
                 <label>
                     <span>"Time to live"</span>
                     <input autocomplete="off" data-testid="create-lifetime" bind:value=lifetime/>
                 </label>
             }
-        })
-    };
+        };
 
-    let content = view! {
-        <PathField label="Name or path" testid="create-name" value=name base hint="name, a/b or /a/b" input=field/>
-        {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
-        <p class="soft">{dynamic(move || explanation(mode.get()))}</p>
-        {dynamic(lifetime_field)}
-        <label>
-            <span>"Data"</span>
-            <textarea rows="5" class="mono" spellcheck="false" data-testid="create-data" bind:value=data></textarea>
-        </label>
-    };
-
-    input_dialog(
-        InputLabels {
-            title: "New znode in",
-            submit_label: "Review…",
-        },
-        "create",
-        shown_path,
-        request,
-        review,
-        close,
-        content,
-    )
+        view! {
+            <PathField label="Name or path" testid="create-name" value=name base hint="name, a/b or /a/b" input=field/>
+            <div class="create-data">
+                <div class="create-data-head"><span>"Data"</span> {syntax_label(status, language.into())}</div>
+                <div class="code-field">{editor}</div>
+            </div>
+            <div class="create-mode">
+                {segmented_control("Type", modes, move || mode.get(), move |chosen| mode.set(chosen))}
+                {when(move || matches!(mode.get(), CreateMode::Ttl(_)), lifetime_field)}
+            </div>
+        }
+        .into_any()
+    }
 }
 
 /// An absolute path ignores `parent`.
@@ -103,15 +140,4 @@ fn with_lifetime(mode: CreateMode, lifetime: &str) -> Result<CreateMode, String>
         .filter(|millis| *millis <= CreateMode::MAX_TTL_MS)
         .map(CreateMode::Ttl)
         .ok_or_else(|| "Enter a time to live, for example 30m, 12h or 7d.".to_owned())
-}
-
-fn explanation(mode: CreateMode) -> &'static str {
-    match mode {
-        CreateMode::Persistent => "It exists until it is deleted.",
-        CreateMode::Sequential => "ZooKeeper appends a number to its name.",
-        CreateMode::Container => "ZooKeeper deletes it after its last child.",
-        CreateMode::Ttl(_) => {
-            "ZooKeeper deletes it if it has no children and has not changed for this time."
-        }
-    }
 }

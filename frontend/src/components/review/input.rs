@@ -1,0 +1,303 @@
+//! The review dialog with fields of its own. It shows the plan of their input while the user types.
+//!
+//! These plans are dry runs, which the server neither keeps nor audits. On submit the dialog requests the real plan, and executes it
+//! if it is the one that is shown.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::Outcome;
+use zooscope_protocol::action::EffectCode;
+use zooscope_protocol::operation::{OperationPlanBody, PlanOptions};
+
+use super::approval::approval_status;
+use super::form::confirm_form;
+use super::job::job_plan;
+use super::plan_view::input_summary;
+use super::{Dialog, stage_banner};
+use crate::api::{self, ApiError};
+use crate::browser::scoped_timeout;
+use crate::components::{
+    DialogKind, button, dialog_head, dynamic, level_mark, modal, prose, result_panel,
+};
+use crate::format::Level;
+use crate::state::{ClusterState, Review, Stage, StartedJob};
+
+const TYPING_PAUSE: Duration = Duration::from_millis(350);
+
+pub(crate) struct ReviewForm {
+    /// The scope of `blank` follows it.
+    pub(crate) title: &'static str,
+    /// The review of the empty form. It names the cluster, the znode and the kind of action, and is never planned.
+    pub(crate) blank: Review,
+    /// The review of the current input, or what is wrong with it.
+    pub(crate) review: Memo<Result<Review, String>>,
+    pub(crate) close: Callback<()>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct InputState {
+    review: Memo<Result<Review, String>>,
+    cluster: ClusterState,
+    /// Whether the stage belongs to an earlier input.
+    is_outdated: RwSignal<bool>,
+    is_submitting: StoredValue<bool>,
+    /// Counts inputs and requests, so that only the newest request gets its response.
+    turn: StoredValue<u32>,
+}
+
+/// `fields` gets the callback that submits the form.
+pub(crate) fn review_form(
+    form: ReviewForm,
+    fields: impl FnOnce(Callback<()>) -> AnyView,
+) -> AnyView {
+    let input = InputState {
+        review: form.review,
+        cluster: expect_context(),
+        is_outdated: RwSignal::new(false),
+        is_submitting: StoredValue::new(false),
+        turn: StoredValue::new(0),
+    };
+    let subject = form.blank.subject();
+    let action_kind = form.blank.kind().to_string();
+    let dialog = Dialog::new(form.blank, Some(input), form.close);
+
+    input.plan_while_typing(dialog);
+    close_when_job_starts(dialog);
+
+    let fields = fields(Callback::new(move |()| input.submit(dialog)));
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        input.submit(dialog);
+    };
+
+    // Most refusals are about half-typed input, and need no alert.
+    let no_replacement = Callback::new(|()| None);
+    let banner = move || {
+        let is_refused = matches!(*dialog.stage.read(), Stage::Refused(_));
+        (!is_refused).then(|| stage_banner(dialog, no_replacement))?
+    };
+
+    let body = view! {
+        <div class="sheet-body" class:changed=dialog.has_changed data-action=action_kind>
+            {dialog_head(form.title, Some(&subject), move || dialog.close())}
+            {dynamic(banner)}
+            <div class="sheet-read">
+                <form on:submit=submit>
+                    <div class="sheet-form input-fields" prop:inert=move || is_executing(&dialog.stage.read())>{fields}</div>
+                    // Without it, Enter does nothing in a form with several fields.
+                    <button type="submit" prop:hidden=true></button>
+                </form>
+                <div class="input-plan" aria-live="polite" aria-busy=move || input.is_outdated().to_string() data-testid="input-plan">
+                    {dynamic(move || plan_view(dialog))}
+                </div>
+                {dynamic(move || dialog.approval.read().as_ref().map(approval_status))}
+            </div>
+            {confirm_form(dialog)}
+        </div>
+    };
+
+    let kind = DialogKind {
+        class: "sheet with-fields",
+        label: form.title,
+        testid: "plan-dialog",
+    };
+    modal(kind, move || dialog.dismiss(), body)
+}
+
+impl InputState {
+    /// Reactive.
+    pub(super) fn problem(self) -> Option<String> {
+        self.review.read().as_ref().err().cloned()
+    }
+
+    /// Reactive.
+    pub(super) fn is_outdated(self) -> bool {
+        self.is_outdated.get()
+    }
+
+    fn plan_while_typing(self, dialog: Dialog) {
+        Effect::new(move || {
+            let is_complete = self.review.read().is_ok();
+            // Plan again after a connection loss.
+            self.cluster.disabled_reason.track();
+            if is_executing(&dialog.stage.read_untracked()) {
+                return;
+            }
+
+            let turn = self.next_turn();
+            self.is_outdated.set(is_complete);
+            if !is_complete {
+                return dialog.stage.set(Stage::Planning);
+            }
+
+            let plan = move || {
+                if self.is_turn(turn) {
+                    self.dry_run(dialog);
+                }
+            };
+            scoped_timeout(plan, TYPING_PAUSE);
+        });
+    }
+
+    pub(super) fn dry_run(self, dialog: Dialog) {
+        let Ok(review) = self.review.get_untracked() else {
+            return;
+        };
+
+        let turn = self.next_turn();
+        spawn_local(async move {
+            let response = review
+                .clone()
+                .load_plan(PlanOptions { dry_run: true })
+                .await;
+            if self.is_turn(turn) {
+                self.show(
+                    dialog,
+                    review,
+                    response.map_or_else(Stage::Refused, Stage::Ready),
+                );
+            }
+        });
+    }
+
+    pub(super) fn submit(self, dialog: Dialog) {
+        let is_enabled = move || untrack(|| dialog.disabled_reason(self.cluster)).is_none();
+        if self.is_submitting.get_value() || !is_enabled() {
+            return;
+        }
+        let Ok(review) = self.review.get_untracked() else {
+            return;
+        };
+
+        let is_shown = *dialog.review.read_value() == review;
+        let shown = dialog.shown_plan.get_untracked().filter(|_| is_shown);
+
+        let turn = self.next_turn();
+        self.is_submitting.set_value(true);
+        spawn_local(async move {
+            let response = review.clone().load_plan(PlanOptions::default()).await;
+            if !self.is_turn(turn) {
+                return;
+            }
+
+            let (stage, is_reviewed) = match (response, shown) {
+                (Err(error), _) => (Stage::Refused(error), false),
+                (Ok(new), Some(shown)) if is_same_plan(&shown, &new) => (Stage::Ready(new), true),
+                (Ok(new), Some(shown)) => (Stage::Changed(shown, Ok(new)), false),
+                // The user was faster than the dry run.
+                (Ok(new), None) => {
+                    let is_plain = is_shown_by_fields(&new);
+                    (Stage::Ready(new), is_plain)
+                }
+            };
+
+            self.show(dialog, review, stage);
+            if is_reviewed && is_enabled() {
+                dialog.execute();
+            }
+        });
+    }
+
+    fn show(self, dialog: Dialog, review: Review, stage: Stage) {
+        dialog.idempotency_key.set_value(api::new_idempotency_key());
+        dialog.review.set_value(review);
+        dialog.stage.set(stage);
+
+        self.is_outdated.set(false);
+        self.is_submitting.set_value(false);
+    }
+
+    /// Abandons the running request.
+    fn next_turn(self) -> u32 {
+        let turn = self.turn.get_value().wrapping_add(1);
+        self.turn.set_value(turn);
+        self.is_submitting.set_value(false);
+        turn
+    }
+
+    /// `false` once the dialog is closed.
+    fn is_turn(self, turn: u32) -> bool {
+        self.turn.try_get_value() == Some(turn)
+    }
+}
+
+/// Whether the plan of this stage may run or have run, so that the input must stay as it is.
+fn is_executing(stage: &Stage) -> bool {
+    match stage {
+        Stage::Working(_)
+        | Stage::Started(_)
+        | Stage::ResultUnknown(..)
+        | Stage::StepUpRequired(_) => true,
+        Stage::Finished(result) => result.outcome != Outcome::Refused,
+        Stage::Planning
+        | Stage::Ready(_)
+        | Stage::Changed(..)
+        | Stage::Gone(_)
+        | Stage::Refused(_)
+        | Stage::NotExecuted(..) => false,
+    }
+}
+
+fn is_same_plan(shown: &OperationPlanBody, new: &OperationPlanBody) -> bool {
+    shown.plan.digest == new.plan.digest && shown.plan.warnings == new.plan.warnings
+}
+
+/// Whether a plan has no risks, and writes nothing but what the fields say.
+fn is_shown_by_fields(body: &OperationPlanBody) -> bool {
+    let plan = &body.plan;
+    let writes_more = plan.effects.iter().any(|effect| {
+        matches!(
+            effect.code(),
+            EffectCode::CreatesParents | EffectCode::CreatesMarkerDirectory
+        )
+    });
+
+    !plan.is_job() && !writes_more && plan.warnings.is_empty() && plan.notes.is_empty()
+}
+
+fn close_when_job_starts(dialog: Dialog) {
+    Effect::new(move || {
+        let id = match &*dialog.stage.read() {
+            Stage::Started(id) => id.clone(),
+            _ => return,
+        };
+
+        let cluster = dialog.review.read_value().cluster().to_owned();
+        let job = StartedJob { cluster, id };
+        dialog.reviews.background_job.set(Some(job));
+        dialog.close();
+    });
+}
+
+/// Reactive.
+fn plan_view(dialog: Dialog) -> Option<AnyView> {
+    match &*dialog.stage.read() {
+        Stage::Refused(error) => return Some(refusal_note(dialog, error)),
+        Stage::Finished(result) => {
+            let done = dialog.review.read_value().title().to_owned();
+            return Some(result_panel(result, done, 0));
+        }
+        _ => {}
+    }
+
+    let plan = dialog.shown_plan.get()?.plan;
+    match plan.to_action() {
+        Some(plan) => Some(input_summary(&plan)),
+        None => job_plan(dialog.review.read_value().cluster(), &plan.digest, &plan),
+    }
+}
+
+fn refusal_note(dialog: Dialog, error: &ApiError) -> AnyView {
+    let retry = error
+        .is_connection_problem()
+        .then(|| button("plan-look-again", "Retry", move || dialog.plan()));
+
+    view! {
+        <p class="risk" data-testid="plan-refused">
+            {level_mark(Level::Warn)} <span>{prose(&error.message())}</span> {retry}
+        </p>
+    }
+    .into_any()
+}
