@@ -5,6 +5,7 @@ mod charset;
 mod draft;
 mod language;
 mod names;
+mod one_line;
 mod timestamps;
 
 use std::time::{Duration, UNIX_EPOCH};

@@ -86,12 +86,15 @@ pub const NOT_READABLE_FIXES: [&str; 3] = [
 
 pub const STAT_WITHHELD: &str = "Unknown. Without READ permission, ZooKeeper withholds the times, versions, size and owner too.";
 
+pub const PERSISTENT_HINT: &str = "ZooKeeper reports container and TTL znodes as persistent, too.";
+pub const NO_EARLIER_VALUES: &str = "The console has no earlier value of this znode.";
+
 // Editor.
 pub const MEMBER_NOT_EDITABLE: &str =
     "This znode belongs to a lock or queue. Use the actions on its page.";
 pub const TOO_LARGE_TO_EDIT: &str = "Data of more than 16 MB cannot be edited.";
-pub const EDITED_AS_BASE64: &str = "A text field would change this data, so it is edited as base64. For text in another character set, choose that before you edit. You can also load a file.";
-pub const DISCARD_UNSAVED: &str = "Discard your unsaved changes?";
+pub const EDITED_AS_BASE64: &str = "This data is not UTF-8 text, so it is edited as base64.";
+pub const FIX_SYNTAX: &str = "Fix the error, or switch to Text to save it anyway.";
 pub const DELETED_MEANWHILE: &str = "This znode was deleted while you were editing it.";
 pub const RECREATED_MEANWHILE: &str =
     "This znode was deleted and created again while you were editing it.";

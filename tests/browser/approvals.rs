@@ -7,6 +7,7 @@ use harness::{Console, Fixture, ObjectState, zookeeper};
 use zooscope_protocol::Action;
 
 use crate::appearance::check_appearance;
+use crate::editor::wait_for_shown;
 use crate::helpers::{
     CHANGED, EXECUTE, PLAN_DIALOG, RELEASE_BUTTON, open_as, start_with_users, wait_until_done,
     wait_until_job_done, wait_until_live,
@@ -210,9 +211,7 @@ async fn request_about_a_znode_links_to_the_tree() {
     browser
         .click_selector(&format!("{CARD} .request-head a"))
         .await;
-    browser
-        .wait_for_text("[data-testid=node-panel]", "old value")
-        .await;
+    wait_for_shown(&browser, "old value").await;
     browser.close().await;
 }
 

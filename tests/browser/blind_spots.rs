@@ -54,11 +54,12 @@ async fn private_znodes_are_locked_without_invented_values() {
         .wait_for_text(&row_selector("tree", "/app/secret"), "no read access")
         .await;
 
+    browser.click("tab-stat").await;
     let panel = browser
         .wait_for_text("[data-testid=node-panel]", "ZooKeeper withholds")
         .await;
     assert!(
-        !panel.contains("persistent") && !panel.contains("1970") && !panel.contains("0 B"),
+        !panel.contains("ersistent") && !panel.contains("1970") && !panel.contains("0 B"),
         "{panel}"
     );
 

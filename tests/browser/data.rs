@@ -9,12 +9,11 @@ use flate2::write::GzEncoder;
 use harness::Fixture;
 use harness::browser::Browser;
 use harness::zookeeper::{self, Options, options};
-use serde_json::json;
 
-use crate::editor::{DIFF, EDITOR, wait_for_data};
-use crate::helpers::{confirm_plan, open_screen, wait_for_focus};
+use crate::editor::{REVIEW, edit, save, wait_for_data, wait_for_shown};
+use crate::helpers::{open_screen, wait_for_focus};
 
-const DATA: &str = "[data-testid=node-panel] pre.data";
+const FACTS: &str = "[data-testid=editor-facts]";
 const LAYERS: &str = "[data-testid=layers]";
 const REST: &str = "[data-testid=data-rest]";
 
@@ -43,8 +42,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
     let nested = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
-    // 500 kB. Lines of ordinary length, because the browser's time grows with their number.
-    let long = ("word ".repeat(15) + "line\n").repeat(6_250) + "the end";
+    let long = "short line\n".repeat(100_000) + "the end";
 
     for (name, data) in [
         ("gzip", gzip(b"{\"max_batch\":500}")),
@@ -53,6 +51,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
         ("large-bomb", gzip_bomb()),
         ("long", long.clone().into_bytes()),
         ("http%3A%2F%2Fnode-1", Vec::new()),
+        ("binary", b"\xff\0".to_vec()),
         ("chinese", b"\xd6\xd0\xce\xc4".to_vec()),
     ] {
         zookeeper::put(&client, &format!("/data/{name}"), &data).await;
@@ -64,25 +63,27 @@ async fn data_is_decoded_and_loaded_in_parts() {
         async |name: &str| open_screen(&browser, console, &format!("tree?path=/data/{name}")).await;
 
     open("gzip").await;
-    browser.wait_for_text(DATA, "  \"max_batch\": 500").await;
-    assert_eq!(browser.text(LAYERS).await, "gzip → JSON");
+    wait_for_shown(&browser, "  \"max_batch\": 500").await;
+    browser.wait_for_text(FACTS, "gzip").await;
 
     open("nested").await;
-    browser.wait_for_exact_text(LAYERS, "gzip → JSON").await;
-    browser.wait_for_text(REST, "Only the beginning").await;
+    wait_for_shown(&browser, "[[]]").await;
     open("bomb").await;
     browser.wait_for_text(REST, "At most 8 MiB").await;
     open("large-bomb").await;
-    browser.wait_for_exact_text(LAYERS, "gzip → text").await;
+    browser.wait_for_exact_text(LAYERS, "gzip → Text").await;
 
     open("long").await;
     browser.wait_for_text(REST, "Only the beginning").await;
-    let is_complete =
-        format!("return document.querySelector({DATA:?}).textContent.endsWith('the end')");
-    assert_eq!(browser.script(&is_complete).await, false);
+    assert!(
+        !browser
+            .editor_text("editor-text")
+            .await
+            .ends_with("the end")
+    );
 
     browser.click("show-more").await;
-    browser.wait_for_script(&is_complete, json!(true)).await;
+    wait_for_shown(&browser, "the end").await;
     let link = browser
         .attribute("[data-testid=download]", "href")
         .await
@@ -95,23 +96,29 @@ async fn data_is_decoded_and_loaded_in_parts() {
     browser
         .click_selector("[data-testid=charset] option[value=GB18030]")
         .await;
-    browser.wait_for_exact_text(DATA, "中文").await;
 
     // What is shown as text is edited as text, and saved in its old form.
-    browser.click("edit-button").await;
-    browser.fill("editor-text", "文中 €").await;
-    browser.click("editor-review").await;
-    confirm_plan(&browser, "swapped", "").await;
+    edit(&browser, "中文", "中한").await;
+    browser
+        .wait_for_text("[data-testid=editor-problem]", "lacks a character")
+        .await;
+    assert!(!browser.is_enabled(REVIEW).await);
+
+    edit(&browser, "中한", "文中 €").await;
+    save(&browser).await;
     wait_for_data(&client, "/data/chinese", b"\xce\xc4\xd6\xd0 \xa2\xe3").await;
-    browser.wait_until_gone(EDITOR).await;
+
+    // Other data is edited as base64.
+    open("binary").await;
+    wait_for_shown(&browser, "ff 00").await;
+    browser.click("edit-button").await;
+    edit(&browser, "/wA=", "/wE=").await;
+    save(&browser).await;
+    wait_for_data(&client, "/data/binary", b"\xff\x01").await;
 
     open("gzip").await;
-    browser.click("edit-button").await;
-    browser.fill("editor-text", "{\"max_batch\":600}").await;
-    browser.wait_for_text(DIFF, "600").await;
-    browser.click("editor-review").await;
-    confirm_plan(&browser, "larger batches", "").await;
-    browser.wait_until_gone(EDITOR).await;
+    edit(&browser, "500", "600").await;
+    save(&browser).await;
 
     let mut saved = String::new();
     let stored = client.get_data("/data/gzip").await.unwrap().0;

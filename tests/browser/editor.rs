@@ -1,20 +1,19 @@
 //! Editing the data of a znode.
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{TIMEOUT, eventually, zookeeper};
-use serde_json::json;
 use zookeeper_client::Client;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::{Action, Bytes};
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
-use crate::helpers::{confirm_plan, open_screen, row_selector, short_pause};
+use crate::helpers::{confirm_plan, open_screen, row_selector, wait_until_done};
 
-pub(crate) const EDITOR: &str = "[data-testid=editor]";
 pub(crate) const TEXT: &str = "[data-testid=editor-text]";
 pub(crate) const REVIEW: &str = "[data-testid=editor-review]";
-pub(crate) const DIFF: &str = "[data-testid=diff]";
+const PROBLEM: &str = "[data-testid=editor-problem]";
 const CONFLICT: &str = "[data-testid=editor-conflict]";
 
 pub(crate) async fn wait_for_data(client: &Client, path: &str, expected: impl AsRef<[u8]>) {
@@ -27,6 +26,34 @@ pub(crate) async fn wait_for_data(client: &Client, path: &str, expected: impl As
         }
     })
     .await;
+}
+
+/// Waits until the data of the open znode, as the editor has it, contains `part`.
+pub(crate) async fn wait_for_shown(browser: &Browser, part: &str) {
+    let probe = async || match browser.editor_text("editor-text").await {
+        text if text.contains(part) => Ok(()),
+        text => Err(text.chars().take(200).collect::<String>()),
+    };
+    browser
+        .wait_for(&format!("the editor has {part:?}"), probe)
+        .await;
+}
+
+/// Replaces a part of the data of the open znode.
+pub(crate) async fn edit(browser: &Browser, old: &str, new: &str) {
+    wait_for_shown(browser, old).await;
+    let text = browser.editor_text("editor-text").await;
+    browser
+        .replace_editor_text("editor-text", &text.replace(old, new))
+        .await;
+    browser.find(REVIEW).await;
+}
+
+pub(crate) async fn save(browser: &Browser) {
+    browser.wait_until_enabled(REVIEW, true).await;
+    browser.click("editor-review").await;
+    confirm_plan(browser, "a new value", "").await;
+    browser.wait_until_gone(REVIEW).await;
 }
 
 #[tokio::test]
@@ -45,8 +72,8 @@ async fn changes_of_two_users_are_merged() {
 
     zookeeper::put(&client, PATH, json(200, 3, 3000).as_bytes()).await;
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
-    browser.click("edit-button").await;
-    browser.fill("editor-text", &json(100, 3, 5000)).await;
+    edit(&browser, "200", "100").await;
+    edit(&browser, "3000", "5000").await;
     check_appearance(&browser, "editor").await;
 
     // Another user saves first.
@@ -69,127 +96,96 @@ async fn changes_of_two_users_are_merged() {
     check_appearance(&browser, "editor-conflict").await;
 
     browser.click("use-yours").await;
-    browser.wait_for_text(DIFF, r#""timeout_ms":5000"#).await;
-    browser.click("editor-review").await;
-    confirm_plan(&browser, "both are needed", "").await;
+    save(&browser).await;
     wait_for_data(&client, PATH, json(100, 5, 5000)).await;
-    browser.wait_until_gone(EDITOR).await;
     browser.close().await;
 }
 
 #[tokio::test]
-async fn json_is_formatted_checked_and_reviewed_as_a_diff() {
+async fn compact_json_is_edited_indented_and_saved_compact() {
     const PATH: &str = "/editor/json";
 
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
-    zookeeper::put(&client, PATH, br#"{"b":1.50,"a":2}"#).await;
-    let field = format!("const field = document.querySelector({TEXT:?});");
+    zookeeper::put(&client, PATH, br#"{"b":1.50, "a":2}"#).await;
 
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
-    browser.click("edit-button").await;
-    browser.click("editor-indent").await;
-    let formatted = json!("{\n  \"b\": 1.50,\n  \"a\": 2\n}");
     browser
-        .wait_for_script(&format!("{field} return field.value"), formatted)
+        .wait_for_editor_text("editor-text", "{\n  \"b\": 1.50,\n  \"a\": 2\n}")
         .await;
-    assert_eq!(
-        browser.count("pre.data").await,
-        0,
-        "the old value is hidden"
-    );
+    browser
+        .wait_for_texts(".znode-facts", &["Version 0", "17 B", "Stored on one line"])
+        .await;
 
+    edit(&browser, "\"a\": 2", "\"a\" 3").await;
     browser
-        .fill("editor-text", "{\n\"b\": 1.50,\n\"a\" 3\n}")
+        .wait_for_text("[data-testid=editor-error-line]", "line 3")
         .await;
-    browser
-        .wait_for_text("[data-testid=editor-format]", "line 3")
-        .await;
-    assert!(!browser.is_enabled("[data-testid=editor-indent]").await);
-    browser.click("editor-error-line").await;
-    let selection =
-        format!("{field} return field.value.slice(field.selectionStart, field.selectionEnd)");
-    browser.wait_for_script(&selection, json!("\"a\" 3")).await;
+    browser.wait_for_text(PROBLEM, "Fix the error").await;
+    assert!(!browser.is_enabled(REVIEW).await);
     check_appearance(&browser, "editor-invalid").await;
 
-    browser.fill("editor-text", r#"{"b":1.50,"a":3}"#).await;
-    browser.click("editor-review").await;
+    edit(&browser, "\"a\" 3", "\"a\": 3").await;
+    browser.wait_until_enabled(REVIEW, true).await;
+    browser.press_with(Key::Control, 's').await;
     browser
-        .wait_for_text("dialog .diff-line.removed", r#""a":2"#)
+        .wait_for_text("dialog .diff-line.removed", "2")
         .await;
+    browser.wait_for_text("dialog .diff-line.added", "3").await;
     browser
-        .wait_for_text("dialog .diff-line.added", r#""a":3"#)
+        .wait_until_enabled("[data-testid=plan-execute]", true)
         .await;
-    check_appearance(&browser, "review-edit").await;
+    browser.press_key(Key::Enter).await;
+
+    wait_until_done(&browser).await;
+    wait_for_data(&client, PATH, br#"{"b":1.50, "a":3}"#).await;
+    browser.wait_for_text(".znode-facts", "Version 1").await;
+    browser.wait_until_gone(REVIEW).await;
     browser.close().await;
 }
 
 #[tokio::test]
-async fn unsaved_text_is_not_lost() {
+async fn draft_survives_navigation_in_memory() {
+    const PATH: &str = "/unsaved/one";
+
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
-    for name in ["one", "two"] {
-        zookeeper::put(&client, &format!("/unsaved/{name}"), b"a").await;
-    }
+    zookeeper::put(&client, PATH, b"user=a\r\nport=1\r\n").await;
+    zookeeper::put(&client, "/unsaved/two", b"other data").await;
+    let row = row_selector("tree", PATH);
 
-    open_screen(&browser, &fixture.console, "tree?path=/unsaved/one").await;
-    browser.click("edit-button").await;
-    browser.fill("editor-text", "my text").await;
+    open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
+    edit(&browser, "user=a", "user=my-secret").await;
+    browser
+        .click_selector(&row_selector("tree", "/unsaved/two"))
+        .await;
+    wait_for_shown(&browser, "other data").await;
+    browser.wait_for_text(&row, "Unsaved").await;
+    assert!(!browser.stored_data().await.contains("my-secret"));
+
+    // Another client changes the znode while its page is closed.
     client
-        .create("/unsaved/one/child", b"", &zookeeper::PERSISTENT)
+        .set_data(PATH, b"user=a\r\nport=2\r\n", None)
         .await
         .unwrap();
-    browser
-        .script("window.confirm = () => { window.asked = true; return false }")
-        .await;
-    browser
-        .click_selector(&row_selector("tree", "/unsaved/two"))
-        .await;
-    browser
-        .wait_for_script("return window.asked", json!(true))
-        .await;
-    short_pause().await;
+    browser.click_selector(&row).await;
+    wait_for_shown(&browser, "user=my-secret").await;
+    browser.wait_for_text(CONFLICT, "Version 1 was saved").await;
+    save(&browser).await;
+    wait_for_data(&client, PATH, b"user=my-secret\r\nport=2\r\n").await;
 
-    let text = browser
-        .script(&format!("return document.querySelector({TEXT:?}).value"))
-        .await;
-    assert_eq!(text, "my text");
-
-    browser.script("window.confirm = () => true").await;
-    browser
-        .click_selector(&row_selector("tree", "/unsaved/two"))
-        .await;
-    browser.wait_until_gone(EDITOR).await;
-    browser.close().await;
-}
-
-#[tokio::test]
-async fn character_set_does_not_damage_edited_bytes() {
-    const PATH: &str = "/editor/chinese";
-
-    let fixture = FIXTURE.get().await;
-    let browser = Browser::start().await;
-    let client = fixture.client().await;
-    zookeeper::put(&client, PATH, b"\xd6\xd0").await;
-    fixture.console.wait_for_znode(PATH).await;
-    open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
-    browser
-        .click_selector("[data-testid=charset] option[value=GB18030]")
-        .await;
-    browser.wait_for_exact_text("pre.data", "中").await;
-    browser.click("edit-button").await;
-    browser.find(TEXT).await;
-    assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
-
-    browser.fill("editor-text", "中한").await;
-    browser.wait_for_text(EDITOR, "lacks a character").await;
+    // A deletion leaves the text on the page.
+    edit(&browser, "port=2", "port=3").await;
+    client.delete(PATH, None).await.unwrap();
+    browser.wait_for_text(CONFLICT, "was deleted").await;
+    wait_for_shown(&browser, "port=3").await;
     assert!(!browser.is_enabled(REVIEW).await);
 
-    browser.fill("editor-text", "中文").await;
-    browser.click("editor-review").await;
-    confirm_plan(&browser, "another character", "").await;
-    wait_for_data(&client, PATH, b"\xd6\xd0\xce\xc4").await;
+    browser.click("editor-discard").await;
+    browser
+        .wait_for_text("[data-testid=node-panel]", "Znode not found")
+        .await;
     browser.close().await;
 }

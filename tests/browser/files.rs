@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 
 use crate::appearance::check_appearance;
+use crate::editor::wait_for_shown;
 use crate::helpers::{CONNECTION_STATE, row_selector};
 
 const LOCK: &str = "/shop/locks/billing";
@@ -97,9 +98,7 @@ async fn follow_deletion(browser: &Browser, pages: &str) {
     assert_eq!(browser.count(&row).await, 0);
 
     browser.click_selector(".moment-before").await;
-    browser
-        .wait_for_text(&format!("{ZNODE_PANEL} pre.data"), "\"max\"")
-        .await;
+    wait_for_shown(browser, "\"max\"").await;
     browser.find(&row_selector("tree", "/shop/config")).await;
     check_appearance(browser, "files-znode").await;
 

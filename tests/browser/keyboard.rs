@@ -6,7 +6,7 @@ use harness::{ObjectState, zookeeper};
 use zookeeper_client::Client;
 
 use crate::FIXTURE;
-use crate::editor::{DIFF, EDITOR, REVIEW, TEXT, wait_for_data};
+use crate::editor::{REVIEW, TEXT, wait_for_data};
 use crate::helpers::{
     close_plan_by_keyboard, execute_by_keyboard, open_finder, open_screen, plan_text, press,
     row_selector, short_pause, tab_to, type_into, wait_for_focus, wait_until_done,
@@ -273,10 +273,12 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
         .await;
     browser.type_keys("e").await;
     wait_for_focus(browser, TEXT).await;
-    assert!(!browser.is_enabled(REVIEW).await, "nothing is edited");
+    assert_eq!(browser.count(REVIEW).await, 0, "nothing is edited");
 
+    browser.press_key(Key::Down).await;
+    browser.press_key(Key::End).await;
     browser.type_keys("0").await;
-    browser.wait_for_text(DIFF, "port=10").await;
+    browser.find(REVIEW).await;
     client
         .set_data(path, b"host=b\r\nport=2", None)
         .await
@@ -288,7 +290,7 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     press(browser, "editor-review").await;
     execute_by_keyboard(browser, "").await;
     wait_for_data(client, path, b"host=b\r\nport=10").await;
-    browser.wait_until_gone(EDITOR).await;
+    browser.wait_until_gone(REVIEW).await;
 }
 
 #[tokio::test]

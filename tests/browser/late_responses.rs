@@ -7,6 +7,7 @@ use harness::{Fixture, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
+use crate::editor::wait_for_shown;
 use crate::helpers::{
     PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, short_pause, start_with_users, wait_for_rows,
 };
@@ -74,40 +75,33 @@ async fn late_answer_for_an_old_key_is_never_shown() {
 
 #[tokio::test]
 async fn old_data_does_not_replace_new_data() {
-    const PANEL: &str = "[data-testid=node-panel]";
+    // The stream has only the beginning of this, so the page shows what it has fetched.
+    let value = |name: &str| "#\n".repeat(40_000) + name;
 
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
 
-    let write = async |data: &str| {
+    let write = async |name: &str| {
         client
-            .set_data("/late", data.as_bytes(), None)
+            .set_data("/late", value(name).as_bytes(), None)
             .await
             .unwrap();
     };
 
-    zookeeper::put(&client, "/late", b"first value").await;
+    zookeeper::put(&client, "/late", value("first").as_bytes()).await;
     open_screen(&browser, &fixture.console, "tree?path=/late").await;
-    browser.wait_for_text(PANEL, "first value").await;
-    browser
-        .wait_until_enabled("[data-testid=edit-button]", true)
-        .await;
+    wait_for_shown(&browser, "first").await;
     short_pause().await;
-    hold_response(&browser, "/node?", write("second value")).await;
-    write("third value").await;
-    browser.wait_for_text(PANEL, "third value").await;
+
+    hold_response(&browser, "/node?", write("second")).await;
+    write("third").await;
     short_pause().await;
     deliver_response(&browser).await;
-    browser.click("edit-button").await;
 
-    let text = browser
-        .find_id("editor-text")
-        .await
-        .prop("value")
-        .await
-        .unwrap();
-    assert_eq!(text.as_deref(), Some("third value"));
+    wait_for_shown(&browser, "third").await;
+    short_pause().await;
+    assert!(browser.editor_text("editor-text").await.ends_with("third"));
     browser.close().await;
 }
 

@@ -5,6 +5,7 @@ use harness::browser::Browser;
 use harness::{Fixture, zookeeper};
 
 use crate::appearance::check_appearance;
+use crate::editor::wait_for_shown;
 use crate::helpers::{open_finder, open_screen, tab_to, wait_for_focus, wait_for_rows};
 
 const PROGRESS: &str = "[data-testid=search-progress]";
@@ -59,9 +60,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
                 .concat(),
         )
         .await;
-    browser
-        .wait_for_text("[data-testid=node-panel]", "50")
-        .await;
+    wait_for_shown(&browser, "50").await;
 
     assert_eq!(
         browser.location().await,

@@ -11,6 +11,7 @@ use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::ZnodePath;
 
 use crate::FIXTURE;
+use crate::editor::wait_for_shown;
 use crate::helpers::{
     EXECUTE, PLAN_DIALOG, RELEASE_BUTTON, close_plan, open_as, open_screen, plan_text,
     row_selector, start_with_users, wait_until_done,
@@ -310,17 +311,13 @@ async fn check_prototype_names(browser: &Browser) {
         } else {
             "constructor"
         };
-        browser
-            .wait_for_text("[data-testid=node-panel] pre", key)
-            .await;
+        wait_for_shown(browser, key).await;
         assert_harmless(browser, text).await;
     }
 
     for name in ["__proto__", "constructor", "toString"] {
         navigate(browser, &format!("/c/test/tree?path=/hostile/tree/{name}")).await;
-        browser
-            .wait_for_text("[data-testid=node-panel]", name)
-            .await;
+        browser.wait_for_text(".crumbs", name).await;
     }
 }
 

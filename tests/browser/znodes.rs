@@ -63,7 +63,12 @@ async fn znode_lists_its_watchers() {
         .await
         .unwrap();
 
-    open_screen(&browser, &fixture.console, "tree?path=/watched/barrier").await;
+    open_screen(
+        &browser,
+        &fixture.console,
+        "tree?path=/watched/barrier&tab=stat",
+    )
+    .await;
     browser
         .wait_for_text("[data-testid=watcher]", &zookeeper::session_id(&client))
         .await;

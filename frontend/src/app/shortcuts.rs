@@ -128,6 +128,7 @@ pub(super) const SHORTCUTS: [(&str, &str); 17] = [
     ("Enter", "Open row"),
     (".", "Main action of the focused row or the page"),
     ("e", "Edit the data of a znode"),
+    ("Ctrl S", "Save the edited data"),
     ("Shift F10", "All actions on a znode"),
     ("n", "New znode"),
     ("x", "Select an item or a znode (Shift: a range)"),

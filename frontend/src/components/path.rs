@@ -77,7 +77,16 @@ pub(crate) fn name_text(name: &str) -> impl IntoView + use<> {
 }
 
 /// Breadcrumbs that link to the tree, and a copy button.
-pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
+pub(crate) fn path_links(path: &str) -> AnyView {
+    breadcrumbs(path, path == "/")
+}
+
+/// Like [`path_links`], and its first slash opens the root, which has no row in the tree.
+pub(crate) fn path_links_from_root(path: &str) -> AnyView {
+    breadcrumbs(path, true)
+}
+
+fn breadcrumbs(path: &str, links_root: bool) -> AnyView {
     let router = expect_context::<Router>();
     let parents = ancestors(path);
 
@@ -90,17 +99,14 @@ pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
 
     for ancestor in parents.into_iter().chain([path.to_owned()]) {
         let name = ancestor.rsplit('/').next().unwrap_or_default().to_owned();
-        let is_root = name.is_empty();
-        if is_root && path != "/" {
+        if name.is_empty() {
+            parts.extend(links_root.then(|| link(ancestor, "/".to_owned()).into_any()));
             continue;
         }
 
-        let (slash, name) = if is_root {
-            ("", ancestor.clone())
-        } else {
-            ("/", visible_name(&name))
-        };
-        parts.push(view! { <span class="crumb-slash">{slash}</span> {link(ancestor, name)} });
+        let follows_root = links_root && parts.len() == 1;
+        let slash = (!follows_root).then(|| view! { <span class="crumb-slash">"/"</span> });
+        parts.push(view! { {slash} {link(ancestor, visible_name(&name))} }.into_any());
     }
 
     view! {
@@ -108,4 +114,5 @@ pub(crate) fn path_links(path: &str) -> impl IntoView + use<> {
             {parts} <CopyButton value=path.to_owned() what="path"/>
         </span>
     }
+    .into_any()
 }

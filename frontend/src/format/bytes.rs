@@ -13,14 +13,11 @@ use base64::engine::general_purpose::STANDARD;
 
 pub use self::json::{JsonToken, json_tokens, looks_like_json};
 pub use self::layers::Compression;
-use crate::format::{escape_invisible, truncated_text};
+use crate::format::{Language, escape_invisible, truncated_text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataFormat {
-    Text,
-    Json,
-    Xml,
-    Yaml,
+    Text(Language),
     /// Numbered fields, because the schema is unknown.
     Protobuf,
     /// Numbered fields, too.
@@ -36,15 +33,12 @@ pub enum DataFormat {
 impl DataFormat {
     pub fn name(self) -> &'static str {
         match self {
-            Self::Text => "text",
-            Self::Json => "JSON",
-            Self::Xml => "XML",
-            Self::Yaml => "YAML",
-            Self::Protobuf => "protobuf",
+            Self::Text(language) => language.name(),
+            Self::Protobuf => "Protobuf",
             Self::Thrift => "Thrift",
-            Self::Java => "classes and strings",
-            Self::Hex => "hex",
-            Self::Base64 => "base64",
+            Self::Java => "Classes and strings",
+            Self::Hex => "Hex",
+            Self::Base64 => "Base64",
         }
     }
 }
@@ -52,6 +46,8 @@ impl DataFormat {
 /// Data as it is stored, or without its outer encodings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZnodeData {
+    /// The name of the znode, which may tell the language. Empty if it is unknown.
+    pub name: String,
     pub bytes: Vec<u8>,
     /// Whether these are only the first bytes.
     pub truncated: bool,
@@ -64,21 +60,23 @@ pub struct ZnodeData {
 impl ZnodeData {
     /// The valid formats, the most readable first.
     pub fn formats(&self) -> Vec<DataFormat> {
-        let text = self.text();
-        let json = text
-            .filter(|text| json::is_valid(text, self.truncated))
-            .map(|_| DataFormat::Json);
-        let plain = text.map(text_format);
+        let plain = DataFormat::Text(Language::Text);
+        let bytes = [DataFormat::Hex, DataFormat::Base64].map(Some);
+        let language = self.text().map(|text| Language::detect(&self.name, text));
 
-        let formats = if !self.is_printable() {
-            let plain = [Some(DataFormat::Hex), Some(DataFormat::Base64), plain];
-            [self.binary_formats(), plain.into()].concat()
-        } else if text.is_some_and(|text| text.trim_start().starts_with(['{', '['])) {
-            vec![json, plain, Some(DataFormat::Hex), Some(DataFormat::Base64)]
-        } else {
-            vec![plain, json, Some(DataFormat::Hex), Some(DataFormat::Base64)]
+        let formats = match language.map(DataFormat::Text) {
+            Some(detected) if self.is_printable() => [
+                [Some(detected), (detected != plain).then_some(plain)],
+                bytes,
+            ]
+            .concat(),
+            text => [
+                self.binary_formats(),
+                bytes.into(),
+                vec![text.and(Some(plain))],
+            ]
+            .concat(),
         };
-
         formats.into_iter().flatten().collect()
     }
 
@@ -105,21 +103,17 @@ impl ZnodeData {
         let text = self.text().unwrap_or_default();
 
         match format {
-            DataFormat::Text | DataFormat::Xml | DataFormat::Yaml => {
+            DataFormat::Text(Language::Json) if json::is_valid(text, self.truncated) => {
+                escape_invisible(&json::indent(text, max))
+            }
+            DataFormat::Text(_) => {
                 escape_invisible(&text[..text.ceil_char_boundary(max.saturating_add(1))])
             }
-            DataFormat::Json => escape_invisible(&json::indent(text, max)),
             DataFormat::Protobuf => protobuf::fields(&self.bytes, max),
             DataFormat::Thrift => thrift::fields(&self.bytes, max).unwrap_or_default(),
             DataFormat::Java => java::classes_and_strings(&self.bytes, max),
             DataFormat::Hex => hex(&self.bytes, max),
-            DataFormat::Base64 => {
-                let lines = self.bytes[..self.bytes.len().min(max)].chunks(57);
-                lines
-                    .map(|line| STANDARD.encode(line))
-                    .collect::<Vec<_>>()
-                    .join("\n")
-            }
+            DataFormat::Base64 => base64_lines(&self.bytes[..self.bytes.len().min(max)]),
         }
     }
 
@@ -133,26 +127,9 @@ impl ZnodeData {
     }
 }
 
-fn text_format(text: &str) -> DataFormat {
-    let trimmed = text.trim();
-    let is_entry = |line: &str| {
-        let key = line
-            .split_once(':')
-            .filter(|(_, value)| value.is_empty() || value.starts_with(' '));
-        line.starts_with("- ") || key.is_some_and(|(key, _)| !key.contains(' '))
-    };
-
-    let mut entries = trimmed
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with([' ', '#']));
-
-    if trimmed.starts_with('<') && trimmed.ends_with('>') {
-        DataFormat::Xml
-    } else if trimmed.starts_with("---\n") || (trimmed.contains('\n') && entries.all(is_entry)) {
-        DataFormat::Yaml
-    } else {
-        DataFormat::Text
-    }
+pub(super) fn base64_lines(data: &[u8]) -> String {
+    let lines = data.chunks(57).map(|line| STANDARD.encode(line));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// A value that may be text. Of other bytes, at most `max` are shown.
@@ -221,14 +198,20 @@ mod tests {
     #[test]
     fn most_readable_format_is_first() {
         for (data, expected) in [
-            (b"{\"a\": 1}".as_slice(), DataFormat::Json),
-            (b"10.2.0.7", DataFormat::Text),
-            (b"42", DataFormat::Text),
-            (b"{a}", DataFormat::Text),
-            (b"", DataFormat::Text),
-            (b"note: one\nand two", DataFormat::Text),
-            (b"# comment\nhosts:\n  - a\nport: 1\n", DataFormat::Yaml),
-            (b"<?xml version=\"1.0\"?>\n<a/>\n", DataFormat::Xml),
+            (b"{\"a\": 1}".as_slice(), DataFormat::Text(Language::Json)),
+            (b"10.2.0.7", DataFormat::Text(Language::Text)),
+            (b"42", DataFormat::Text(Language::Text)),
+            (b"{a}", DataFormat::Text(Language::Text)),
+            (b"", DataFormat::Text(Language::Text)),
+            (b"note: one\nand two", DataFormat::Text(Language::Text)),
+            (
+                b"# comment\nhosts:\n  - a\nport: 1\n",
+                DataFormat::Text(Language::Yaml),
+            ),
+            (
+                b"<?xml version=\"1.0\"?>\n<a/>\n",
+                DataFormat::Text(Language::Xml),
+            ),
             (b"\x08\x01", DataFormat::Protobuf),
             (&[0xff, 0x00], DataFormat::Hex),
             (b"a\0b", DataFormat::Hex),
@@ -321,7 +304,7 @@ mod tests {
             "a\\u{202e}b\\u{1b}c\n"
         );
         assert_eq!(
-            stored(b"\"\x1b\"").render(DataFormat::Text, 10),
+            stored(b"\"\x1b\"").render(DataFormat::Text(Language::Text), 10),
             "\"\\u{1b}\""
         );
     }
@@ -333,11 +316,14 @@ mod tests {
             truncated: true,
             ..stored(&text.as_bytes()[..9])
         };
-        assert_eq!(data.render(DataFormat::Text, usize::MAX), "éééé");
+        assert_eq!(
+            data.render(DataFormat::Text(Language::Text), usize::MAX),
+            "éééé"
+        );
         assert!(!stored(&text.as_bytes()[..9]).is_printable());
 
         assert_eq!(
-            data.render(DataFormat::Text, 2),
+            data.render(DataFormat::Text(Language::Text), 2),
             "éé",
             "it is longer than the limit if there is more"
         );

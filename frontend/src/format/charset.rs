@@ -112,7 +112,14 @@ fn decode_in_browser(label: &str, bytes: &[u8]) -> Option<String> {
     decoder.decode_with_u8_array(bytes).ok()
 }
 
-#[cfg(not(target_arch = "wasm32"))]
+/// The crate implements the same standard as browsers.
+#[cfg(all(not(target_arch = "wasm32"), test))]
+fn decode_in_browser(label: &str, bytes: &[u8]) -> Option<String> {
+    let encoding = encoding_rs::Encoding::for_label(label.as_bytes())?;
+    Some(encoding.decode_without_bom_handling(bytes).0.into_owned())
+}
+
+#[cfg(all(not(target_arch = "wasm32"), not(test)))]
 fn decode_in_browser(_: &str, _: &[u8]) -> Option<String> {
     None
 }

@@ -1,23 +1,41 @@
 //! Data while it is edited as text. Bytes that were not edited do not change.
 
+use std::sync::Arc;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::de::IgnoredAny;
+use zooscope_protocol::action::SetData;
 
-use crate::format::bytes::json;
+use crate::format::bytes::{base64_lines, json};
+use crate::format::one_line::with_spacing_of;
 use crate::format::{Charset, Compression, MergeRegion, RegionText, format_size, merge_lines};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// Text with uniform line ends. Browsers replace all line ends in text fields by LF.
-    Text {
-        has_bom: bool,
-        is_crlf: bool,
-        charset: Charset,
-        compression: Option<Compression>,
-    },
-    /// For data that a text field would corrupt.
+    Text(TextEncoding),
+    /// For data that is not text.
     Base64,
+}
+
+/// What turns the text in the editor into the stored bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TextEncoding {
+    /// The stored JSON, if it has one line and is edited with indentation.
+    one_line: Option<Arc<str>>,
+    has_bom: bool,
+    /// Whether all lines end with CRLF. If only some do, their CR is a part of the text.
+    is_crlf: bool,
+    charset: Charset,
+    compression: Option<Compression>,
+}
+
+/// Why a draft cannot be saved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DraftError {
+    InvalidBase64,
+    /// Only valid JSON can be put back on one line.
+    InvalidJson,
+    MissingCharacter,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,8 +55,21 @@ impl Draft {
         Self::in_charset(data, Charset::Utf8)
     }
 
-    /// Compressed text is edited as text, too.
+    /// Compressed text is edited as text, too. JSON on one line is indented.
     pub fn in_charset(data: &[u8], charset: Charset) -> Self {
+        Self::as_stored(data, charset).with_indentation()
+    }
+
+    /// Another version of the data, in the form in which this one is edited.
+    pub fn of_version(&self, data: &[u8]) -> Self {
+        let draft = Self::as_stored(data, self.charset());
+        match self.is_indented() {
+            true => draft.with_indentation(),
+            false => draft,
+        }
+    }
+
+    fn as_stored(data: &[u8], charset: Charset) -> Self {
         let text = match Compression::remove(data) {
             Some((compression, plain)) => Self::as_text(&plain, charset, Some(compression)),
             None => Self::as_text(data, charset, None),
@@ -48,163 +79,171 @@ impl Draft {
 
     fn as_text(plain: &[u8], charset: Charset, compression: Option<Compression>) -> Option<Self> {
         let stored = charset.decode(plain)?;
-        let text = stored
-            .strip_prefix(BOM)
-            .unwrap_or(&stored)
-            .replace("\r\n", "\n");
-        let encoding = Encoding::Text {
-            has_bom: stored.starts_with(BOM),
-            is_crlf: stored.contains("\r\n"),
-            charset,
-            compression,
+        let text = stored.strip_prefix(BOM).unwrap_or(&stored);
+        let crlf_count = text.matches("\r\n").count();
+        let is_crlf = crlf_count > 0 && crlf_count == text.matches('\n').count();
+
+        let draft = Self {
+            encoding: Encoding::Text(TextEncoding {
+                one_line: None,
+                has_bom: stored.starts_with(BOM),
+                is_crlf,
+                charset,
+                compression,
+            }),
+            text: match is_crlf {
+                true => text.replace("\r\n", "\n"),
+                false => text.to_owned(),
+            },
         };
 
-        let draft = Self { encoding, text };
-        let is_binary = draft
-            .text
-            .contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t'));
-        // Mixed line ends and invalid bytes would change.
-        (!is_binary && draft.uncompressed_data()? == plain).then_some(draft)
+        let is_binary = text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t'));
+        // Invalid bytes would change, and so would the rarer code of a character that has two.
+        (!is_binary && draft.uncompressed_data().ok()? == plain).then_some(draft)
     }
 
     fn as_base64(data: &[u8]) -> Self {
         Self {
             encoding: Encoding::Base64,
-            text: STANDARD.encode(data),
+            text: base64_lines(data),
         }
     }
 
-    /// `None` if the text is not valid base64, or has a character that its character set lacks.
-    pub fn data(&self) -> Option<Vec<u8>> {
-        let plain = self.uncompressed_data()?;
-        match self.encoding {
-            Encoding::Text {
-                compression: Some(compression),
-                ..
-            } => compression.apply(&plain),
-            _ => Some(plain),
+    /// Indents JSON that has one line. It is still saved on one line.
+    #[must_use]
+    pub fn with_indentation(mut self) -> Self {
+        let is_one_line = !self.text.trim().contains('\n');
+        let indented = is_one_line.then(|| self.formatted()).flatten();
+
+        if let (Encoding::Text(encoding), Some(indented)) = (&mut self.encoding, indented)
+            && encoding.one_line.is_none()
+        {
+            encoding.one_line = Some(self.text.as_str().into());
+            self.text = indented;
         }
+        self
+    }
+
+    /// The text as it is saved. Invalid JSON keeps its indentation, and is then saved with it.
+    #[must_use]
+    pub fn without_indentation(mut self) -> Self {
+        if let Ok(text) = self.saved_text() {
+            self.text = text;
+        }
+        if let Encoding::Text(encoding) = &mut self.encoding {
+            encoding.one_line = None;
+        }
+        self
+    }
+
+    /// The bytes to save.
+    pub fn data(&self) -> Result<Vec<u8>, DraftError> {
+        let plain = self.uncompressed_data()?;
+        Ok(match self.compression() {
+            Some(compression) => compression.apply(&plain),
+            None => plain,
+        })
     }
 
     /// Whether it has the content of this data, which another compressor may have packed differently.
     pub fn is_same_as(&self, data: &[u8]) -> bool {
-        let stored = match self.encoding {
-            Encoding::Text {
-                compression: Some(_),
-                ..
-            } => Compression::remove(data).map(|(_, plain)| plain),
-            _ => Some(data.to_vec()),
+        let Ok(plain) = self.uncompressed_data() else {
+            return false;
         };
-        stored.is_some() && stored == self.uncompressed_data()
-    }
 
-    fn uncompressed_data(&self) -> Option<Vec<u8>> {
-        match self.encoding {
-            Encoding::Text {
-                has_bom,
-                is_crlf,
-                charset,
-                ..
-            } => {
-                let mut text = self.text.clone();
-                if is_crlf {
-                    text = text.replace('\n', "\r\n");
-                }
-                if has_bom {
-                    text.insert(0, BOM);
-                }
-                charset.encode(&text)
-            }
-            Encoding::Base64 => STANDARD
-                .decode(self.text.split_whitespace().collect::<String>())
-                .ok(),
+        match self.compression() {
+            Some(_) => Compression::remove(data).is_some_and(|(_, stored)| stored == plain),
+            None => data == plain,
         }
     }
 
-    /// How the text is saved, such as `GB18030 and gzip`. `None` for plain UTF-8 and for base64.
-    pub fn stored_as(&self) -> Option<String> {
-        let Encoding::Text {
-            charset,
-            compression,
-            ..
-        } = self.encoding
-        else {
-            return None;
+    fn uncompressed_data(&self) -> Result<Vec<u8>, DraftError> {
+        let Some(encoding) = self.text_encoding() else {
+            let digits: String = self.text.split_whitespace().collect();
+            return STANDARD.decode(digits).or(Err(DraftError::InvalidBase64));
         };
 
-        let charset = (charset != Charset::Utf8).then(|| charset.name());
-        let names: Vec<&str> = charset
-            .into_iter()
-            .chain(compression.map(Compression::name))
-            .collect();
-        (!names.is_empty()).then(|| names.join(" and "))
+        let mut text = self.saved_text()?;
+        if encoding.is_crlf {
+            text = text.replace('\n', "\r\n");
+        }
+        if encoding.has_bom {
+            text.insert(0, BOM);
+        }
+
+        let data = encoding.charset.encode(&text);
+        data.ok_or(DraftError::MissingCharacter)
+    }
+
+    fn saved_text(&self) -> Result<String, DraftError> {
+        match self.one_line() {
+            None => Ok(self.text.clone()),
+            Some(_) if !json::is_valid(&self.text, false) => Err(DraftError::InvalidJson),
+            Some(stored) => Ok(with_spacing_of(stored, &self.text)),
+        }
+    }
+
+    fn text_encoding(&self) -> Option<&TextEncoding> {
+        match &self.encoding {
+            Encoding::Text(encoding) => Some(encoding),
+            Encoding::Base64 => None,
+        }
+    }
+
+    fn one_line(&self) -> Option<&str> {
+        self.text_encoding()?.one_line.as_deref()
+    }
+
+    fn compression(&self) -> Option<Compression> {
+        self.text_encoding()?.compression
+    }
+
+    /// UTF-8 for base64.
+    pub fn charset(&self) -> Charset {
+        let charset = self.text_encoding().map(|encoding| encoding.charset);
+        charset.unwrap_or_default()
     }
 
     pub fn is_text(&self) -> bool {
-        self.encoding != Encoding::Base64
+        self.text_encoding().is_some()
     }
 
-    /// The name of the format.
-    ///
-    /// # Errors
-    ///
-    /// The first syntax error of a text that begins like a JSON object, or that was valid JSON before.
-    pub fn format(&self, original: &Self) -> Result<&'static str, JsonError> {
-        let parse = |text: &str| serde_json::from_str::<IgnoredAny>(text);
-        let is_json = |text: &str| text.trim_start().starts_with(['{', '[']) && parse(text).is_ok();
+    /// Whether it is JSON that is edited with indentation, and saved on one line.
+    pub fn is_indented(&self) -> bool {
+        self.one_line().is_some()
+    }
 
-        match parse(&self.text) {
-            _ if !self.is_text() => Ok("base64"),
-            Err(error) if begins_like_json(&self.text) || is_json(&original.text) => {
-                Err(JsonError {
-                    message: error.to_string(),
-                    line: error.line(),
-                })
-            }
-            _ => Ok(if is_json(&self.text) { "JSON" } else { "text" }),
+    /// How the text is saved, such as `["UTF-8", "CRLF", "gzip"]`. Empty for base64.
+    pub fn stored_as(&self) -> Vec<&'static str> {
+        let Some(encoding) = self.text_encoding() else {
+            return Vec::new();
+        };
+
+        let names = [
+            encoding.one_line.is_some().then_some("Stored on one line"),
+            Some(encoding.charset.name()),
+            encoding.has_bom.then_some("BOM"),
+            encoding.is_crlf.then_some("CRLF"),
+            encoding.compression.map(Compression::name),
+        ];
+        names.into_iter().flatten().collect()
+    }
+
+    /// The JSON with one value on each line. Only white space changes. `None` if the text is no JSON object or array, or would become
+    /// too large to save.
+    pub fn formatted(&self) -> Option<String> {
+        let has_members = self.text.trim_start().starts_with(['{', '[']);
+        if !has_members || !json::is_valid(&self.text, false) {
+            return None;
         }
-    }
 
-    /// The JSON with one value on each line. Only white space changes. `None` if the text is not JSON, or would
-    /// exceed `max_bytes`.
-    pub fn indented(&self, max_bytes: usize) -> Option<String> {
-        self.format(self).ok().filter(|name| *name == "JSON")?;
-
-        let mut text = json::indent(&self.text, max_bytes);
+        let mut text = json::indent(&self.text, SetData::MAX_DATA);
         if self.text.ends_with('\n') {
             text.push('\n');
         }
 
-        (text.len() <= max_bytes).then_some(text)
+        (text.len() <= SetData::MAX_DATA).then_some(text)
     }
-
-    /// The start and end of a line in UTF-16 units, which text fields count in. The first line is 1.
-    pub fn line_range(&self, line: usize) -> (usize, usize) {
-        let mut lengths = self
-            .text
-            .split('\n')
-            .map(|line| line.encode_utf16().count());
-        let before = lengths.by_ref().take(line.saturating_sub(1));
-        let start: usize = before.map(|length| length + 1).sum();
-
-        (start, start + lengths.next().unwrap_or(0))
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JsonError {
-    /// Ends with the line and the column.
-    pub message: String,
-    /// From 1.
-    pub line: usize,
-}
-
-/// A bracket alone is not enough: INI files and templates begin with one too.
-fn begins_like_json(text: &str) -> bool {
-    let is_opening = |c: char| c.is_whitespace() || matches!(c, '{' | '[');
-
-    text.trim_start().starts_with(['{', '['])
-        && text.trim_start_matches(is_opening).starts_with('"')
 }
 
 const BOM: char = '\u{feff}';
@@ -222,9 +261,9 @@ impl Merge {
         if original.is_text() && theirs.is_text() && yours.is_text() {
             let is_unchanged = yours.encoding == original.encoding;
             let encoding = if is_unchanged {
-                theirs.encoding
+                theirs.encoding.clone()
             } else {
-                yours.encoding
+                yours.encoding.clone()
             };
             let regions = merge_lines(&original.text, &theirs.text, &yours.text);
             return Some(Self { encoding, regions });
@@ -232,7 +271,7 @@ impl Merge {
 
         // Binary data cannot be merged by line.
         let whole = |draft: &Draft| {
-            let data = draft.data()?;
+            let data = draft.data().ok()?;
             Some(RegionText {
                 lines: vec![format_size(data.len() as u64)],
                 text: STANDARD.encode(data),
@@ -257,7 +296,7 @@ impl Merge {
             |region: &MergeRegion| Some(region.merged().cloned().or_else(|| choose(region))?.text);
         let text = self.regions.iter().map(text).collect::<Option<String>>()?;
         Some(Draft {
-            encoding: self.encoding,
+            encoding: self.encoding.clone(),
             text,
         })
     }
@@ -271,7 +310,7 @@ mod tests {
 
     #[test]
     fn compression_and_character_set_are_kept() {
-        let stored = Compression::Gzip.apply(b"\xff\xfea\0").unwrap();
+        let stored = Compression::Gzip.apply(b"\xff\xfea\0");
         let mut draft = Draft::in_charset(&stored, Charset::Utf16Le);
         assert!(draft.text == "a" && draft.is_same_as(&stored));
 
@@ -280,7 +319,7 @@ mod tests {
         assert_eq!(saved, Some((Compression::Gzip, b"\xff\xfea\0b\0".to_vec())));
         assert!(!draft.is_same_as(&stored));
 
-        let two_streams = Compression::Gzip.apply(b"a").unwrap().repeat(2);
+        let two_streams = Compression::Gzip.apply(b"a").repeat(2);
         assert!(
             !Draft::new(&two_streams).is_text(),
             "the second one would be lost"
@@ -309,23 +348,26 @@ mod tests {
         )?
         .result(|_| None)?
         .data()
+        .ok()
     }
 
     #[test]
-    fn text_that_would_change_is_base64() {
-        for text in ["", "a", "a\n", "a\r\nb\r\n", "\u{feff}a", "\tb\u{fc}ro"] {
+    fn data_that_is_no_text_is_base64() {
+        for text in [
+            "",
+            "a",
+            "a\n",
+            "a\r\nb\r\n",
+            "\u{feff}a",
+            "\tb\u{fc}ro",
+            "a\r\nb\n",
+            "a\rb",
+        ] {
             assert!(Draft::new(text.as_bytes()).is_text(), "{text:?}");
         }
 
         let gzip = [0x1f, 0x8b, 8, 0];
-        for data in [
-            &gzip[..],
-            b"a\r\nb\n",
-            b"a\rb",
-            b"a\0",
-            b"\xe4\xf6",
-            b"\xac\xed\0\x05t\0\x01a",
-        ] {
+        for data in [&gzip[..], b"a\0", b"\xe4\xf6", b"\xac\xed\0\x05t\0\x01a"] {
             assert!(!Draft::new(data).is_text(), "{data:?}");
         }
 
@@ -335,7 +377,7 @@ mod tests {
                 ..Draft::as_base64(b"")
             }
             .data(),
-            Some(b"ab".to_vec())
+            Ok(b"ab".to_vec())
         );
 
         assert_eq!(
@@ -344,40 +386,41 @@ mod tests {
                 ..Draft::as_base64(b"")
             }
             .data(),
-            None
+            Err(DraftError::InvalidBase64)
         );
     }
 
     #[test]
-    fn json_must_stay_valid() {
-        let [json, broken, text] =
-            ["{\"a\": 1}", "{\"a\": 1", "a"].map(|text| Draft::new(text.as_bytes()));
-        assert_eq!(json.format(&text), Ok("JSON"));
-        assert_eq!(Draft::new(b"[section]").format(&text), Ok("text"));
-        assert!(text.format(&json).is_err());
-        assert_eq!(
-            broken.format(&text).unwrap_err().message,
-            "EOF while parsing an object at line 1 column 7"
-        );
-        assert_eq!(Draft::new(b"\0").format(&json), Ok("base64"));
+    fn json_on_one_line_is_edited_with_indentation() {
+        let mut draft = Draft::new(b"[1.50,2]\r\n");
+        assert_eq!(draft.text, "[\n  1.50,\n  2\n]\n");
+
+        draft.text = draft.text.replace('2', "3");
+        assert_eq!(draft.data().unwrap(), b"[1.50,3]\r\n");
+        assert_eq!(draft.clone().without_indentation().text, "[1.50,3]\n");
+
+        draft.text = "two words".to_owned();
+        assert_eq!(draft.data(), Err(DraftError::InvalidJson));
+        assert_eq!(draft.without_indentation().data().unwrap(), b"two words");
     }
 
     #[test]
-    fn json_error_selects_its_line() {
-        let draft = Draft::new("{\n\"\u{1f512}\": 1,\n\"b\" 2\n}".as_bytes());
-        let error = draft.format(&draft).unwrap_err();
-
-        assert_eq!(error.line, 3);
-        assert_eq!(draft.line_range(error.line), (11, 16));
+    fn other_texts_keep_their_layout() {
+        for text in ["[1,\n2]", "[1 2]", " 42"] {
+            assert_eq!(Draft::new(text.as_bytes()).text, text);
+        }
     }
 
     #[test]
-    fn only_complete_json_is_indented() {
-        let indented = |text: &str, max_bytes| Draft::new(text.as_bytes()).indented(max_bytes);
+    fn merged_json_stays_on_one_line() {
+        let original = Draft::new(br#"{"a":1,"b":2}"#);
+        let theirs = original.of_version(br#"{"a": 1, "b": 3}"#);
+        let mut yours = original.clone();
+        yours.text = yours.text.replace('1', "0");
 
-        assert_eq!(indented("[1.50]\n", 99).unwrap(), "[\n  1.50\n]\n");
-        assert_eq!(indented("[1,2,3,4]", 9), None);
-        assert_eq!(indented("[1 2]", 99), None);
+        let merge = Merge::new(&original, &theirs, &yours).unwrap();
+        let merged = merge.result(|_| None).unwrap();
+        assert_eq!(merged.data().unwrap(), br#"{"a": 0, "b": 3}"#);
     }
 
     #[test]
@@ -404,27 +447,129 @@ mod tests {
         );
     }
 
+    /// Stands for the value that is changed.
+    const VALUE: &str = "@";
+
+    /// Numbers and strings that a parser would write differently.
+    const JSON_VALUES: &[&str] = &[
+        "1.50",
+        "-0",
+        "1E+2",
+        "12345678901234567890123",
+        "null",
+        "{}",
+        "[ ]",
+        r#""\u00e9\/""#,
+        r#""a, \" [b]: ""#,
+        "\"é\u{200d}\u{fe0f}\"",
+    ];
+    const YAML_LINES: &[&str] = &[
+        "b:  1.50\n",
+        "a: 'é' # c\n",
+        "# c \n",
+        "\n",
+        "l:\n    - 0o7\n",
+        "t: |\n  x\r\n",
+    ];
+
+    /// `space` is a pattern for each gap between tokens.
+    fn json_members(space: &'static str) -> impl Strategy<Value = Vec<String>> {
+        let key = prop::sample::select(vec!["b", "a", "a b"]);
+        let items = prop::collection::vec(prop::sample::select(JSON_VALUES), 0..3);
+
+        let member = ([space; 6], key, items).prop_map(|(gaps, key, items)| {
+            let [
+                before_key,
+                before_colon,
+                after_colon,
+                inside,
+                after_comma,
+                end,
+            ] = gaps;
+            let items = items.join(&format!(",{after_comma}"));
+            format!("{before_key}\"{key}\"{before_colon}:{after_colon}[{inside}{items}]{end}")
+        });
+        prop::collection::vec(member, 0..3)
+    }
+
+    fn json_text() -> impl Strategy<Value = String> {
+        let spaces = prop::sample::select(vec!["", " ", "[ \t]{0,2}", "[ \n]{0,2}"]);
+        let parts =
+            spaces.prop_flat_map(|space| (json_members(space), json_members(space), [space; 3]));
+
+        parts.prop_map(|(before, after, [left, right, end])| {
+            let changed = vec![format!("\"c\":{left}{VALUE}{right}")];
+            format!("{{{}}}{end}", [before, changed, after].concat().join(","))
+        })
+    }
+
+    fn yaml_text() -> impl Strategy<Value = String> {
+        let lines = || prop::collection::vec(prop::sample::select(YAML_LINES), 0..4);
+        (lines(), lines()).prop_map(|(before, after)| {
+            format!("{}c: {VALUE}\n{}", before.concat(), after.concat())
+        })
+    }
+
+    fn plain_text() -> impl Strategy<Value = String> {
+        const PART: &str = "[a-cé中🔒 \t\r\n\u{200d}\u{fe0f}\u{2028}]{0,12}";
+        (PART, PART).prop_map(|(before, after)| format!("{before}{VALUE}{after}"))
+    }
+
+    fn charset() -> impl Strategy<Value = Charset> {
+        prop::sample::select(Charset::ALL.to_vec())
+    }
+
+    fn encoding() -> impl Strategy<Value = TextEncoding> {
+        let compressions = vec![None, Some(Compression::Gzip), Some(Compression::Zlib)];
+        let parts = (
+            charset(),
+            prop::sample::select(compressions),
+            any::<[bool; 2]>(),
+        );
+
+        parts.prop_map(|(charset, compression, [has_bom, is_crlf])| TextEncoding {
+            one_line: None,
+            has_bom,
+            is_crlf,
+            charset,
+            compression,
+        })
+    }
+
+    /// Writes the bytes without `Draft`. Characters that the character set lacks are left out.
+    fn store(text: &str, encoding: &TextEncoding) -> Vec<u8> {
+        let bom = encoding.has_bom.then_some(BOM);
+        let line_end = if encoding.is_crlf { "\r\n" } else { "\n" };
+        let text = text.replace('\n', line_end);
+
+        let characters = bom.into_iter().chain(text.chars());
+        let codes =
+            characters.filter_map(|character| encoding.charset.encode(&character.to_string()));
+        let plain: Vec<u8> = codes.flatten().collect();
+
+        match encoding.compression {
+            Some(compression) => compression.apply(&plain),
+            None => plain,
+        }
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
 
         #[test]
-        fn unedited_data_stays_the_same(data in data()) {
-            prop_assert_eq!(Draft::new(&data).data(), Some(data));
+        fn unedited_data_stays_the_same(data in data(), charset in charset()) {
+            prop_assert_eq!(Draft::in_charset(&data, charset).data(), Ok(data));
         }
 
         #[test]
-        fn only_the_edited_character_changes(data in data(), position in any::<prop::sample::Index>()) {
-            let mut draft = Draft::new(&data);
-            let characters: Vec<(usize, char)> = draft.text.char_indices().filter(|(_, c)| *c != '\n').collect();
-            if !draft.is_text() || characters.is_empty() {
-                return Ok(());
-            }
-            let (start, character) = characters[position.index(characters.len())];
-            draft.text.replace_range(start..start + character.len_utf8(), "\u{1f512}");
-            let edited = draft.data().unwrap();
-            let same_start = data.iter().zip(&edited).take_while(|(a, b)| a == b).count();
-            let same_end = data.iter().rev().zip(edited.iter().rev()).take_while(|(a, b)| a == b).count();
-            prop_assert!(same_start + same_end >= data.len() - character.len_utf8());
+        fn only_the_edited_value_changes(text in prop_oneof![json_text(), yaml_text(), plain_text()], encoding in encoding()) {
+            let stored = store(&text.replace(VALUE, "77.70"), &encoding);
+            let mut draft = Draft::in_charset(&stored, encoding.charset);
+            prop_assert!(draft.is_text() && draft.is_same_as(&stored));
+            prop_assert_eq!(draft.data(), Ok(stored));
+
+            draft.text = draft.text.replace("77.70", "\"x, y\"");
+            prop_assert_eq!(draft.data(), Ok(store(&text.replace(VALUE, "\"x, y\""), &encoding)));
         }
     }
 }

@@ -1,9 +1,10 @@
-//! One znode: its data, stat and ACL, and the lock or queue it belongs to.
+//! One znode, with tabs for its data, children, history, ACL and stat.
 
 mod acl;
 mod data;
 mod editor;
 mod export;
+mod tabs;
 mod values;
 mod watchers;
 
@@ -17,21 +18,38 @@ pub(crate) use self::data::data_view;
 pub(crate) use self::export::export_dialog;
 
 use crate::components::{
-    CopyButton, DetailState, Icon, absence_state, age, application_chip, command_line_copies,
-    dynamic, error_state, footnote, is_too_long, loading_state, local_time, path_links,
-    path_suffix, section, too_long_state, when,
+    CopyButton, DetailState, Icon, absence_state, age, application_chip, bookmark_button,
+    command_line_copies, dynamic, error_state, footnote, is_too_long, latest, loading_state,
+    local_time, nearest_parent_note, path_links_from_root, path_suffix, too_long_state, when,
 };
 use crate::format::{UNKNOWN, escape_invisible, format_number, format_size, recipe_summary};
+use crate::pages::compare::compare_button;
 use crate::pages::events;
 use crate::pages::files::{ChangesOf, logged_changes};
 use crate::pages::list::back_link;
-use crate::pages::node::editor::{Editor, edit_button, editor_section};
+use crate::pages::node::editor::{Editor, editor_facts, editor_pane};
+use crate::pages::node::tabs::{Tab, tab_list, tab_panel};
 use crate::router::{Page, Router};
 use crate::state::{Fetch, Stream, capabilities, shows_files, use_fetch, use_view};
 use crate::{api, text};
 
+/// ZooKeeper's default `jute.maxbuffer`. More data is loaded only on request.
+const FIRST_BYTES: usize = 1024 * 1024;
+
 /// The znode with its data and ACL, from the HTTP API.
 type FetchedNode = Fetch<Node>;
+
+/// The open znode, from both sources.
+#[derive(Clone, Copy)]
+struct OpenZnode {
+    path: StoredValue<ZnodePath>,
+    /// From the stream. It is the first to change, but has no ACL and only the beginning of large data.
+    node: Memo<Option<Node>>,
+    stat: Memo<Option<Stat>>,
+    fetched: FetchedNode,
+    is_deleted: Signal<bool>,
+    editor: Editor,
+}
 
 /// The stream reports changes. The full data and the ACL are then fetched.
 pub(crate) fn node_panel(
@@ -44,82 +62,221 @@ pub(crate) fn node_panel(
         return view! { <header class="page-head">{back_link(router)} <h1 class="path-title mono">{path_suffix(&path)}</h1></header> {too_long_state(&path)} }.into_any();
     }
 
-    let Ok(znode) = ZnodePath::parse(&path) else {
+    let Ok(parsed) = ZnodePath::parse(&path) else {
         return error_state("Znode not found", "There is no page at this address.");
     };
 
-    let subscribed_path = znode.clone();
+    let subscribed_path = parsed.clone();
     let view = use_view(move || View::Node {
         path: subscribed_path.clone(),
     });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
-    let max_bytes = RwSignal::new(NodeRequest::DEFAULT_BYTES);
-    let fetched = fetch_node(node, max_bytes);
-
     let state = DetailState::follow(view, node);
-    let stat = Memo::new(move |_| node.read().as_ref().map(|node| node.stat));
-    let exported_path = znode.clone();
-    let directory = znode.clone();
 
-    let export = move || {
-        (state.get() == DetailState::Found).then(|| export::export_button(exported_path.clone()))
-    };
-
-    let editor = Editor::new(fetched);
-    let is_deleted = Signal::derive(move || state.get() == DetailState::Missing);
+    let max_bytes = RwSignal::new(FIRST_BYTES);
+    let fetched = fetch_node(node, max_bytes);
     let load_rest = Callback::new(move |()| max_bytes.set(NodeRequest::MAX_BYTES));
 
-    let source = untrack(capabilities);
-    let changes = match source.changes {
-        true => logged_changes(ChangesOf::Znode(&znode)),
-        false => values::values_section(znode.clone(), fetched, is_deleted).into_any(),
+    let znode = OpenZnode {
+        editor: Editor::new(&parsed, newest_data(node, fetched), load_rest),
+        path: StoredValue::new(parsed),
+        node,
+        stat: Memo::new(move |_| node.read().as_ref().map(|node| node.stat)),
+        fetched,
+        is_deleted: Signal::derive(move || state.get() == DetailState::Missing),
     };
-    let absence = match untrack(shows_files) {
+
+    let actions = move || {
+        view! { {compare_button(znode.path.get_value())} {export::export_button(znode.path.get_value())} }
+    };
+
+    // A draft stays on the page after its znode was deleted.
+    let shown = Memo::new(move |_| match znode.editor.is_edited() {
+        true => DetailState::Found,
+        false => state.get(),
+    });
+    let body = move || match shown.get() {
+        DetailState::Loading => loading_state(view, 8),
+        DetailState::Missing => untrack(|| missing_znode(znode)),
+        DetailState::Found => untrack(|| znode_tabs(znode, children_table)),
+    };
+
+    view! {
+        <header class="page-head znode-head">
+            {back_link(router)}
+            <h1 class="path-title">{path_links_from_root(&path)}</h1>
+            {bookmark_button(&path)}
+            <span class="spacer"></span>
+            {when(move || state.get() == DetailState::Found, actions)}
+            {menu_button}
+        </header>
+        <div class="znode-body" data-testid="node-panel">{dynamic(body)}</div>
+    }
+    .into_any()
+}
+
+/// The znode from the stream, or the fetched one if its data is too large for the stream.
+fn newest_data(streamed: Memo<Option<Node>>, fetched: FetchedNode) -> Memo<Option<Node>> {
+    Memo::new(move |_| {
+        let streamed = streamed.read();
+        let streamed = streamed.as_ref()?;
+
+        let is_usable = |node: &Node| {
+            streamed.readable && streamed.truncated && node.stat.czxid == streamed.stat.czxid
+        };
+        let fetched = fetched.value(|node| is_usable(node).then(|| node.clone()));
+        Some(fetched.flatten().unwrap_or_else(|| streamed.clone()))
+    })
+}
+
+fn missing_znode(znode: OpenZnode) -> AnyView {
+    let absence = match shows_files() {
         true => text::NO_NODE_IN_FILES_BODY,
         false => text::NO_NODE_BODY,
     };
 
-    // ZooKeeper sends no events about a znode without READ permission.
-    let has_events = move || source.events && stat.get().is_none_or(|stat| stat.is_known());
+    view! {
+        <div class="tab-panel">
+            {absence_state(Icon::TREE, "Znode not found", absence)}
+            {znode.path.with_value(nearest_parent_note)}
+            {history(znode)}
+        </div>
+    }
+    .into_any()
+}
 
-    let data = move || {
-        data::data_section(
-            node,
-            fetched,
-            load_rest,
-            editor.charset,
-            edit_button(editor, load_rest),
-        )
+fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> AnyView {
+    let router = expect_context::<Router>();
+    let OpenZnode { editor, stat, .. } = znode;
+
+    // Decided once, so that the tab does not change by itself.
+    let is_folder = stat
+        .get()
+        .is_some_and(|stat| stat.data_length == 0 && stat.num_children > 0);
+    let first = if is_folder && !editor.is_edited() {
+        Tab::Children
+    } else {
+        Tab::Data
     };
-    let body = move || match state.get() {
-        DetailState::Loading => loading_state(view, 8),
-        DetailState::Missing => absence_state(Icon::TREE, "Znode not found", absence),
-        DetailState::Found => view! {
-            {dynamic(move || node.read().as_ref().map(|node| recognised_links(router, node)))}
-            {children_table(directory.clone())}
-            {when(move || !editor.is_shown(), data)}
-            {source.servers.then(|| untrack(|| watchers::watchers_section(directory.clone())))}
-            {stat_section(stat)}
-            {acl::acl_section(fetched)}
-        }
-        .into_any(),
+    let open = Memo::new(move |_| Tab::in_url(router).unwrap_or(first));
+
+    let is_edited = Memo::new(move |_| editor.is_edited());
+    let child_count = Memo::new(move |_| {
+        Some(
+            stat.get()
+                .filter(Stat::is_known)?
+                .num_children
+                .unsigned_abs(),
+        )
+    });
+    let badge = move |tab| match tab {
+        Tab::Data => is_edited.get().then(|| {
+            view! { <span class="unsaved-dot" role="img" aria-label="unsaved"></span> }.into_any()
+        }),
+        Tab::Children => child_count.get().map(|count| {
+            view! { <span class="pill num">{format_number(count.into())}</span> }.into_any()
+        }),
+        _ => None,
+    };
+
+    let children = move || {
+        let note = move || match child_count.get() {
+            Some(0) => Some(footnote("No children.")),
+            Some(_) => None,
+            None => Some(footnote(
+                "Unknown. The console is not allowed to read this znode.",
+            )),
+        };
+        view! { {dynamic(note)} {children_table(znode.path.get_value())} }.into_any()
+    };
+
+    // Only the open tab loads anything. The editor then stays, with its cursor and its undo history.
+    let was_opened = latest(move || (open.get() == Tab::Data).then_some(()));
+    let data = when(
+        move || was_opened.get().is_some(),
+        move || editor_pane(editor, znode.is_deleted),
+    );
+    let panel = move |tab: Tab, content: Box<dyn Fn() -> AnyView + Send>| {
+        tab_panel(open, tab, when(move || open.get() == tab, content))
     };
 
     view! {
-        <header class="page-head">
-            {back_link(router)}
-            <h1 class="path-title">{path_links(&path)}</h1>
+        <div class="znode-notes">{dynamic(move || znode.node.read().as_ref().map(|node| recognised_links(router, node)))}</div>
+        {tab_list(open, badge)}
+        {tab_panel(open, Tab::Data, data)}
+        {panel(Tab::Children, Box::new(children))}
+        {panel(Tab::History, Box::new(move || history(znode)))}
+        {panel(Tab::Access, Box::new(move || acl::acl_section(znode.fetched).into_any()))}
+        {panel(Tab::Stat, Box::new(move || stat_details(znode)))}
+        <footer class="znode-facts">
+            {dynamic(move || stat.get().map(|stat| essentials(router, &stat)))}
             <span class="spacer"></span>
-            {dynamic(export)}
-            {menu_button}
-        </header>
-        <div class="body" data-testid="node-panel">
-            {command_line_copies(&path)}
-            {editor_section(editor, is_deleted)}
-            {dynamic(body)}
-            {changes}
-            {when(has_events, move || events::recent_events("Recent events", znode.clone(), 8))}
-        </div>
+            {when(move || open.get() == Tab::Data && child_count.get().is_some(), move || editor_facts(editor))}
+        </footer>
+    }
+    .into_any()
+}
+
+/// `Version 14 · Modified 2d ago · 447 B · Persistent`.
+fn essentials(router: Router, stat: &Stat) -> AnyView {
+    if !stat.is_known() {
+        return view! {
+            <button type="button" class="link" on:click=move |_| Tab::Stat.open(router)>"Version and size unknown"</button>
+        }
+        .into_any();
+    }
+
+    // ZooKeeper's own znodes have no time.
+    let modified =
+        (stat.mtime.0 > 0).then(|| view! { <span>"Modified " {age(stat.mtime)} " ago"</span> });
+    let mode = match stat.owner() {
+        Some(session) => {
+            let href = router.live_href(Page::Session(session.to_string()));
+            view! { <span>"Ephemeral, session " <a class="link mono" href=href>{session.to_string()}</a></span> }.into_any()
+        }
+        None => view! { <span title=text::PERSISTENT_HINT>"Persistent"</span> }.into_any(),
+    };
+
+    view! {
+        <span class="dots" data-testid="essentials">
+            <span>{format!("Version {}", stat.version)}</span>
+            {modified}
+            <span>{data_size(stat)}</span>
+            {mode}
+        </span>
+    }
+    .into_any()
+}
+
+fn history(znode: OpenZnode) -> AnyView {
+    let source = capabilities();
+    let path = znode.path.get_value();
+    let changes = match source.changes {
+        true => logged_changes(ChangesOf::Znode(&path)),
+        false => values::values_section(path.clone(), znode.fetched, znode.is_deleted).into_any(),
+    };
+
+    // ZooKeeper sends no events about a znode without READ permission.
+    let has_events = move || source.events && znode.stat.get().is_none_or(|stat| stat.is_known());
+    let events = move || events::recent_events("Recent events", path.clone(), 8);
+
+    view! { {changes} {when(has_events, events)} }.into_any()
+}
+
+fn stat_details(znode: OpenZnode) -> AnyView {
+    let path = znode.path.get_value();
+    let table = move || {
+        let stat = znode.stat.get()?;
+        Some(match stat.is_known() {
+            true => stat_table(&stat).into_any(),
+            false => footnote(text::STAT_WITHHELD),
+        })
+    };
+
+    view! {
+        <div data-testid="stat">{dynamic(table)}</div>
+        {capabilities().servers.then(|| watchers::watchers_section(path.clone()))}
+        {command_line_copies(path.as_str())}
     }
     .into_any()
 }
@@ -209,28 +366,6 @@ fn name_note(node: &Node) -> Option<AnyView> {
         ),
     };
     Some(view! { <p class="soft decoded-name" data-testid="decoded-name">{label} " " <span class="mono">{text}</span></p> }.into_any())
-}
-
-/// Folded, so that the ACL and the changes are near the top.
-fn stat_section(stat: Memo<Option<Stat>>) -> AnyView {
-    let is_withheld = Memo::new(move |_| stat.get().is_some_and(|stat| !stat.is_known()));
-    let summary = move || {
-        let stat = stat.get()?;
-        let size = data_size(&stat);
-        Some(format!("version {} · {size}", stat.version))
-    };
-
-    dynamic(move || match is_withheld.get() {
-        true => section("Stat", (), footnote(text::STAT_WITHHELD)),
-        false => view! {
-            <details class="section folded" data-testid="stat">
-                <summary class="section-head"><h2>"Stat"</h2> <span class="quiet">{dynamic(summary)}</span></summary>
-                {dynamic(move || stat.get().map(|stat| stat_table(&stat)))}
-            </details>
-        }
-        .into_any(),
-    })
-    .into_any()
 }
 
 fn data_size(stat: &Stat) -> String {

@@ -122,10 +122,7 @@ pub(crate) fn transfer_dialog(draft: TransferDraft, close: impl Fn() + Copy + 's
             router.navigate(Route::new(&cluster, Page::Tree(Some(to.to_string()))));
         }
 
-        // The user may have chosen to stay with unsaved text.
-        if cluster == router.cluster() {
-            reviews.start_next(to, action, None);
-        }
+        reviews.start_next(to, action, None);
     };
 
     let use_file = Callback::new(move |file: Option<Upload>| {

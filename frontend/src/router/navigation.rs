@@ -5,7 +5,6 @@ use wasm_bindgen::{JsCast, JsValue};
 
 use crate::browser::closest_target;
 use crate::router::{Page, Route, SIGN_IN_PATH, console_url, sign_in_url};
-use crate::text;
 
 /// One choice for a query parameter.
 pub(crate) struct UrlOption<T> {
@@ -24,22 +23,16 @@ enum HistoryEntry {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Router {
     route: RwSignal<Option<Route>>,
-    /// Whether the page has text that would be lost.
-    pub(crate) unsaved: RwSignal<bool>,
 }
 
 impl Router {
     pub(crate) fn start() -> Self {
         let router = Self {
             route: RwSignal::new(current_route()),
-            unsaved: RwSignal::new(false),
         };
-        let _ = window_event_listener(leptos::ev::popstate, move |_| router.follow_history());
 
-        let _ = window_event_listener_untyped("beforeunload", move |event| {
-            if router.unsaved.get_untracked() {
-                event.prevent_default();
-            }
+        let _ = window_event_listener(leptos::ev::popstate, move |_| {
+            router.route.set(current_route());
         });
         let _ = window_event_listener(leptos::ev::click, move |event| router.handle_click(&event));
         router
@@ -99,7 +92,7 @@ impl Router {
 
     /// Adds an entry to the browser's history.
     pub(crate) fn navigate(self, route: Route) {
-        if self.route_untracked().as_ref() != Some(&route) && self.may_leave(Some(&route)) {
+        if self.route_untracked().as_ref() != Some(&route) {
             write_history(&route, HistoryEntry::New);
             self.route.set(Some(route));
         }
@@ -147,27 +140,6 @@ impl Router {
         if let Some(route) = self.route_untracked() {
             self.replace(route.with(key, value));
         }
-    }
-
-    fn follow_history(self) {
-        let route = current_route();
-        if self.may_leave(route.as_ref()) {
-            self.route.set(route);
-        } else if let Some(route) = self.route_untracked() {
-            write_history(&route, HistoryEntry::New);
-        }
-    }
-
-    /// Asks the user before unsaved text is lost.
-    fn may_leave(self, next: Option<&Route>) -> bool {
-        let page = |route: &Route| (route.cluster.clone(), route.page.clone());
-        let stays = self.route_untracked().as_ref().map(page) == next.map(page);
-        if stays || !self.unsaved.get_untracked() {
-            return true;
-        }
-
-        let is_confirmed = window().confirm_with_message(text::DISCARD_UNSAVED);
-        is_confirmed.unwrap_or(true)
     }
 
     /// Handles plain clicks on links to pages of the console. The browser handles all others.

@@ -129,7 +129,7 @@ fn first_token(text: &str) -> (Option<JsonToken>, usize) {
 }
 
 /// With both quotes, or up to the end of a truncated text.
-fn string_length(text: &str) -> usize {
+pub(in crate::format) fn string_length(text: &str) -> usize {
     let mut escaped = false;
     for (index, byte) in text.bytes().enumerate().skip(1) {
         if byte == b'"' && !escaped {

@@ -56,14 +56,16 @@ impl Compression {
         Some((compression, payload.bytes))
     }
 
-    pub fn apply(self, data: &[u8]) -> Option<Vec<u8>> {
+    pub fn apply(self, data: &[u8]) -> Vec<u8> {
         let level = flate2::Compression::default();
         let mut compressed = Vec::new();
-        let result = match self {
+
+        // Reading from memory cannot fail.
+        let _ = match self {
             Self::Gzip => GzEncoder::new(data, level).read_to_end(&mut compressed),
             Self::Zlib => ZlibEncoder::new(data, level).read_to_end(&mut compressed),
         };
-        result.ok().map(|_| compressed)
+        compressed
     }
 }
 
@@ -345,7 +347,7 @@ mod tests {
         let data = data.decoded();
         assert_eq!(
             (data.formats()[0], data.truncated),
-            (DataFormat::Json, true),
+            (DataFormat::Text(crate::format::Language::Json), true),
             "{data:?}"
         );
 

@@ -2,76 +2,13 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Node;
-use zooscope_protocol::request::{NodeDataRequest, NodeRequest};
+use zooscope_protocol::request::NodeRequest;
 
-use crate::components::{
-    CopyButton, dynamic, footnote, live_data_text, section, segmented_control, unreadable_note,
-};
+use crate::components::{CopyButton, dynamic, live_data_text, segmented_control, when};
 use crate::format::{Charset, DataFormat, ZnodeData};
-use crate::pages::node::{FetchedNode, data_size};
-use crate::router::Router;
-use crate::state::Stream;
-use crate::{api, text};
 
 /// More text would slow down the page.
 const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
-
-pub(super) fn data_section(
-    node: Memo<Option<Node>>,
-    fetched: FetchedNode,
-    load_rest: Callback<()>,
-    charset: RwSignal<Charset>,
-    edit_button: AnyView,
-) -> impl IntoView {
-    let router = expect_context::<Router>();
-    let at = expect_context::<Stream>().clock.tree_moment;
-
-    // The stream is faster, but has only the beginning of large data.
-    let stored = move || {
-        let streamed = node.read();
-        let is_outdated = |fetched: &Node| {
-            let complete = streamed.as_ref().filter(|node| !node.truncated);
-            complete.is_some_and(|node| node.stat.mzxid > fetched.stat.mzxid)
-        };
-
-        fetched
-            .value(|node| (!is_outdated(node)).then(|| stored_data(node)))
-            .flatten()
-            .or_else(|| streamed.as_ref().map(stored_data))
-            .unwrap_or_default()
-    };
-
-    let readable = Memo::new(move |_| node.read().as_ref().is_none_or(|node| node.readable));
-    let length = move || {
-        let stat = Some(node.read().as_ref()?.stat).filter(|stat| stat.is_known())?;
-        Some(data_size(&stat))
-    };
-
-    let download = move || {
-        let node = node.read();
-        let node = node.as_ref().filter(|node| node.readable)?;
-
-        let request = NodeDataRequest {
-            path: node.path.clone(),
-            at: at.get(),
-        };
-        let url = api::link(&router.cluster(), &request);
-        Some(view! { <a class="link" href=url download="" data-testid="download">"Download"</a> })
-    };
-
-    let is_null = Memo::new(move |_| node.read().as_ref().is_some_and(|node| node.is_null));
-    let content = move || match readable.get() {
-        true if is_null.get() => footnote(text::NULL_DATA),
-        true => data_view_in(charset, Signal::derive(stored), Some(load_rest)),
-        false => node
-            .read_untracked()
-            .as_ref()
-            .map(|node| unreadable_note(&node.path))
-            .into_any(),
-    };
-    let head = view! { <span class="quiet num">{dynamic(length)}</span> {dynamic(download)} {edit_button} };
-    section("Data", head, dynamic(content))
-}
 
 fn stored_data(node: &Node) -> ZnodeData {
     let is_queue_item = node
@@ -80,6 +17,7 @@ fn stored_data(node: &Node) -> ZnodeData {
         .is_some_and(|part| part.queue && part.path != node.path);
 
     ZnodeData {
+        name: node.path.name().to_owned(),
         bytes: node.data.0.clone(),
         truncated: node.truncated,
         is_queue_item,
@@ -87,15 +25,17 @@ fn stored_data(node: &Node) -> ZnodeData {
     }
 }
 
+/// How data is shown: its format, its character set, and whether it is decoded.
 #[derive(Clone, Copy)]
-struct ViewState {
+pub(super) struct ViewState {
     stored: Memo<ZnodeData>,
     as_stored: RwSignal<bool>,
-    charset: RwSignal<Charset>,
+    pub(super) charset: RwSignal<Charset>,
     /// The data after decoding.
     data: Memo<ZnodeData>,
+    formats: Memo<Vec<DataFormat>>,
     selected_format: RwSignal<Option<DataFormat>>,
-    format: Memo<DataFormat>,
+    pub(super) format: Memo<DataFormat>,
     max_text_bytes: RwSignal<usize>,
     rendered: Memo<RenderedText>,
 }
@@ -107,7 +47,14 @@ struct RenderedText {
 }
 
 impl ViewState {
-    fn new(stored: Signal<ZnodeData>, charset: RwSignal<Charset>) -> Self {
+    pub(super) fn of_node(node: Memo<Option<Node>>) -> Self {
+        Self::new(Signal::derive(move || {
+            node.read().as_ref().map(stored_data).unwrap_or_default()
+        }))
+    }
+
+    fn new(stored: Signal<ZnodeData>) -> Self {
+        let charset = RwSignal::new(Charset::Utf8);
         let stored = Memo::new(move |_| stored.get());
         let as_stored = RwSignal::new(false);
 
@@ -122,8 +69,9 @@ impl ViewState {
         });
 
         let selected_format = RwSignal::new(None::<DataFormat>);
+        let formats = Memo::new(move |_| data.with(ZnodeData::formats));
         let format = Memo::new(move |_| {
-            let formats = data.with(ZnodeData::formats);
+            let formats = formats.read();
             let selected = selected_format
                 .get()
                 .filter(|format| formats.contains(format));
@@ -146,6 +94,7 @@ impl ViewState {
             as_stored,
             charset,
             data,
+            formats,
             selected_format,
             format,
             max_text_bytes,
@@ -153,7 +102,43 @@ impl ViewState {
         }
     }
 
-    fn select_format(self, format: DataFormat) {
+    /// The most readable first.
+    pub(super) fn formats(self) -> Vec<DataFormat> {
+        self.formats.get()
+    }
+
+    /// The data in the selected format, or its beginning.
+    pub(super) fn text(self) -> String {
+        self.rendered.read().text.clone()
+    }
+
+    /// Whether [`Self::text`] is complete, and has no escaped character.
+    pub(super) fn is_verbatim(self) -> bool {
+        let rendered = self.rendered.read();
+        !rendered.is_truncated && !self.data.read().truncated && !rendered.text.contains("\\u{")
+    }
+
+    pub(super) fn is_empty(self) -> bool {
+        self.stored.read().bytes.is_empty()
+    }
+
+    /// Whether the shown bytes differ from the stored ones.
+    pub(super) fn is_decoded(self) -> bool {
+        self.data.read().bytes != self.stored.read().bytes
+    }
+
+    /// Whether the data may be text in another character set.
+    pub(super) fn has_charsets(self) -> bool {
+        self.charset.get() != Charset::Utf8 || !self.data.with(ZnodeData::is_printable)
+    }
+
+    /// Returns to the most readable format of the stored data, or of the decoded data.
+    pub(super) fn reset(self, as_stored: bool) {
+        self.as_stored.set(as_stored);
+        self.selected_format.set(None);
+    }
+
+    pub(super) fn select_format(self, format: DataFormat) {
         self.selected_format.set(Some(format));
         if matches!(format, DataFormat::Hex | DataFormat::Base64) {
             self.charset.set(Charset::Utf8);
@@ -166,23 +151,14 @@ impl ViewState {
     }
 }
 
-/// `load_rest` is called if the user wants to see more than the beginning.
+/// Shows data that cannot be edited. `load_rest` is called if the user wants to see more than the beginning.
 pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()>>) -> AnyView {
-    data_view_in(RwSignal::default(), stored, load_rest)
-}
-
-fn data_view_in(
-    charset: RwSignal<Charset>,
-    stored: Signal<ZnodeData>,
-    load_rest: Option<Callback<()>>,
-) -> AnyView {
-    let state = ViewState::new(stored, charset);
-    let is_empty = Memo::new(move |_| state.stored.with(|stored| stored.bytes.is_empty()));
-    let formats = Memo::new(move |_| state.data.with(ZnodeData::formats));
+    let state = ViewState::new(stored);
+    let is_empty = Memo::new(move |_| state.is_empty());
 
     let format_control = move || {
-        let options = formats
-            .get()
+        let options = state
+            .formats()
             .into_iter()
             .map(|format| (format, format.name()))
             .collect();
@@ -190,10 +166,7 @@ fn data_view_in(
         segmented_control("Format", options, move || state.format.get(), choose)
     };
 
-    let has_charsets = Memo::new(move |_| {
-        state.charset.get() != Charset::Utf8 || !state.data.with(ZnodeData::is_printable)
-    });
-    let text = Signal::derive(move || state.rendered.read().text.clone());
+    let text = Signal::derive(move || state.text());
 
     let content = move || {
         if is_empty.get() {
@@ -203,7 +176,7 @@ fn data_view_in(
         view! {
             <div class="data-tools">
                 {dynamic(format_control)}
-                {dynamic(move || has_charsets.get().then(|| charset_select(state.charset)))}
+                {when(move || state.has_charsets(), move || charset_select(state))}
                 <CopyButton value=text what="data"/>
             </div>
             <pre class="data" tabindex="0" aria-label="Data">{live_data_text(text)}</pre>
@@ -217,7 +190,7 @@ fn data_view_in(
 }
 
 /// `gzip → JSON`.
-fn layers_note(state: ViewState) -> Option<impl IntoView> {
+pub(super) fn layers_note(state: ViewState) -> Option<impl IntoView> {
     let layers = state.data.with(|data| data.layers.join(" → "));
     let (label, button) = if state.as_stored.get() {
         ("As stored".to_owned(), "Decode")
@@ -241,7 +214,10 @@ fn layers_note(state: ViewState) -> Option<impl IntoView> {
 }
 
 /// Says that there is more data, and offers to show it.
-fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl IntoView> {
+pub(super) fn rest_note(
+    state: ViewState,
+    load_rest: Option<Callback<()>>,
+) -> Option<impl IntoView> {
     let is_truncated = state.stored.read().truncated;
     let length = state.stored.read().bytes.len();
     let can_load_more = is_truncated && length < NodeRequest::MAX_BYTES;
@@ -272,7 +248,8 @@ fn rest_note(state: ViewState, load_rest: Option<Callback<()>>) -> Option<impl I
     })
 }
 
-fn charset_select(charset: RwSignal<Charset>) -> impl IntoView {
+pub(super) fn charset_select(state: ViewState) -> impl IntoView {
+    let charset = state.charset;
     let option = move |known: Charset| {
         view! { <option value=known.name() selected=move || charset.get() == known>{known.name()}</option> }
     };

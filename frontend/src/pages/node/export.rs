@@ -22,7 +22,7 @@ pub(super) fn export_button(path: ZnodePath) -> impl IntoView {
     };
 
     view! {
-        <button type="button" class="button small" data-testid="export" on:click=move |_| open.set(true)>
+        <button type="button" class="button small plain" data-testid="export" on:click=move |_| open.set(true)>
             "Export…"
         </button>
         {dynamic(dialog)}

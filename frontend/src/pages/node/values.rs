@@ -20,7 +20,7 @@ use crate::text;
 const MAX_CHANGES: usize = 50;
 const SELECTED_ID: &str = "selected-change";
 
-/// Shown if the console has seen a change, or if an event was opened. `change` in the URL is the `previous_zxid` of the event.
+/// Of a deleted znode, it is shown only if an event was opened. `change` in the URL is the `previous_zxid` of the event.
 pub(super) fn values_section(
     path: ZnodePath,
     fetched: FetchedNode,
@@ -73,8 +73,8 @@ pub(super) fn values_section(
 
         values.with(|load| match load {
             Load::Pending => None,
-            Load::Failed(error) => change_list(node.as_ref(), &[], Some(error), selected),
-            Load::Ready(earlier) => change_list(node.as_ref(), earlier, None, selected),
+            Load::Failed(error) => Some(change_list(node.as_ref(), &[], Some(error), selected)),
+            Load::Ready(earlier) => Some(change_list(node.as_ref(), earlier, None, selected)),
         })
     };
 
@@ -100,7 +100,7 @@ fn change_list(
     earlier: &[ZnodeValue],
     error: Option<&ApiError>,
     selected: Option<Zxid>,
-) -> Option<AnyView> {
+) -> AnyView {
     let current = node.filter(|node| node.stat.is_known()).map(current_value);
     let values = current.iter().chain(earlier);
     let pairs = values.clone().zip(values.skip(1));
@@ -111,7 +111,8 @@ fn change_list(
     let is_missing =
         selected.is_some() && !changes.iter().any(|change| change.is_selected(selected));
     if changes.is_empty() && !is_missing {
-        return None;
+        let note = error.map_or_else(|| text::NO_EARLIER_VALUES.to_owned(), ApiError::message);
+        return view! { <p class="quiet footnote" data-testid="no-earlier-values">{prose(&note)}</p> }.into_any();
     }
 
     let missing = is_missing.then(|| match error {
@@ -134,10 +135,7 @@ fn change_list(
         {has_more.then(|| footnote("Older changes are not shown."))}
     };
 
-    Some(
-        view! { <div data-testid="earlier-values">{section("Changes", (), content)}</div> }
-            .into_any(),
-    )
+    view! { <div data-testid="earlier-values">{section("Changes", (), content)}</div> }.into_any()
 }
 
 fn current_value(node: &Node) -> ZnodeValue {

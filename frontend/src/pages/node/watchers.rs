@@ -27,6 +27,13 @@ pub(super) fn watchers_section(path: ZnodePath) -> AnyView {
     });
     let rows = move || sessions.read().iter().map(watcher_row).collect_view();
 
+    let rest = Memo::new(move |_| {
+        let listed = sessions.read().len();
+        let has_more = watchers.read().as_ref()?.total as usize > listed;
+        has_more.then(|| format!("Showing the first {listed}."))
+    });
+    let limits = Memo::new(move |_| watchers.read().as_ref().map(Limits::of));
+
     let summary = move || match &*watchers.read() {
         None => "Asking the servers…".into_any(),
         Some(watchers) => {
@@ -39,8 +46,8 @@ pub(super) fn watchers_section(path: ZnodePath) -> AnyView {
         view! { <span class="quiet num" data-testid="watcher-count">{dynamic(summary)}</span> },
         view! {
             <ul class="lines">{dynamic(rows)}</ul>
-            {dynamic(move || watchers.read().as_ref().map(notes))}
-            {footnote(UNLISTED_WATCHES)}
+            {dynamic(move || rest.get().map(footnote))}
+            {dynamic(move || limits.get().map(limits_note))}
         },
     )
 }
@@ -69,46 +76,63 @@ fn watcher_row(watcher: &Watcher) -> AnyView {
     .into_any()
 }
 
-/// Why the list is incomplete.
-fn notes(watchers: &Watchers) -> Vec<AnyView> {
-    let mut notes = Vec::new();
-    let listed = watchers.sessions.len();
-    if watchers.total as usize > listed {
-        notes.push(footnote(format!("Showing the first {listed}.")));
-    }
-
-    notes.extend(watchers.missing.iter().map(unavailable_note));
-    if !watchers.is_complete && watchers.missing.is_empty() {
-        notes.push(footnote(UNKNOWN_SERVERS));
-    }
-
-    notes
+/// Why the list may be incomplete: one short line, which opens the reasons.
+#[derive(Clone, PartialEq)]
+struct Limits {
+    headline: &'static str,
+    link: &'static str,
+    reasons: Vec<String>,
 }
 
-fn unavailable_note(source: &SessionSource) -> AnyView {
-    let headline = format!("Watchers on {} are unavailable.", source.server);
-    let Some(explanation) = source.problem_text() else {
-        return footnote(headline);
-    };
+impl Limits {
+    fn of(watchers: &Watchers) -> Self {
+        let mut problems = watchers.missing.iter().flat_map(|source| &source.problems);
+        let needs_setting = problems.any(|problem| {
+            matches!(
+                problem.code(),
+                SourceProblemCode::WordsNotAllowed
+                    | SourceProblemCode::WordsTurnedOff
+                    | SourceProblemCode::WordsOverTls
+            )
+        });
 
-    let needs_setting = source.problems.iter().any(|problem| {
-        matches!(
-            problem.code(),
-            SourceProblemCode::WordsNotAllowed
-                | SourceProblemCode::WordsTurnedOff
-                | SourceProblemCode::WordsOverTls
-        )
-    });
-    let label = if needs_setting {
-        "How to enable"
-    } else {
-        "Details"
-    };
+        let mut reasons: Vec<String> = watchers.missing.iter().map(unavailable_reason).collect();
+        if !watchers.is_complete && watchers.missing.is_empty() {
+            reasons.push(UNKNOWN_SERVERS.to_owned());
+        }
+        reasons.push(UNLISTED_WATCHES.to_owned());
+
+        Self {
+            headline: match watchers.total {
+                _ if watchers.is_complete => "Not all kinds of watches are listed.",
+                0 => "Watchers unavailable.",
+                _ => "Some watchers are unavailable.",
+            },
+            link: if needs_setting {
+                "How to enable"
+            } else {
+                "Details"
+            },
+            reasons,
+        }
+    }
+}
+
+fn unavailable_reason(source: &SessionSource) -> String {
+    let explanation = source.problem_text().unwrap_or_default();
+    format!(
+        "Watchers on {} are unavailable. {explanation}",
+        source.server
+    )
+}
+
+fn limits_note(limits: Limits) -> AnyView {
+    let reason = |reason: &String| view! { <p>{prose(reason)}</p> };
 
     view! {
-        <details class="quiet footnote detection" data-testid="watchers-unavailable">
-            <summary>{headline} " " <span class="link">{label}</span></summary>
-            <p>{prose(&explanation)}</p>
+        <details class="quiet footnote detection" data-testid="watcher-limits">
+            <summary>{limits.headline} " " <span class="link">{limits.link}</span></summary>
+            {limits.reasons.iter().map(reason).collect_view()}
         </details>
     }
     .into_any()

@@ -112,7 +112,7 @@ fn put_form(context: QueueContext) -> AnyView {
                 encoding: Encoding::Base64,
                 text: data.get(),
             };
-            Bytes(draft.data().ok_or("This is not valid base64.")?)
+            Bytes(draft.data().or(Err("This is not valid base64."))?)
         } else {
             Bytes(data.get().into_bytes())
         };

@@ -7,7 +7,7 @@ use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
 use super::sort_order;
 use crate::components::{
     Lines, ListHandle, dynamic, elapsed, highlighted, latest, live_data_text, name_text, rows_box,
-    section, text_of, when,
+    text_of, when,
 };
 use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, readable_name};
 use crate::lists::join_path;
@@ -145,11 +145,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     };
 
     let content = move || {
-        section(
-            "Children",
-            view! { <span class="quiet num">{dynamic(sizes)}</span> },
-            rows(),
-        )
+        view! { <p class="quiet num footnote">{dynamic(sizes)}</p> {rows()} }
     };
     when(move || has_children.get(), content).into_any()
 }

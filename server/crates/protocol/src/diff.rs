@@ -354,8 +354,8 @@ fn split_json(text: &str) -> Vec<Line<'_>> {
 }
 
 /// The positions of lines that both texts contain, in order.
-fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
-    fn is_same((before, after): &(&Line, &Line)) -> bool {
+pub fn common_lines<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
+    fn is_same<T: PartialEq>((before, after): &(&T, &T)) -> bool {
         before == after
     }
 
@@ -383,7 +383,7 @@ fn common_lines(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
 /// The algorithm of Myers, “An O(ND) difference algorithm and its variations” (1986).
 ///
 /// The crate `similar` (3.3) has no limit like [`MAX_EDITS`]: it takes seconds for two different texts of 1 MB.
-fn common_lines_between(before: &[Line], after: &[Line]) -> Vec<(usize, usize)> {
+fn common_lines_between<T: PartialEq>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
     // `reached[edits][removed]` is the furthest line of `before` after `edits` edits, of which `removed` are removals.
     let mut reached: Vec<Vec<usize>> = Vec::new();
 

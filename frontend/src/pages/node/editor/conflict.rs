@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use leptos::prelude::*;
-use zooscope_protocol::Node;
 
 use crate::components::{BannerText, age, diff_line, dynamic, footnote, problem_banner};
 use crate::format::{DiffKind, Level, MergeRegion, RegionText, folded_range};
@@ -31,7 +30,7 @@ struct Banner {
 
 pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl IntoView {
     let banner = Memo::new(move |_| {
-        if is_deleted.get() {
+        if is_deleted.get() && editor.is_edited() {
             return Some(Banner {
                 title: text::DELETED_MEANWHILE.to_owned(),
                 body: text::COPY_UNSAVED,
@@ -39,7 +38,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
         }
 
         let merge = editor.merge.read();
-        let original = editor.original.read();
+        let edit = editor.edit.read();
         let current = editor.current.read();
         let has_conflict = merge
             .as_ref()?
@@ -47,7 +46,7 @@ pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl 
             .iter()
             .any(|region| region.merged().is_none());
 
-        let original = original.as_ref()?.stat;
+        let original = edit.as_ref()?.original.stat;
         let current = current.as_ref()?.stat;
 
         let title = if original.czxid == current.czxid {
@@ -117,9 +116,18 @@ pub(super) fn merge_view(editor: Editor) -> impl IntoView {
 }
 
 fn merge_head(editor: Editor) -> impl IntoView {
-    let stat = |node: &Option<Node>| node.as_ref().map(|node| node.stat).unwrap_or_default();
-    let original = stat(&editor.original.read());
-    let current = stat(&editor.current.read());
+    let original = editor
+        .edit
+        .read()
+        .as_ref()
+        .map(|edit| edit.original.stat)
+        .unwrap_or_default();
+    let current = editor
+        .current
+        .read()
+        .as_ref()
+        .map(|node| node.stat)
+        .unwrap_or_default();
     let title = |name: &'static str| view! { <span class="strong">{name}</span> };
     let [original_title, their_title, your_title] = VERSIONS.map(title);
 
