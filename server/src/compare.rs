@@ -150,7 +150,8 @@ pub async fn compare_znode(
     target: &ZnodePath,
     path: &ZnodePath,
 ) -> Result<ComparedZnode, Refusal> {
-    let (source, target) = open_sides(context, source, target).await?;
+    let source = open_source(context, source).await?;
+    let target = Side::of_cluster(context, context.name(), target).await?;
     let source_path = path
         .rebased(&target.top, &source.top)
         .ok_or(FileRefusal::ZnodeOutsideTarget)?;
@@ -201,17 +202,21 @@ pub fn check_complete(tree: &Tree, top: &ZnodePath) -> Result<(), Refusal> {
     Err(TreeRefusal::TooDeepToRead { path, max_depth }.into())
 }
 
+async fn open_source(context: &ClusterContext, source: &TreeSource) -> Result<Side, Refusal> {
+    match source {
+        TreeSource::Upload { upload } => Side::of_upload(context, upload),
+        TreeSource::Subtree { cluster, path } => {
+            Side::of_cluster(context, cluster.as_deref().unwrap_or(context.name()), path).await
+        }
+    }
+}
+
 async fn open_sides(
     context: &ClusterContext,
     source: &TreeSource,
     target: &ZnodePath,
 ) -> Result<(Side, Side), Refusal> {
-    let source = match source {
-        TreeSource::Upload { upload } => Side::of_upload(context, upload)?,
-        TreeSource::Subtree { cluster, path } => {
-            Side::of_cluster(context, cluster.as_deref().unwrap_or(context.name()), path).await?
-        }
-    };
+    let source = open_source(context, source).await?;
 
     // An empty source would make the whole target look surplus.
     let path = Verbatim::new(source.top.as_str());

@@ -56,12 +56,11 @@ fn compare_dialog(path: ZnodePath, clusters: &[String], is_open: RwSignal<bool>)
     let own_cluster = router.cluster();
     let other_cluster = RwSignal::new(clusters.first().cloned().unwrap_or_default());
 
-    // With the roots as the compared trees, the znode may be missing on either side.
     let znode = path.clone();
     let comparison = use_request(move || {
         Some(CompareZnodeRequest {
-            path: ZnodePath::root(),
-            source: Some(ZnodePath::root()),
+            path: znode.clone(),
+            source: Some(znode.clone()),
             source_cluster: Some(other_cluster.get()),
             upload: None,
             znode: znode.clone(),
