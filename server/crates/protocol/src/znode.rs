@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{RecipeNames, SessionId, SessionSource, Stat, Timestamp, ZnodePath, Zxid};
+use crate::{LockKind, RecipeNames, SessionId, SessionSource, Stat, Timestamp, ZnodePath, Zxid};
 
 /// The data of a znode. In JSON base64 (RFC 4648, with padding).
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
@@ -41,8 +41,35 @@ pub struct Child {
     pub readable: bool,
     /// The recipe, if this directory is a lock or queue.
     pub recipe: Option<RecipeNames>,
+    /// The state of that lock or queue.
+    pub recipe_state: Option<RecipeState>,
     /// The application that owns it, unless that application also owns its parent.
     pub application: Option<String>,
+}
+
+/// The main figures of a lock or queue, as in the lists of locks and queues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum RecipeState {
+    Lock {
+        kind: LockKind,
+        /// The number of its holders.
+        held_by: u32,
+        /// `None` if it is unknown, for example because its waiters create no znodes.
+        waiter_count: Option<u32>,
+    },
+    Queue {
+        /// The number of its items.
+        depth: u32,
+    },
+}
+
+/// Whether a name begins with `prefix`, ignoring case.
+pub fn begins_with(name: &str, prefix: &str) -> bool {
+    let mut letters = name.chars().flat_map(char::to_lowercase);
+    let mut wanted = prefix.chars().flat_map(char::to_lowercase);
+    wanted.all(|letter| letters.next() == Some(letter))
 }
 
 /// How the children of a znode are sorted.

@@ -172,6 +172,7 @@ prop_compose! {
             value: (size > 0).then(Bytes::default),
             readable,
             recipe: None,
+            recipe_state: None,
             application: None,
         }
     }

@@ -131,13 +131,17 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     })
 }
 
-/// Fills in only the sort fields, because this runs for every lock.
-pub(super) fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
-    let has_ended = lock.kind == LockKind::Lease
+pub(super) fn has_lease_ended(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> bool {
+    lock.kind == LockKind::Lease
         && revision
             .full()
             .directory(path)
-            .is_some_and(|directory| lock.rule.lease_ended_at(&directory, revision.at).is_some());
+            .is_some_and(|directory| lock.rule.lease_ended_at(&directory, revision.at).is_some())
+}
+
+/// Fills in only the sort fields, because this runs for every lock.
+pub(super) fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
+    let has_ended = has_lease_ended(revision, path, lock);
     // Listed holders share one znode, so their tenures cannot be told apart.
     let tenure = if has_ended || lock.rule == HolderRule::Listed {
         None

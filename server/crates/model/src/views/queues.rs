@@ -126,7 +126,7 @@ pub fn item_count(revision: &Revision) -> u64 {
 }
 
 /// The number of items without the hidden ones.
-fn visible_depth(revision: &Revision, queue: &DetectedQueue) -> u32 {
+pub(super) fn visible_depth(revision: &Revision, queue: &DetectedQueue) -> u32 {
     if revision.hidden_children(&queue.items) == 0 {
         return queue.depth;
     }

@@ -3,10 +3,12 @@
 use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{ChildList, ChildPage, ChildPageQuery, NodeQuery, WatchersQuery};
-use zooscope_protocol::znode::{ChildSort, PartOf, Watcher, Watchers};
+use zooscope_protocol::znode::{ChildSort, PartOf, RecipeState, Watcher, Watchers, begins_with};
 use zooscope_protocol::{Bytes, Child, ChildRange, Node, RecipeNames, ZnodePath};
 
 use super::Query;
+use super::locks::has_lease_ended;
+use super::queues::visible_depth;
 use crate::recipes::{DetectedRecipe, outer_directory};
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -113,6 +115,24 @@ pub(super) fn recipe(revision: &Revision, path: &ZnodePath) -> Option<RecipeName
         .map(DetectedRecipe::libraries)
 }
 
+fn recipe_state(revision: &Revision, path: &ZnodePath) -> Option<RecipeState> {
+    let Some(lock) = revision.lock(path) else {
+        let depth = visible_depth(revision, revision.queue(path)?);
+        return Some(RecipeState::Queue { depth });
+    };
+
+    let (kind, _) = revision.kind_of(path, lock);
+    let has_ended = has_lease_ended(revision, path, lock);
+    // Counting without the hidden waiters would take the wait graph of the whole cluster.
+    let shows_waiters = lock.rule.shows_waiters() && !revision.hides_znodes_below(path);
+
+    Some(RecipeState::Lock {
+        kind,
+        held_by: if has_ended { 0 } else { lock.counts.held_by },
+        waiter_count: shows_waiters.then_some(lock.counts.waiter_count),
+    })
+}
+
 fn application(revision: &Revision, path: &ZnodePath) -> Option<&'static str> {
     Some(revision.catalog.applications.owner(path)?.name)
 }
@@ -127,17 +147,10 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
     };
 
     let (total, sort) = count_children(znode, range);
-    let limit = range.limit as usize;
-
-    // By name, the next child takes the place of a missing one.
-    let is_at =
-        |name: &str, around: &str| name == around || (sort == ChildSort::Name && name > around);
-    let position = |around| sorted(znode, range, sort).position(|(name, _)| is_at(name, around));
-    let start = range.around.as_deref().and_then(position);
-    let start = start.map_or(range.start as usize, |position| {
-        position.saturating_sub(limit / 2)
-    });
-    let rows = sorted(znode, range, sort).skip(start).take(limit);
+    let start = start_of(znode, range, sort).unwrap_or(total);
+    let rows = sorted(znode, range, sort)
+        .skip(start)
+        .take(range.limit as usize);
 
     ChildList {
         stat: Some(*znode.stat()),
@@ -151,6 +164,24 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
             .map(|(name, child)| child_row(revision, range, name, child))
             .collect(),
     }
+}
+
+/// The index of the first child of a range. `None` if no name has its prefix.
+fn start_of(znode: &Znode, range: &ChildRange, sort: ChildSort) -> Option<usize> {
+    let names = || sorted(znode, range, sort).map(|(name, _)| name);
+    if let Some(prefix) = &range.prefix {
+        return names().position(|name| begins_with(name, prefix));
+    }
+
+    // By name, the next child takes the place of a missing one.
+    let is_at =
+        |name: &str, around: &str| name == around || (sort == ChildSort::Name && name > around);
+    let position = |around| names().position(|name| is_at(name, around));
+    let middle = range.around.as_deref().and_then(position);
+
+    Some(middle.map_or(range.start as usize, |middle| {
+        middle.saturating_sub(range.limit as usize / 2)
+    }))
 }
 
 /// The children that follow a cursor, instead of `range.start`. `None` if the parent does not exist.
@@ -299,7 +330,8 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
             )
         }),
         readable,
-        recipe: path.and_then(|path| recipe(revision, &path)),
+        recipe: path.as_ref().and_then(|path| recipe(revision, path)),
+        recipe_state: path.and_then(|path| recipe_state(revision, &path)),
         application: owner.map(str::to_owned),
     }
 }

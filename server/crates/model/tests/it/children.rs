@@ -1,9 +1,9 @@
 //! Ranges and pages of the children of a znode.
 
 use zooscope_model::{Revision, views};
-use zooscope_protocol::ChildRange;
 use zooscope_protocol::view::ChildList;
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::znode::{ChildSort, RecipeState};
+use zooscope_protocol::{ChildRange, LockKind};
 
 use crate::support::at;
 use crate::test_tree::TestTree;
@@ -120,6 +120,44 @@ fn range_is_centred_on_a_child() {
         names(&around(ChildSort::Size, "n12")),
         ["n14", "n13", "n12", "n11"]
     );
+}
+
+#[test]
+fn range_starts_at_a_prefix_in_any_case() {
+    let mut zk = TestTree::default();
+    for name in ["Zebra", "apple", "zoo"] {
+        zk.create(&format!("/d/{name}"), 0, b"");
+    }
+
+    let revision = zk.revision();
+    let starting_at = |prefix: &str| {
+        let range = ChildRange {
+            prefix: Some(prefix.to_owned()),
+            ..range(ChildSort::Name, 1)
+        };
+        views::children(&revision, &range)
+    };
+
+    assert_eq!(names(&starting_at("z")), ["Zebra"]);
+    assert_eq!(names(&starting_at("ZO")), ["zoo"]);
+    assert_eq!(starting_at("ZO").start, 2);
+    assert!(starting_at("pple").rows.is_empty());
+}
+
+#[test]
+fn row_of_a_lock_has_its_holders_and_waiters() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/d/lock", &[1, 2, 3]);
+    zk.create("/d/plain", 0, b"");
+
+    let list = views::children(&zk.revision(), &range(ChildSort::Name, 2));
+    let states: Vec<_> = list.rows.iter().map(|child| child.recipe_state).collect();
+    let lock = RecipeState::Lock {
+        kind: LockKind::Mutex,
+        held_by: 1,
+        waiter_count: Some(2),
+    };
+    assert_eq!(states, [Some(lock), None]);
 }
 
 #[test]

@@ -39,6 +39,10 @@ pub struct ChildRange {
     /// The name of the child in the middle of the range, instead of `start`.
     #[serde(default)]
     pub around: Option<String>,
+    /// Instead of `start` and `around`: the range starts at the first child whose name begins with this text, ignoring case. It is empty
+    /// if there is none. Like `query`, it reads the names again after each change, so end the subscription after its first answer.
+    #[serde(default)]
+    pub prefix: Option<String>,
     /// The maximum number of children, up to [`View::MAX_ROWS`](super::View::MAX_ROWS).
     pub limit: u32,
     /// Whether to include the beginning of their data.
@@ -57,6 +61,7 @@ impl ChildRange {
             sort,
             start: 0,
             around: None,
+            prefix: None,
             limit,
             values: false,
         }
