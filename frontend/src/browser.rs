@@ -47,6 +47,11 @@ pub(crate) fn is_narrow() -> bool {
     matches_media("(max-width: 719px)")
 }
 
+/// Whether details open beside their list, instead of replacing it.
+pub(crate) fn shows_panes_side_by_side() -> bool {
+    matches_media("(min-width: 1100px)")
+}
+
 pub(crate) fn is_touch_screen() -> bool {
     matches_media("(pointer: coarse)")
 }

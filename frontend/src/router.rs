@@ -128,12 +128,13 @@ impl Audience {
         place.pages().filter(is_offered).collect()
     }
 
-    /// Empty if there is nothing to choose, and on the page of a single lock.
+    /// Empty if there is nothing to choose, and on the pages that need the whole height: a single lock, and the tree.
     pub fn tabs(self, page: &Page) -> Vec<&'static ListPage> {
         let tabs = self.pages(page.place());
         let list = page.clone().list_page();
 
-        let is_tab = !matches!(page, Page::Lock(_)) && tabs.iter().any(|tab| tab.page == list);
+        let is_tab = !matches!(page, Page::Lock(_) | Page::Tree(_))
+            && tabs.iter().any(|tab| tab.page == list);
         if is_tab && tabs.len() > 1 {
             tabs
         } else {

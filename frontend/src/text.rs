@@ -9,6 +9,7 @@ mod lock;
 mod lock_list;
 mod queue;
 mod transfer;
+mod tree;
 mod users;
 mod waits;
 
@@ -25,6 +26,7 @@ pub use self::lock::*;
 pub use self::lock_list::*;
 pub use self::queue::*;
 pub use self::transfer::*;
+pub use self::tree::*;
 pub use self::users::*;
 pub use self::waits::*;
 
@@ -75,7 +77,7 @@ pub const NO_QUEUE_BODY: &str =
 pub const NO_NODE_BODY: &str =
     "It was deleted or never created. This page updates when it is created.";
 pub const CHOOSE_BODY: &str =
-    "Select a znode in the tree. Use the arrow keys to move, expand and collapse.";
+    "Select a znode in the tree. Move with the arrow keys, or type the beginning of a name.";
 pub const SORTED_BY_NAME: &str = "More than 10\u{202f}000 children are sorted by name.";
 pub const NOT_READABLE: &str = "The ACL does not let the console read this znode.";
 pub const NOT_READABLE_FIXES: [&str; 3] = [

@@ -159,6 +159,7 @@ impl Finder {
     fn close(self) {
         self.has_focus.set(false);
         self.query.set(String::new());
+        self.selected.set(0);
 
         if let Some(input) = self.input.get_untracked() {
             let _ = input.blur();

@@ -1,4 +1,4 @@
-//! Keyboard shortcuts. They are ignored while a text field has the focus or a dialog is open.
+//! Keyboard shortcuts. They are ignored while a text field has the focus or a dialog is open. In the tree, letters find a name instead.
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
@@ -42,7 +42,7 @@ pub(crate) fn listen(help_open: RwSignal<bool>) {
             "l" | "L" => handled = rewind.leave(),
             "j" => handled = focus_next_row(true),
             "k" => handled = focus_next_row(false),
-            " " if !is_on(&event, "button, a, [role=treeitem]") => {
+            " " if !is_on(&event, "button, a, [role^=tree]") => {
                 handled = click_shortcut_target("Space");
             }
             key @ ("." | "e" | "/" | "n" | "Escape") => handled = click_shortcut_target(key),
@@ -121,19 +121,20 @@ fn main_action() -> Option<Element> {
 }
 
 /// The keys and their effect. The shortcuts that open a page are in `PAGES`.
-pub(super) const SHORTCUTS: [(&str, &str); 17] = [
+pub(super) const SHORTCUTS: [(&str, &str); 18] = [
     ("Ctrl K", "Search, or run a command"),
     ("/", "Filter (Enter: go to the first row)"),
     ("j  k", "Next and previous row"),
     ("Enter", "Open row"),
     (".", "Main action of the focused row or the page"),
-    ("e", "Edit the data of a znode"),
+    ("a…z", "In the tree: go to a name (Esc: leave it)"),
+    ("e", "Edit the data of a znode (tree: after Esc)"),
     ("Ctrl S", "Save the edited data"),
     ("Shift F10", "All actions on a znode"),
-    ("n", "New znode"),
-    ("x", "Select an item or a znode (Shift: a range)"),
+    ("n", "New znode (tree: after Esc)"),
+    ("x", "Select a row (Shift: a range; tree: Space)"),
     ("Delete", "Delete the selected znodes"),
-    ("Shift E", "Export the selected znodes"),
+    ("Shift E", "Export the selected search results"),
     ("Space", "Pause or resume events"),
     ("[  ]", "Previous and next change in the past"),
     ("L", "Return to the present"),

@@ -32,6 +32,9 @@ pub(crate) fn FilterField(
     /// Whether it has terms such as `path:/a/b`, which it completes.
     #[prop(optional)]
     path_terms: bool,
+    /// Called for a text that begins with a slash, which the field then completes as a path.
+    #[prop(optional)]
+    open_path: Option<Callback<String>>,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
     let input = NodeRef::<leptos::html::Input>::new();
@@ -42,10 +45,14 @@ pub(crate) fn FilterField(
     });
 
     let value = Memo::new(move |_| router.query(key));
-    let completion = path_terms.then(|| {
-        let set_text = Callback::new(move |text: String| router.set_query(key, &text));
-        PathCompletion::new(testid, PathSyntax::FilterTerm, None, value.into(), set_text)
-    });
+    let complete = |syntax, accept| PathCompletion::new(testid, syntax, None, value.into(), accept);
+    let completion = match open_path {
+        Some(open_path) => Some(complete(PathSyntax::Whole { base: None }, open_path)),
+        None => path_terms.then(|| {
+            let set_text = Callback::new(move |text: String| router.set_query(key, &text));
+            complete(PathSyntax::FilterTerm, set_text)
+        }),
+    };
     let set_typing = move |is_typing| {
         if let Some(completion) = completion {
             completion.set_typing(is_typing);
@@ -66,7 +73,14 @@ pub(crate) fn FilterField(
         "Enter" | "ArrowDown" => {
             event.stop_propagation();
             event.prevent_default();
-            set_focus(first_row(&event));
+
+            let text = value.get_untracked();
+            match open_path {
+                Some(open_path) if event.key() == "Enter" && text.starts_with('/') => {
+                    open_path.run(text);
+                }
+                _ => set_focus(first_row(&event)),
+            }
         }
         _ => {}
     };
@@ -78,7 +92,7 @@ pub(crate) fn FilterField(
                 node_ref=input
                 type="search"
                 aria-label=label
-                role=path_terms.then_some("combobox")
+                role=completion.map(|_| "combobox")
                 aria-expanded=move || Some(completion?.is_open().to_string())
                 aria-controls=completion.map(PathCompletion::list_id)
                 aria-activedescendant=move || completion?.selected_id()

@@ -10,7 +10,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 
-use crate::browser::{is_inside, scoped_timeout, set_focus, sibling};
+use crate::browser::{self, is_inside, scoped_timeout, set_focus, sibling};
 use crate::components::keyed_rows;
 use crate::lists::{OrderInput, StableOrder, scroll_to, visible};
 use crate::state::{Stream, browser_time_ms};
@@ -19,6 +19,8 @@ use crate::state::{Stream, browser_time_ms};
 const NARROW_WIDTH: f64 = 620.0;
 /// The heights of rows are the same as in the style sheet.
 const ONE_LINE_HEIGHT: f64 = 32.0;
+const DENSE_LINE_HEIGHT: f64 = 24.0;
+const DENSE_LINE_HEIGHT_ON_PHONES: f64 = 40.0;
 const CHART_LINE_HEIGHT: f64 = 36.0;
 const TWO_LINE_HEIGHT: f64 = 56.0;
 const LANE_HEIGHT: f64 = 38.0;
@@ -169,7 +171,8 @@ pub(crate) struct ListKind {
 /// How many lines a row has.
 #[derive(Clone, Copy)]
 pub(crate) enum Lines {
-    One,
+    /// One low line, except on phones.
+    Dense,
     /// Two on a narrow screen.
     ByWidth,
     /// Like `ByWidth`, with room for a chart.
@@ -217,10 +220,12 @@ fn scroll_container(
         let is_narrow = size.get().width < NARROW_WIDTH;
         match kind.lines {
             Lines::Two => TWO_LINE_HEIGHT,
+            Lines::Dense if browser::is_narrow() => DENSE_LINE_HEIGHT_ON_PHONES,
+            Lines::Dense => DENSE_LINE_HEIGHT,
             Lines::Lane => LANE_HEIGHT,
             Lines::ByWidth | Lines::WithChart if is_narrow => TWO_LINE_HEIGHT,
             Lines::WithChart => CHART_LINE_HEIGHT,
-            Lines::One | Lines::ByWidth => ONE_LINE_HEIGHT,
+            Lines::ByWidth => ONE_LINE_HEIGHT,
         }
     });
     Effect::new(move || handle.row_height.set(row_height.get()));
@@ -236,6 +241,14 @@ fn scroll_container(
         }
     };
 
+    let tabindex = match kind.role {
+        // The keyboard must be able to scroll rows that take no focus.
+        "group" => Some("0"),
+        // A tree keeps the focus while it scrolls to another row.
+        "tree" => Some("-1"),
+        _ => None,
+    };
+
     view! {
         <div
             {..handle.attributes()}
@@ -243,8 +256,7 @@ fn scroll_container(
             role=kind.role
             aria-label=kind.label
             aria-rowcount=move || (kind.role == "grid").then(|| (count.get() + 1).to_string())
-            // The keyboard must be able to scroll rows that take no focus.
-            tabindex=(kind.role == "group").then_some("0")
+            tabindex=tabindex
             node_ref=handle.container
             on:scroll=scrolled
         >

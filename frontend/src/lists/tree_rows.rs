@@ -1,10 +1,12 @@
-//! The visible rows of the tree.
+//! The visible rows of the tree. The root has no row.
 //!
 //! A directory may have a million children, of which a few hundred are loaded. Rows are therefore stored as runs of
 //! neighbouring children without an open directory between them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+
+use zooscope_protocol::znode::begins_with;
 
 /// The loaded part of an open directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,20 +19,17 @@ pub struct Directory {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Row {
-    /// Empty for the root.
     pub parent: String,
     /// `None` until it is loaded.
     pub name: Option<String>,
     pub index: usize,
     pub siblings: usize,
-    pub depth: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Run {
     first_row: usize,
     parent: String,
-    depth: usize,
     from: usize,
     length: usize,
     siblings: usize,
@@ -45,7 +44,6 @@ pub struct TreeRows {
 
 pub fn join_path(parent: &str, name: &str) -> String {
     match parent {
-        "" => "/".to_owned(),
         "/" => format!("/{name}"),
         _ => format!("{parent}/{name}"),
     }
@@ -71,9 +69,6 @@ pub fn ancestors(path: &str) -> Vec<String> {
 
 impl Row {
     pub fn path(&self) -> Option<String> {
-        if self.parent.is_empty() {
-            return Some("/".to_owned());
-        }
         self.name.as_ref().map(|name| join_path(&self.parent, name))
     }
 
@@ -92,16 +87,7 @@ impl TreeRows {
             length: 0,
         };
 
-        let root = Run {
-            first_row: 0,
-            parent: String::new(),
-            depth: 0,
-            from: 0,
-            length: 1,
-            siblings: 1,
-        };
-        tree.push(root);
-        tree.append_children("/", 1);
+        tree.append_children("/");
         tree
     }
 
@@ -112,7 +98,7 @@ impl TreeRows {
         }
     }
 
-    fn append_children(&mut self, path: &str, depth: usize) {
+    fn append_children(&mut self, path: &str) {
         let Some(directory) = self.directories.get(path) else {
             return;
         };
@@ -145,7 +131,6 @@ impl TreeRows {
         let run = |first_row: usize, children: Range<usize>| Run {
             first_row,
             parent: path.to_owned(),
-            depth,
             from: children.start,
             length: children.len(),
             siblings: total,
@@ -154,7 +139,7 @@ impl TreeRows {
         let mut from = 0;
         for (index, child) in open_children {
             self.push(run(self.length, from..index + 1));
-            self.append_children(&child, depth + 1);
+            self.append_children(&child);
             from = index + 1;
         }
 
@@ -188,6 +173,51 @@ impl TreeRows {
             .collect()
     }
 
+    pub fn get(&self, index: usize) -> Option<Row> {
+        self.rows(index..index.saturating_add(1)).pop()
+    }
+
+    /// The next loaded row whose name begins with `typed`, ignoring case. The search wraps around. One letter, also a repeated
+    /// one, moves on from the row `from`. A longer text may stay there.
+    pub fn find_typed(&self, typed: &str, from: Option<usize>) -> Option<usize> {
+        let next_match = |prefix: &str, start: usize| {
+            let matches = self
+                .loaded_names()
+                .filter(|(_, name)| begins_with(name, prefix));
+            let indexes = matches.map(|(index, _)| index);
+            indexes.min_by_key(|index| (*index < start, *index))
+        };
+
+        let letter = typed.chars().next()?;
+        let after = from.map_or(0, |index| index + 1);
+        let whole = (typed.chars().count() > 1).then(|| next_match(typed, from.unwrap_or(0)));
+
+        match whole.flatten() {
+            None if typed.chars().all(|other| other == letter) => {
+                next_match(&letter.to_string(), after)
+            }
+            found => found,
+        }
+    }
+
+    /// Each with the index of its row.
+    fn loaded_names(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.runs.iter().flat_map(|run| {
+            let directory = self.directories.get(&run.parent);
+            let (start, names) = directory.map_or((0, &[][..]), |directory| {
+                (directory.start, directory.names.as_slice())
+            });
+
+            let children = run.from.max(start)..(run.from + run.length).min(start + names.len());
+            children.map(move |child| {
+                (
+                    run.first_row + child - run.from,
+                    names[child - start].as_str(),
+                )
+            })
+        })
+    }
+
     fn row(&self, run: &Run, index: usize) -> Row {
         let loaded = |directory: &Directory| {
             directory
@@ -202,16 +232,11 @@ impl TreeRows {
             name,
             index,
             siblings: run.siblings,
-            depth: run.depth,
         }
     }
 
     /// `None` if the path is in a closed directory or not loaded.
     pub fn position(&self, path: &str) -> Option<usize> {
-        if path == "/" {
-            return Some(0);
-        }
-
         let parent = parent_path(path)?;
         let directory = self.directories.get(parent)?;
         let name = &path[parent.len() + usize::from(parent != "/")..];
@@ -230,10 +255,7 @@ impl TreeRows {
     pub fn visible_children(&self, range: Range<usize>) -> BTreeMap<String, Range<usize>> {
         let mut shown: BTreeMap<String, Range<usize>> = BTreeMap::new();
 
-        for (run, part) in self
-            .runs_in(range)
-            .filter(|(run, _)| !run.parent.is_empty())
-        {
+        for (run, part) in self.runs_in(range) {
             let merged = shown
                 .entry(run.parent.clone())
                 .or_insert_with(|| part.clone());
@@ -301,19 +323,14 @@ mod tests {
     #[test]
     fn children_follow_their_directory() {
         let tree = tree();
-        assert_eq!(tree.len(), 1 + 3 + 2 + 1000);
-        let first = paths(&tree, 0..4);
+        assert_eq!(tree.len(), 3 + 2 + 1000);
+        let first = paths(&tree, 0..3);
         assert_eq!(
             first,
-            [
-                Some("/".into()),
-                Some("/app".into()),
-                Some("/app/locks".into()),
-                None
-            ]
+            [Some("/app".into()), Some("/app/locks".into()), None]
         );
 
-        let last: Vec<_> = paths(&tree, 1003..1006);
+        let last: Vec<_> = paths(&tree, 1002..1005);
         assert_eq!(
             last,
             [
@@ -323,34 +340,52 @@ mod tests {
             ]
         );
         assert_eq!(
-            tree.rows(503..504)[0].path(),
+            tree.rows(502..503)[0].path(),
             Some("/app/locks/x-500".to_owned())
         );
-        assert_eq!(tree.rows(503..504)[0].depth, 3);
-        assert_eq!(tree.rows(503..504)[0].siblings, 1000);
+        assert_eq!(tree.rows(502..503)[0].siblings, 1000);
     }
 
     #[test]
     fn path_maps_to_its_row() {
         let tree = tree();
         for (path, at) in [
-            ("/", 0),
-            ("/app", 1),
-            ("/app/locks", 2),
-            ("/app/locks/x-501", 504),
-            ("/jobs", 1004),
+            ("/app", 0),
+            ("/app/locks", 1),
+            ("/app/locks/x-501", 503),
+            ("/jobs", 1003),
         ] {
             assert_eq!(tree.position(path), Some(at), "{path}");
             assert_eq!(tree.rows(at..at + 1)[0].path().as_deref(), Some(path));
         }
         assert_eq!(tree.position("/app/locks/x-1"), None);
+        assert_eq!(tree.position("/"), None);
         assert_eq!(tree.position("/nowhere/at/all"), None);
+    }
+
+    #[test]
+    fn typing_finds_the_next_loaded_name() {
+        let tree = tree();
+        for (typed, from, found) in [
+            ("a", None, Some(0)),
+            ("l", Some(1), Some(1002)),
+            ("l", Some(1002), Some(1)),
+            ("ll", Some(1), Some(1002)),
+            ("LO", Some(1), Some(1)),
+            ("locks2", Some(1), Some(1002)),
+            ("x-501", Some(1004), Some(503)),
+            ("x-1", Some(0), None),
+            ("ocks", Some(0), None),
+            ("", Some(0), None),
+        ] {
+            assert_eq!(tree.find_typed(typed, from), found, "{typed} from {from:?}");
+        }
     }
 
     #[test]
     fn range_maps_to_children() {
         let shown = tree().visible_children(100..120);
-        assert_eq!(shown, BTreeMap::from([("/app/locks".to_owned(), 97..117)]));
+        assert_eq!(shown, BTreeMap::from([("/app/locks".to_owned(), 98..118)]));
         let all = tree().visible_children(0..2000);
         assert_eq!(all["/"], 0..3);
         assert_eq!(all["/app/locks"], 0..1000);

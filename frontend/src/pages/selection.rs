@@ -89,7 +89,7 @@ impl ZnodeSelection {
     }
 
     /// Toggles a row, or adds all rows between it and the previous one.
-    fn select(self, path: &str, is_range: bool, rows: &dyn SelectableRows) {
+    pub(super) fn select(self, path: &str, is_range: bool, rows: &dyn SelectableRows) {
         let Some(path) = ZnodePath::parse(path).ok().filter(|path| !path.is_root()) else {
             return;
         };
@@ -223,7 +223,7 @@ impl ZnodeSelection {
             <input
                 type="checkbox"
                 aria-label=label
-                title="Select (x, or Shift for a range)"
+                title="Select (Shift for a range)"
                 tabindex="-1"
                 data-testid="znode-mark"
                 prop:checked=is_selected

@@ -1,32 +1,42 @@
 //! The tree of znodes. Only visible rows are rendered.
 
 mod create;
+mod cursor;
 mod directories;
+mod facts;
+mod head;
 mod menu;
 mod row;
+mod saved;
 mod table;
+mod width;
 
 use std::ops::Range;
 
 use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::znode::ChildSort;
-use zooscope_protocol::{ActionKind, ZnodePath};
 
 use self::create::create_dialog;
+use self::cursor::Cursor;
 use self::directories::{Listing, OpenDirectories};
+use self::facts::ProblemPaths;
+use self::head::{head, listing_note, pane_menu};
 use self::menu::{menu_button, menu_dialog};
-use self::row::{focus_row, tree_row};
+use self::row::tree_row;
+use self::saved::{record_visits, saved_paths};
 use self::table::children_table;
+use self::width::PaneWidth;
 use crate::components::{
-    FilterField, Icon, Lines, ListHandle, ListKind, Point, dynamic, empty_state, icon,
-    loading_state_of, popup_menu_at, virtual_rows,
+    Icon, Lines, ListHandle, ListKind, Point, dynamic, empty_state, loading_state_of,
+    popup_menu_at, virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::pages::node::{export_dialog, node_panel};
 use crate::pages::selection::{SelectableRows, ZnodeSelection};
 use crate::pages::transfer::{TransferDraft, transfer_dialog};
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{ClusterState, capabilities};
+use crate::state::ClusterState;
 use crate::text;
 
 const ORDERS: [UrlOption<ChildSort>; 6] = [
@@ -68,6 +78,8 @@ pub(crate) enum TreeDialog {
     Menu(String, Option<Point>),
     /// The actions on the selected znodes.
     SelectionMenu(Option<Point>),
+    /// The order of the rows, and the pages about the whole tree.
+    PaneMenu,
     /// A new znode in the directory at a path.
     Create(String),
     Export(ZnodePath),
@@ -86,8 +98,9 @@ struct TreeState {
     filtered: Memo<Option<String>>,
     /// The key of the only row in the tab order.
     tab_stop: Memo<String>,
-    /// The path of the row to focus as soon as it is loaded.
-    focus: RwSignal<Option<String>>,
+    cursor: Cursor,
+    sort: Memo<ChildSort>,
+    problems: Memo<ProblemPaths>,
     dialogs: TreeDialogs,
     /// The rows whose box is checked.
     selection: ZnodeSelection,
@@ -122,8 +135,8 @@ pub(crate) fn Tree() -> impl IntoView {
     });
     let handle = ListHandle::new();
     let rows = Memo::new(move |_| directories.rows());
+    let cursor = Cursor::new(directories, rows, handle);
     let dialogs = TreeDialogs::new(None);
-    let tab_stop = Memo::new(move |_| tab_stop(&rows.read(), &selected.read(), handle));
 
     let order = sort_order();
     let filtered = filtered_directory(directories, selected);
@@ -131,7 +144,7 @@ pub(crate) fn Tree() -> impl IntoView {
     let listing = Memo::new(move |_| Listing {
         sort: order.get(),
         filtered: filtered.get(),
-        query: router.query("q").trim().to_owned(),
+        query: name_filter(router),
     });
 
     let tree = TreeState {
@@ -146,8 +159,10 @@ pub(crate) fn Tree() -> impl IntoView {
 
             Some(filtered)
         }),
-        tab_stop,
-        focus: RwSignal::new(None),
+        tab_stop: Memo::new(move |_| cursor.tab_stop()),
+        cursor,
+        sort: order,
+        problems: ProblemPaths::follow(),
         dialogs,
         selection: ZnodeSelection::new(),
     };
@@ -160,8 +175,9 @@ pub(crate) fn Tree() -> impl IntoView {
         untrack(|| directories.set_listing(listing));
     });
 
-    reveal_selected(tree, handle);
+    Effect::new(move || cursor.reveal(selected.get()));
     load_visible_rows(tree, handle);
+    record_visits(tree);
 
     let cluster = expect_context::<ClusterState>();
     let ready =
@@ -186,15 +202,19 @@ pub(crate) fn Tree() -> impl IntoView {
         Some(untrack(|| dialog_view(dialogs, dialog)))
     };
 
+    let width = PaneWidth::load();
+
     view! {
         <div class="split tree-split" class:open=move || selected.get().is_some()>
-            <section class="page" aria-label="Tree">
-                {head(dialogs, filtered)}
+            <section class="page explorer" aria-label="Tree" style:width=move || width.css()>
+                {head(tree, filtered)}
                 {dynamic(move || listing_note(directories, &listing.read()))}
+                {saved_paths(tree)}
                 {dynamic(list)}
                 {tree.selection.bar()}
+                {width.splitter()}
             </section>
-            <section class="page scrolls" aria-label="Znode">{dynamic(panel)}</section>
+            <section class="page znode-pane" aria-label="Znode" tabindex="-1">{dynamic(panel)}</section>
         </div>
         {dynamic(dialog)}
     }
@@ -209,68 +229,19 @@ pub(crate) fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
             let choices = expect_context::<ZnodeSelection>().menu_choices(close);
             popup_menu_at(pointer, "Actions", "selection-menu", close, choices)
         }
+        TreeDialog::PaneMenu => pane_menu(dialogs),
         TreeDialog::Create(parent) => create_dialog(dialogs, parent),
         TreeDialog::Transfer(draft) => transfer_dialog(draft, close),
         TreeDialog::Export(path) => export_dialog(&path, close),
     }
 }
 
-fn head(dialogs: TreeDialogs, filtered: Memo<Option<String>>) -> AnyView {
-    let router = expect_context::<Router>();
-    let create = move |_| {
-        let parent = filtered.get_untracked().unwrap_or_else(|| "/".to_owned());
-        dialogs.set(Some(TreeDialog::Create(parent)));
-    };
-
-    let create_key = untrack(capabilities).actions.then_some("n");
-
-    let import = move |_| {
-        dialogs.set(Some(TreeDialog::Transfer(TransferDraft {
-            kind: ActionKind::Import,
-            from: None,
-            to: String::new(),
-        })));
-    };
-
-    let search = move || {
-        router
-            .link(Page::Search)
-            .with("q", &router.query("q"))
-            .href()
-    };
-
-    let order = sort_order();
-    let option = move |UrlOption {
-                           value,
-                           in_url,
-                           label,
-                       }: UrlOption<ChildSort>| {
-        view! { <option value=in_url prop:selected=move || order.get() == value>{label}</option> }
-    };
-
-    view! {
-        <header class="page-head">
-            <h1 class="page-title">"Tree"</h1>
-            <span class="spacer"></span>
-            <a class="button small" href=search data-testid="tree-search">"Search…"</a>
-            <button type="button" class="button small live-only" data-testid="import-button" on:click=import>"Import…"</button>
-            <button type="button" class="button small live-only" data-testid="create-button" data-key=create_key on:click=create>
-                {icon(Icon::PLUS)} "New znode…"
-            </button>
-            <div class="tree-tools">
-                <FilterField hint="Filter by name" label="Filter the children of the selected directory"/>
-                <select
-                    aria-label="Sort by"
-                    title="Sort by"
-                    data-testid="tree-sort"
-                    on:change=move |event| router.set_query("sort", &event_target_value(&event))
-                >
-                    {ORDERS.map(option).into_iter().collect_view()}
-                </select>
-            </div>
-        </header>
+/// The filter in the URL. Empty while a path is typed into its field. Reactive.
+fn name_filter(router: Router) -> String {
+    match router.query("q").trim() {
+        path if path.starts_with('/') => String::new(),
+        filter => filter.to_owned(),
     }
-    .into_any()
 }
 
 /// The order in the URL.
@@ -332,59 +303,6 @@ fn filtered_directory(
     directory
 }
 
-/// Reports the number of matches, and a fallback to sorting by name.
-fn listing_note(directories: OpenDirectories, listing: &Listing) -> Option<AnyView> {
-    let directory = listing.filtered.as_deref()?;
-    let total = directories.with(directory, |list| list.total)?;
-
-    let note = if !listing.query.is_empty() {
-        let matches = text::many(u64::from(total), "match", "matches");
-        format!("{matches} in {directory}")
-    } else if total > ChildSort::MAX_CHILDREN && listing.sort != ChildSort::Name {
-        text::SORTED_BY_NAME.to_owned()
-    } else {
-        return None;
-    };
-
-    Some(view! { <p class="tree-note soft" role="status">{note}</p> }.into_any())
-}
-
-/// Scrolls to the selected znode and focuses it, as soon as it is loaded.
-fn reveal_selected(tree: TreeState, handle: ListHandle) {
-    let TreeState {
-        directories,
-        rows,
-        selected,
-        focus,
-        ..
-    } = tree;
-
-    Effect::new(move || {
-        let path = selected.get();
-        if let Some(path) = &path {
-            untrack(|| directories.reveal(path));
-        }
-        focus.set(path);
-    });
-
-    Effect::new(move || {
-        let Some(path) = focus.get() else { return };
-        let Some(index) = rows.read().position(&path) else {
-            return;
-        };
-
-        let is_rendered = handle.range.read().contains(&index);
-        // The list can only scroll after the rows are rendered.
-        request_animation_frame(move || {
-            if !is_rendered {
-                handle.reveal(index);
-            } else if focus_row(&path) {
-                let _ = focus.try_set(None);
-            }
-        });
-    });
-}
-
 fn load_visible_rows(tree: TreeState, handle: ListHandle) {
     let TreeState {
         directories, rows, ..
@@ -392,8 +310,7 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
 
     Effect::new(move || {
         // The list is about to scroll. Loading the rows at its old position would unload the row to focus.
-        let is_expected = |path: &String| directories.expects(path);
-        if tree.focus.read().as_ref().is_some_and(is_expected) {
+        if tree.cursor.is_travelling() {
             return;
         }
 
@@ -401,24 +318,6 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
             untrack(|| directories.follow(&path, &visible));
         }
     });
-}
-
-/// The selected row or the first one. Falls back to a middle row if neither is rendered.
-fn tab_stop(rows: &TreeRows, selected: &Option<String>, handle: ListHandle) -> String {
-    let range = handle.range.get();
-    let is_rendered = |path: &&str| {
-        rows.position(path)
-            .is_some_and(|index| range.contains(&index))
-    };
-
-    let path = selected
-        .as_deref()
-        .into_iter()
-        .chain(["/"])
-        .find(is_rendered);
-    let middle = (range.start + range.end) / 2;
-    let row = || rows.rows(middle..middle + 1).first().map(Row::key);
-    path.map(str::to_owned).or_else(row).unwrap_or_default()
 }
 
 fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
@@ -429,8 +328,21 @@ fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
         role: "tree",
         class: "t-tree",
         label: "Znodes",
-        lines: Lines::One,
+        lines: Lines::Dense,
     };
     let row = move |key: String, index: Signal<usize>| tree_row(tree, key, index);
-    virtual_rows(handle, kind, ().into_any(), count, slice, row).into_any()
+    let cursor = tree.cursor;
+
+    view! {
+        <div
+            class="tree-rows"
+            on:focusin=move |event| cursor.note_focus(&event)
+            on:keydown=move |event| cursor.handle_key(&event)
+            on:pointerdown=move |_| cursor.stop()
+        >
+            {virtual_rows(handle, kind, ().into_any(), count, slice, row)}
+            {cursor.typed_note()}
+        </div>
+    }
+    .into_any()
 }

@@ -42,7 +42,7 @@ pub(crate) fn compare_button(path: ZnodePath) -> AnyView {
     let dialog = move || compare_dialog(path.get_value(), &other_clusters(), is_open);
 
     view! {
-        <button type="button" class="button small compare-button" data-testid="compare-button" on:click=press>
+        <button type="button" class="button small plain" data-testid="compare-button" on:click=press>
             {icon(Icon::COMPARE)} "Compare…"
         </button>
         {when(move || is_open.get(), dialog)}

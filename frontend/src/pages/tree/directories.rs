@@ -83,21 +83,16 @@ impl OpenDirectories {
 
     /// Loads the window of a directory that begins at the position `start`, or that contains the child `around`.
     fn load(self, path: &str, start: usize, around: Option<&str>) {
-        if is_too_long(path) {
-            return;
-        }
-        let Ok(parent) = ZnodePath::parse(path) else {
+        let Some(first) = self.first_children(path) else {
             return;
         };
         let around = around.filter(|name| !is_too_long(name));
 
-        let range = self.listing.with_untracked(|listing| ChildRange {
-            query: listing.query_of(path).to_owned(),
-            sort: listing.sort,
+        let range = ChildRange {
             start: start as u32,
             around: around.map(str::to_owned),
-            ..ChildRange::first(parent, WINDOW_SIZE)
-        });
+            ..first
+        };
 
         let at = self.stream.clock.tree_moment.get_untracked();
         let next = self
@@ -119,6 +114,31 @@ impl OpenDirectories {
         if let Some(replaced) = replaced {
             self.stream.unsubscribe(replaced);
         }
+    }
+
+    /// With the order and the filter of the tree. `None` for a path that cannot be opened.
+    fn first_children(self, path: &str) -> Option<ChildRange> {
+        let parent = ZnodePath::parse(path).ok().filter(|_| !is_too_long(path))?;
+        let listing = self.listing.read_untracked();
+
+        Some(ChildRange {
+            query: listing.query_of(path).to_owned(),
+            sort: listing.sort,
+            ..ChildRange::first(parent, WINDOW_SIZE)
+        })
+    }
+
+    /// The request for the first child whose name begins with `prefix`. `None` unless the directory is open and only partly loaded.
+    pub(super) fn lookup(self, path: &str, prefix: &str) -> Option<ChildRange> {
+        if !self.with(path, |list| list.rows.len() < list.total as usize)? {
+            return None;
+        }
+
+        Some(ChildRange {
+            prefix: Some(prefix.to_owned()),
+            limit: 1,
+            ..self.first_children(path)?
+        })
     }
 
     /// Loads the same windows again, for another moment.
@@ -160,7 +180,15 @@ impl OpenDirectories {
 
     pub(super) fn close(self, path: &str) {
         let prefix = format!("{path}/");
-        let is_closed = |other: &str| other == path || other.starts_with(&prefix) || path == "/";
+        self.close_where(|other| other == path || other.starts_with(&prefix));
+    }
+
+    /// The root stays open.
+    pub(super) fn close_all(self) {
+        self.close_where(|path| path != "/");
+    }
+
+    fn close_where(self, is_closed: impl Fn(&str) -> bool) {
         self.windows.update(|windows| {
             windows
                 .extract_if(|other, _| is_closed(other))

@@ -171,7 +171,7 @@ fn transfer_choices(
 
     view! {
         {menu_choice("znode-import", "Import here…", cannot_import, open(ActionKind::Import))}
-        {menu_choice("znode-compare", "Compare", Memo::new(|_| None), compare)}
+        {menu_choice("znode-compare", "Compare subtree", Memo::new(|_| None), compare)}
         {menu_choice("znode-copy-to", "Copy…", Memo::new(|_| None), open(ActionKind::Copy))}
         {menu_choice("znode-move", "Move or rename…", cannot_move, open(ActionKind::Move))}
     }

@@ -1,20 +1,29 @@
 //! One row of the tree.
 
+use std::ops::Range;
+
 use leptos::attr::custom::custom_attribute;
 use leptos::prelude::*;
-use wasm_bindgen::JsCast;
-use zooscope_protocol::Child;
+use zooscope_protocol::{Child, ZnodePath};
 
+use super::cursor::focus_row;
+use super::facts::{Fact, RowContext, Symbol};
 use super::menu::menu_button;
 use super::{TreeDialog, TreeState};
-use crate::browser::{set_focus, sibling};
+use crate::browser::{has_modifier, shows_panes_side_by_side};
 use crate::components::{
-    Icon, Point, application_chip, dynamic, highlight_class, icon, is_too_long, latest, locked_chip,
+    Icon, Point, dynamic, highlight_class, icon, is_too_long, latest, name_text, when,
 };
-use crate::format::{format_size, readable_name, recipe_title, short_session, visible_name};
+use crate::format::{readable_name, visible_name};
 use crate::lists::{ancestors, parent_path};
 use crate::router::{Page, Router};
-use crate::text;
+use crate::state::{Drafts, Stream, shows_files};
+
+/// The ages at which a row is lit. The page's clock moves only once a second, so an age may be negative.
+const FRESH_AGES_MS: Range<i64> = -2_000..4_000;
+/// In pixels, as in the style sheet.
+const INDENT: usize = 16;
+const SEQUENCE_DIGITS: usize = 10;
 
 #[derive(Clone, Copy)]
 struct TreeRow {
@@ -27,13 +36,12 @@ struct TreeRow {
 
 impl TreeRow {
     fn new(tree: TreeState, path: StoredValue<String>, child: Memo<Option<Child>>) -> Self {
-        let is_root = *path.read_value() == "/";
         let can_open = !is_too_long(&path.read_value());
         let is_open = Memo::new(move |_| tree.directories.is_open(&path.read_value()));
 
         let has_children = Memo::new(move |_| {
             let is_parent = |child: &Child| can_open && child.num_children > 0;
-            is_root || is_open.get() || child.read().as_ref().is_some_and(is_parent)
+            is_open.get() || child.read().as_ref().is_some_and(is_parent)
         });
 
         Self {
@@ -60,6 +68,26 @@ impl TreeRow {
             .open_beside(Page::Tree(Some(self.path.get_value())));
     }
 
+    /// Shows the znode, and opens its folder. A folder closes only if it is shown already.
+    fn activate(self) {
+        let is_chosen = self.tree.selected.get_untracked() == Some(self.path.get_value());
+        if self.has_children.get_untracked() && (is_chosen || !self.is_open.get_untracked()) {
+            self.toggle();
+        }
+
+        self.choose();
+    }
+
+    fn handle_click(self, event: &web_sys::MouseEvent) {
+        if self.has_children.get_untracked() && !shows_panes_side_by_side() {
+            // The details would replace the tree, so they have a button of their own.
+            self.toggle();
+        } else if event.detail() <= 1 {
+            // The second half of a double click would close the folder again.
+            self.activate();
+        }
+    }
+
     fn open_menu(self, pointer: Option<Point>) {
         let path = self.path.get_value();
 
@@ -84,29 +112,35 @@ impl TreeRow {
 
     fn handle_key(self, event: &web_sys::KeyboardEvent) {
         let TreeState {
-            selection, rows, ..
+            selection,
+            rows,
+            cursor,
+            ..
         } = self.tree;
-        if selection.handle_key(event, &self.path.get_value(), &rows) {
-            return;
-        }
-
+        let path = self.path.get_value();
         let is_open = self.is_open.get_untracked();
-        let parent = || parent_path(&self.path.read_value()).map(str::to_owned);
 
+        // Letters belong to the cursor, which handles all other keys.
         match event.key().as_str() {
-            "ArrowDown" => focus_beside(event, true),
-            "ArrowUp" => focus_beside(event, false),
-            "ArrowRight" if is_open => focus_beside(event, true),
+            // Alt with an arrow goes back and forward in the browser.
+            _ if has_modifier(event) => return,
+            "Delete" | "Escape" => {
+                selection.handle_key(event, &path, &rows);
+                return;
+            }
+            " " => selection.select(&path, event.shift_key(), &rows),
+            "ArrowRight" if is_open => return,
             "ArrowRight" if self.has_children.get_untracked() => self.toggle(),
+            "ArrowRight" => {}
             "ArrowLeft" if is_open => self.toggle(),
-            "ArrowLeft" => self.tree.focus.set(parent()),
-            "Home" => self.tree.focus.set(Some("/".to_owned())),
-            "Enter" | " " => self.choose(),
+            "ArrowLeft" => cursor.move_to(parent_path(&path).unwrap_or("/")),
+            "Enter" => self.activate(),
             "ContextMenu" => self.open_context_menu(None),
             "F10" if event.shift_key() => self.open_context_menu(None),
             _ => return,
         }
 
+        cursor.end_typing();
         event.prevent_default();
         event.stop_propagation();
     }
@@ -141,16 +175,11 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         .into_any();
     }
 
-    let depth = ancestors(&key).len();
-    let name = key
-        .rsplit('/')
-        .next()
-        .filter(|name| !name.is_empty())
-        .map_or_else(|| "/".to_owned(), readable_name);
+    let level = ancestors(&key).len();
+    let name = readable_name(key.rsplit('/').next().unwrap_or_default());
 
     let position = Memo::new(move |_| {
-        let row = tree.rows.read().rows(index.get()..index.get() + 1).pop();
-        let position = row.map(|row| Position {
+        let position = tree.rows.read().get(index.get()).map(|row| Position {
             number: row.index + 1,
             siblings: row.siblings,
         });
@@ -165,11 +194,95 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         ..
     } = row;
     let is_chosen = Memo::new(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
+    let is_fresh = follow_freshness(child);
 
     let is_match = move || {
         let filtered = tree.filtered.read();
         filtered.is_some() && filtered.as_deref() == parent_path(&path.read_value())
     };
+
+    let press_arrow = move |event: web_sys::MouseEvent| {
+        if has_children.get_untracked() {
+            event.stop_propagation();
+            row.toggle();
+        }
+    };
+    let open_context_menu = move |event: web_sys::MouseEvent| {
+        event.prevent_default();
+        row.open_context_menu(Some(Point::of(&event)));
+    };
+
+    // Leptos has no method for this attribute.
+    let aria_level = custom_attribute("aria-level", level.to_string());
+
+    view! {
+        <div
+            class="row"
+            class:chosen=is_chosen
+            class:fresh=is_fresh
+            role="treeitem"
+            {..aria_level}
+            tabindex=tabindex
+            data-row=""
+            data-match=is_match
+            data-testid="tree-row"
+            data-path=key
+            aria-setsize=move || position.get().siblings.to_string()
+            aria-posinset=move || position.get().number.to_string()
+            aria-expanded=move || has_children.get().then(|| is_open.get().to_string())
+            aria-selected=move || is_chosen.get().to_string()
+            on:click=move |event| row.handle_click(&event)
+            on:keydown=move |event| row.handle_key(&event)
+            on:contextmenu=open_context_menu
+        >
+            <span class="indent" style:width=format!("{}px", level.saturating_sub(1) * INDENT)></span>
+            <span class="twist" class:open=is_open aria-hidden="true" on:click=press_arrow>
+                {when(move || has_children.get(), || icon(Icon::CHEVRON))}
+            </span>
+            {content(row, name, child, is_fresh)}
+            {buttons(row)}
+        </div>
+    }
+    .into_any()
+}
+
+/// Whether the znode was created or written a moment ago.
+fn follow_freshness(child: Memo<Option<Child>>) -> Memo<bool> {
+    let clock = expect_context::<Stream>().clock;
+    let is_live = !untrack(shows_files);
+
+    Memo::new(move |_| {
+        let modified = child.read().as_ref().map(|child| child.modified);
+        let is_fresh =
+            || modified.is_some_and(|at| FRESH_AGES_MS.contains(&clock.now().saturating_sub(at.0)));
+
+        // Only fresh rows follow the clock.
+        is_live && untrack(is_fresh) && is_fresh()
+    })
+}
+
+fn content(
+    row: TreeRow,
+    name: String,
+    child: Memo<Option<Child>>,
+    is_fresh: Memo<bool>,
+) -> AnyView {
+    let TreeRow { tree, path, .. } = row;
+    let drafts = expect_context::<Drafts>();
+    let znode = ZnodePath::parse(&path.read_value()).ok();
+
+    let symbol = Memo::new(move |_| child.read().as_ref().map(Symbol::of));
+    let fact = Memo::new(move |_| {
+        let problems = |znode| tree.problems.read().within(znode);
+        let context = RowContext {
+            has_draft: drafts.has(&path.read_value()),
+            is_fresh: is_fresh.get(),
+            is_open: row.is_open.get(),
+            problems: znode.as_ref().and_then(problems),
+            sort: tree.sort.get(),
+        };
+        Fact::of(child.read().as_ref()?, context)
+    });
 
     // The sizes of directories change constantly.
     let own_state = Memo::new(move |_| {
@@ -180,89 +293,37 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     });
     let highlight = highlight_class(move || own_state.track());
 
-    let press_arrow = move |event: web_sys::MouseEvent| {
-        if has_children.get_untracked() {
-            event.stop_propagation();
-            row.toggle();
-        }
+    // Sequential names differ at their end, so they are truncated in the middle.
+    let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
+    let name = match digits >= SEQUENCE_DIGITS {
+        true => name_text(&name).into_any(),
+        false => name.into_any(),
     };
-
-    let open_context_menu = move |event: web_sys::MouseEvent| {
-        event.prevent_default();
-        row.open_context_menu(Some(Point::of(&event)));
-    };
-    let check_box = (depth > 0).then(|| tree.selection.check_box(key.clone(), tree.rows));
-
-    // Leptos has no method for this attribute.
-    let level = custom_attribute("aria-level", (depth + 1).to_string());
 
     view! {
-        <div
-            class="row"
-            class:chosen=is_chosen
-            role="treeitem"
-            {..level}
-            tabindex=tabindex
-            data-row=""
-            data-match=is_match
-            data-testid="tree-row"
-            data-path=key
-            aria-setsize=move || position.get().siblings.to_string()
-            aria-posinset=move || position.get().number.to_string()
-            aria-expanded=move || has_children.get().then(|| is_open.get().to_string())
-            aria-selected=move || is_chosen.get().to_string()
-            on:click=move |_| row.choose()
-            on:keydown=move |event| row.handle_key(&event)
-            on:contextmenu=open_context_menu
-        >
-            <span class="c-mark">{check_box}</span>
-            <span class="indent" style:width=format!("{}px", depth * 18)></span>
-            <span class="twist" class:open=is_open aria-hidden="true" on:click=press_arrow>
-                {dynamic(move || has_children.get().then(|| icon(Icon::CHEVRON)))}
-            </span>
-            <span class=move || format!("name mono {}", highlight()) title=visible_name(&path.read_value())>{name}</span>
-            {dynamic(move || child.read().as_ref().map(chips))}
-            <span class="spacer"></span>
-            {dynamic(move || child.read().as_ref().map(sizes))}
-            {menu_button("-1", move || row.open_menu(None))}
-        </div>
+        {dynamic(move || symbol.read().as_ref().map(Symbol::view))}
+        <span class=move || format!("name mono {}", highlight()) title=visible_name(&path.read_value())>{name}</span>
+        {dynamic(move || fact.get().map(Fact::view))}
     }
     .into_any()
 }
 
-fn chips(child: &Child) -> AnyView {
-    let owner = child.session.map(|session| {
-        view! { <span class="chip" title=session.to_string()>"ephemeral " {short_session(session)}</span> }
-    });
-    let refused = (!child.readable).then(locked_chip);
-    let recipe = child.recipe.as_ref().map(|recipe| {
-        view! { <span class="chip accent" title=recipe.to_string()>{recipe_title(recipe, "recipe")}</span> }
-    });
-    view! { {application_chip(child.application.as_deref())} {recipe} {owner} {refused} }.into_any()
-}
-
-fn sizes(child: &Child) -> AnyView {
-    let znodes = (child.descendants > 0).then(|| text::many(child.descendants, "znode", "znodes"));
-    let bytes = (child.subtree_bytes > 0).then(|| format_size(child.subtree_bytes));
-    view! { <span class="num quiet count">{znodes}</span> <span class="num quiet bytes">{bytes}</span> }
-        .into_any()
-}
-
-fn focus_beside(event: &web_sys::KeyboardEvent, forward: bool) {
-    set_focus(
-        event
-            .current_target()
-            .and_then(|row| sibling(row.dyn_ref()?, forward)),
-    );
-}
-
-/// Returns whether the row is rendered.
-pub(super) fn focus_row(path: &str) -> bool {
-    let Ok(rows) = document().query_selector_all("[role=treeitem]") else {
-        return false;
+/// The style sheet shows the last one only where the details replace the tree.
+fn buttons(row: TreeRow) -> AnyView {
+    let TreeRow { tree, path, .. } = row;
+    let show_details = move |event: web_sys::MouseEvent| {
+        event.stop_propagation();
+        row.choose();
     };
-    let row = (0..rows.length())
-        .filter_map(|index| rows.item(index)?.dyn_into::<web_sys::HtmlElement>().ok())
-        .find(|row| row.get_attribute("data-path").as_deref() == Some(path));
-    row.is_some_and(|row| row.focus().is_ok())
+
+    view! {
+        <span class="row-buttons">
+            {tree.selection.check_box(path.get_value(), tree.rows)}
+            {menu_button("-1", move || row.open_menu(None))}
+            <button type="button" class="icon-button details" tabindex="-1" aria-label="Details" data-testid="tree-details" on:click=show_details>
+                {icon(Icon::INFO)}
+            </button>
+        </span>
+    }
+    .into_any()
 }

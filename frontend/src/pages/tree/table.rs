@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
 
-use super::sort_order;
+use super::{name_filter, sort_order};
 use crate::components::{
     Lines, ListHandle, dynamic, elapsed, highlighted, latest, live_data_text, name_text, rows_box,
     text_of, when,
@@ -70,7 +70,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
     let parent_path = parent.to_string();
 
     let view = use_view(move || {
-        let query = router.query("q").trim().to_owned();
+        let query = name_filter(router);
         let first = ChildRange::first(parent.clone(), limit.get());
 
         let range = ChildRange {

@@ -1,0 +1,61 @@
+//! Texts of the tree of znodes.
+
+use zooscope_protocol::LockKind;
+use zooscope_protocol::znode::RecipeState;
+
+use crate::format::format_number;
+use crate::text::lock_kind;
+
+/// `free`, `held`, `19 waiting` or `174 queued`. An election, a barrier and a group are only named, because waiting is normal there.
+pub fn recipe_state(state: RecipeState) -> String {
+    match state {
+        RecipeState::Queue { depth } => format!("{} queued", format_number(depth.into())),
+        RecipeState::Lock {
+            kind: kind @ (LockKind::Election | LockKind::Barrier | LockKind::Group),
+            ..
+        } => lock_kind(kind).to_owned(),
+        RecipeState::Lock {
+            waiter_count: Some(count @ 1..),
+            ..
+        } => format!("{} waiting", format_number(count.into())),
+        RecipeState::Lock { held_by: 0, .. } => "free".to_owned(),
+        RecipeState::Lock { .. } => "held".to_owned(),
+    }
+}
+
+/// With one unit and without seconds, so that the list of recent paths stays calm.
+pub fn visit_age(millis: i64) -> String {
+    match millis / 60_000 {
+        ..=0 => "just now".to_owned(),
+        minutes @ 1..60 => format!("{minutes}m ago"),
+        minutes @ 60..1_440 => format!("{}h ago", minutes / 60),
+        minutes => format!("{}d ago", minutes / 1_440),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_locks_are_free_held_or_waited_for() {
+        let state = |kind, held_by, waiter_count| {
+            recipe_state(RecipeState::Lock {
+                kind,
+                held_by,
+                waiter_count,
+            })
+        };
+
+        assert_eq!(state(LockKind::Mutex, 0, Some(0)), "free");
+        assert_eq!(state(LockKind::Mutex, 1, None), "held");
+        assert_eq!(state(LockKind::Mutex, 1, Some(19)), "19 waiting");
+        assert_eq!(state(LockKind::Election, 1, Some(2)), "election");
+    }
+
+    #[test]
+    fn visit_age_has_one_unit() {
+        let ages = [-5, 59_999, 60_000, 3_600_000, 200_000_000].map(visit_age);
+        assert_eq!(ages, ["just now", "just now", "1m ago", "1h ago", "2d ago"]);
+    }
+}
