@@ -186,7 +186,10 @@ async fn commands_export_compare_copy_and_undo() {
         &format!("diff --file FILE /c --zookeeper {connect}"),
     ] {
         let output = run(command, 3).await;
-        assert!(output.starts_with("data            /c/b\n"), "{output}");
+        assert!(
+            output.starts_with("data            /c/b\n  - one\n  + two\n"),
+            "{output}"
+        );
     }
 
     let first_line =
@@ -194,7 +197,7 @@ async fn commands_export_compare_copy_and_undo() {
     let confirmed = async |command: &str| {
         let plan = first_line(run(&format!("{command} --dry-run --json"), 0).await);
         let confirm = plan["confirm"]["expected"].as_str().unwrap();
-        format!("{command} --reason testing --confirm {confirm} --json")
+        format!("{command} --confirm {confirm} --json")
     };
     let change = async |command: &str| {
         let job = first_line(run(&confirmed(command).await, 0).await);

@@ -20,3 +20,4 @@ mod transfers;
 mod undo;
 mod unreadable;
 mod znode_actions;
+mod znode_commands;

@@ -60,7 +60,7 @@ async fn reading_works_directly_and_through_console() {
             "tree /app",
             variables,
             0,
-            &format!("/app/lock/{}", kazoo_contender(1)),
+            &format!("│   └── {}", kazoo_contender(1)),
         )
         .await;
 
@@ -135,7 +135,7 @@ async fn reading_works_directly_and_through_console() {
 
 #[tokio::test]
 async fn wrong_source_is_an_error() {
-    for command in ["history", "release", "requeue"] {
+    for command in ["history", "release", "requeue", "create", "rm"] {
         expect(
             &format!("{command} /a --zookeeper 127.0.0.1:1"),
             &[],
@@ -248,7 +248,7 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     let plan = expect(&dry_run, operator, 0, "Data     \"item 0\" (6 bytes)").await;
     assert!(!plan.contains("/zooscope"), "{plan}");
     expect(
-        &format!("requeue {} --reason fails --json", first.path),
+        &format!("requeue {} --yes --json", first.path),
         operator,
         0,
         "\"outcome\":\"done\"",
