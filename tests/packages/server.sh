@@ -27,7 +27,7 @@ within 30 grep -q ready receiver.log
   documented install/packages.md
   documented runbooks/stuck-lock.md runbooks/deadlock.md runbooks/stopped-queue.md
   documented runbooks/zookeeper-unhealthy.md runbooks/console-unhealthy.md
-  documented subtrees.md configuration.md
+  documented znodes.md subtrees.md configuration.md
   documented install/sign-in.md scripts.md install/alerts.md install/backup.md install/upgrade.md
 } >commands.sh
 cat >>commands.sh <<'END'
