@@ -121,7 +121,7 @@ fn main_action() -> Option<Element> {
 }
 
 /// The keys and their effect. The shortcuts that open a page are in `PAGES`.
-pub(super) const SHORTCUTS: [(&str, &str); 18] = [
+pub(super) const SHORTCUTS: [(&str, &str); 19] = [
     ("Ctrl K", "Search, or run a command"),
     ("/", "Filter (Enter: go to the first row)"),
     ("j  k", "Next and previous row"),

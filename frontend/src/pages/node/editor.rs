@@ -112,7 +112,11 @@ impl Editor {
 
         // A merge needs all data of the other version.
         let is_edited = Memo::new(move |_| editor.is_edited());
-        Effect::new(move || is_edited.get().then(|| load_rest.run(())));
+        Effect::new(move || {
+            if is_edited.get() {
+                load_rest.run(());
+            }
+        });
         Effect::new(move || {
             current.with(|_| ());
             untrack(|| editor.close_if_saved());
