@@ -271,6 +271,8 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     browser
         .wait_until_enabled("[data-testid=edit-button]", true)
         .await;
+    // In the tree, a letter would find a name.
+    browser.press_key(Key::Escape).await;
     browser.type_keys("e").await;
     wait_for_focus(browser, TEXT).await;
     assert_eq!(browser.count(REVIEW).await, 0, "nothing is edited");
@@ -304,6 +306,11 @@ async fn single_key_never_deletes_a_znode() {
     browser.type_keys(&format!("dDxX{}", Key::Backspace)).await;
     short_pause().await;
     assert_eq!(browser.count("dialog").await, 0);
+
+    // The letters may have moved the focus to another name.
+    let row = row_selector("tree", "/single-key/config");
+    open_screen(&browser, &fixture.console, "tree?path=/single-key/config").await;
+    wait_for_focus(&browser, &row).await;
 
     // The Delete key only opens the plan, however often it is pressed.
     browser.press_key(Key::Delete).await;

@@ -67,7 +67,7 @@ async fn selection_is_exported_deleted_and_restored() {
     browser
         .find(&format!("{}:focus", row_selector("tree", "/chosen/a")))
         .await;
-    browser.type_keys("xjxjx").await;
+    browser.type_keys(&format!(" {0} {0} ", Key::Down)).await;
     browser.wait_for_exact_text(COUNT, "3 selected").await;
 
     let right_click = "new MouseEvent('contextmenu', {bubbles: true, cancelable: true, clientX: 300, clientY: 200})";

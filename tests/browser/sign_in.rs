@@ -94,18 +94,30 @@ pub(crate) async fn ended_session_returns_after_sign_in() {
     let fixture = start_with_users("").await;
     let browser = Browser::start().await;
     open_as(&browser, &fixture.console, "ann", "tree?path=/zookeeper").await;
+    browser.find("[data-testid=person][aria-label^=ann]").await;
+    browser.click("bookmark-button").await;
 
-    // Signed out in another window.
+    // Bookmarks belong to their user.
     let logout = fixture.console.url("/api/v1/logout");
-    browser
-        .script(&format!(
-            "fetch('{logout}', {{method: 'POST', headers: {{'x-zooscope': '1'}}}})"
-        ))
-        .await;
-    browser.find(SIGN_IN_FORM).await;
-    sign_in(&browser, "ann").await;
-    wait_until_live(&browser).await;
-    assert_eq!(browser.location().await, "/c/test/tree?path=/zookeeper");
+    for (user, bookmarks) in [("vic", 0), ("ann", 1)] {
+        // Signed out in another window.
+        browser
+            .script(&format!(
+                "fetch('{logout}', {{method: 'POST', headers: {{'x-zooscope': '1'}}}})"
+            ))
+            .await;
+        browser.find(SIGN_IN_FORM).await;
+        sign_in(&browser, user).await;
+        wait_until_live(&browser).await;
+        assert_eq!(browser.location().await, "/c/test/tree?path=/zookeeper");
+
+        browser
+            .find(&format!("[data-testid=person][aria-label^={user}]"))
+            .await;
+        browser
+            .wait_for_count("[data-testid=bookmarks] a", bookmarks)
+            .await;
+    }
     browser.close().await;
 }
 

@@ -219,6 +219,8 @@ async fn subtree_moves_to_another_cluster() {
     browser.open(&console.url("/c/other/tree")).await;
     wait_until_live(&browser).await;
 
+    check_same_path_in_other_cluster(&browser, &console, &target_client).await;
+
     open_screen(&browser, &console, "tree?path=/moving/app").await;
     browser.click_selector(MENU_BUTTON).await;
     browser.click("znode-move").await;
@@ -264,4 +266,36 @@ async fn contents(client: &Client, top: &str) -> BTreeMap<String, Vec<u8>> {
     let tree = read_tree(client, top).await.into_iter();
     tree.map(|(path, data)| (path[top.len()..].to_owned(), data))
         .collect()
+}
+
+/// The cluster `other` does not have `/moving` yet.
+async fn check_same_path_in_other_cluster(browser: &Browser, console: &Console, other: &Client) {
+    const PATH: &str = "/moving/app/config";
+    const DIALOG: &str = "[data-testid=compare-dialog]";
+
+    zookeeper::put(other, "/moving", b"").await;
+    open_screen(browser, console, &format!("tree?path={PATH}")).await;
+    browser.click("bookmark-button").await;
+    browser.click("compare-button").await;
+    browser.wait_for_text(DIALOG, "Only in test").await;
+    browser.click("compare-close").await;
+
+    browser.click("cluster").await;
+    browser
+        .click_selector("[data-testid=cluster-menu] a[href^='/c/other/']")
+        .await;
+    browser
+        .wait_for_exact_text("[data-testid=nearest-parent] a", "/moving")
+        .await;
+    assert_eq!(
+        browser.location().await,
+        format!("/c/other/tree?path={PATH}")
+    );
+    assert_eq!(browser.count("[data-testid=bookmarks] a").await, 0);
+
+    zookeeper::put(other, PATH, b"changed").await;
+    browser.click("compare-button").await;
+    browser.wait_for_text(".diff-line.removed", "changed").await;
+    browser.wait_for_text(".diff-line.added", "value").await;
+    check_appearance(browser, "compare-znode").await;
 }

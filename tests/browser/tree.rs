@@ -1,5 +1,6 @@
 //! The tree page.
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::zookeeper::{self, PERSISTENT, options};
 use harness::{Console, Fixture};
@@ -7,9 +8,11 @@ use serde_json::Value;
 use zookeeper_client::Client;
 
 use crate::FIXTURE;
+use crate::appearance::check_appearance;
+use crate::editor::wait_for_shown;
 use crate::helpers::{
-    has_focus, open_screen, row_paths, row_selector, short_pause, tab_to, wait_for_focus,
-    wait_for_rows,
+    has_focus, open_finder, open_screen, row_paths, row_selector, short_pause, tab_to,
+    wait_for_focus, wait_for_rows,
 };
 
 const CHILDREN: usize = 100_000;
@@ -50,13 +53,16 @@ async fn tree_shows_large_directory_and_html_as_text() {
     check_decoded_item(&browser, &client).await;
     check_html_is_text(&browser, &client).await;
     check_large_directory(&browser).await;
+    check_keys(&browser).await;
+    check_width(&browser).await;
     browser.close().await;
 }
 
 async fn check_changes(browser: &Browser, client: &Client) {
-    toggle(browser, "/tree").await;
-    toggle(browser, "/tree/one").await;
-    for (path, level) in [("/tree", "2"), ("/tree/one/two", "4")] {
+    for folder in ["/tree", "/tree/one"] {
+        browser.click_selector(&row_selector("tree", folder)).await;
+    }
+    for (path, level) in [("/tree", "1"), ("/tree/one/two", "3")] {
         browser
             .wait_for_attribute(&row_selector("tree", path), "aria-level", level)
             .await;
@@ -65,7 +71,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
     browser
         .click_selector(&row_selector("tree", "/tree/one/two"))
         .await;
-    browser.wait_for_text(PANEL, "\"is\": \"JSON\"").await;
+    wait_for_shown(browser, "\"is\": \"JSON\"").await;
     assert!(
         browser
             .location()
@@ -73,11 +79,19 @@ async fn check_changes(browser: &Browser, client: &Client) {
             .ends_with("/tree?path=/tree/one/two")
     );
 
-    client
-        .set_data("/tree/one/two", b"other data", None)
-        .await
-        .unwrap();
-    browser.wait_for_text(PANEL, "other data").await;
+    // The light goes out after a few seconds, which a slow machine may miss.
+    let lit = format!("{}.fresh .updated", row_selector("tree", "/tree/one/two"));
+    browser
+        .wait_for("the changed row is lit", async || {
+            let written = client.set_data("/tree/one/two", b"other data", None).await;
+            let count = browser.count(&lit).await;
+            (count == 1).then_some(()).ok_or(written)
+        })
+        .await;
+    let unchanged = format!("{}.fresh", row_selector("tree", "/zookeeper"));
+    assert_eq!(browser.count(&unchanged).await, 0);
+
+    wait_for_shown(browser, "other data").await;
     client.delete("/tree/one/two", None).await.unwrap();
     browser
         .wait_until_gone(&row_selector("tree", "/tree/one/two"))
@@ -110,14 +124,18 @@ async fn check_decoded_item(browser: &Browser, client: &Client) {
 
     // Until the row has its children, a click on its arrow selects it.
     browser
-        .wait_for_text(&row_selector("tree", "/workers"), "2 znodes")
+        .wait_for_attribute(&row_selector("tree", "/workers"), "aria-expanded", "false")
         .await;
     toggle(browser, "/workers").await;
+
+    let queue = row_selector("tree", "/workers/jobs");
+    browser.wait_for_text(&queue, "1 queued").await;
+    browser.find(&format!("{queue} [data-kind=queue]")).await;
     toggle(browser, "/workers/jobs").await;
     browser.click_selector(&row_selector("tree", item)).await;
-    browser.wait_for_text(PANEL, "\"to\": \"ana\"").await;
+    wait_for_shown(browser, "\"to\": \"ana\"").await;
     browser.click("framing").await;
-    browser.wait_for_text(PANEL, "00 01 00 01 01").await;
+    wait_for_shown(browser, "00 01 00 01 01").await;
 
     toggle(browser, "/workers").await;
 }
@@ -131,7 +149,7 @@ async fn check_html_is_text(browser: &Browser, client: &Client) {
     let row = format!("{ROWS}[data-path^='/html/']");
     browser.wait_for_text(&row, name).await;
     browser.click_selector(&row).await;
-    browser.wait_for_text(PANEL, data).await;
+    wait_for_shown(browser, data).await;
     short_pause().await;
     assert_eq!(
         browser.script("return window.harmed ?? null").await,
@@ -187,6 +205,67 @@ async fn check_large_directory(browser: &Browser) {
             browser.find(&row_selector("tree", "/big/n099999")).await;
         }
     }
+}
+
+/// `/big` is open, and its first children are loaded.
+async fn check_keys(browser: &Browser) {
+    let expect_focus = async |path: &str| {
+        wait_for_focus(browser, &row_selector("tree", path)).await;
+    };
+    let first = row_selector("tree", "/big/n000000");
+    browser.click_selector(&first).await;
+    expect_focus("/big/n000000").await;
+
+    // Outside of the tree, `n` opens a dialog.
+    browser.type_keys("n073421").await;
+    expect_focus("/big/n073421").await;
+    assert_eq!(browser.count("dialog").await, 0);
+
+    for (key, path) in [
+        (Key::Down, "/big/n073422"),
+        (Key::End, "/zookeeper"),
+        (Key::Home, "/big"),
+        (Key::Right, "/big/n000000"),
+        (Key::Left, "/big"),
+    ] {
+        browser.press_key(key).await;
+        expect_focus(path).await;
+    }
+
+    // Enter waits for the row.
+    browser.type_keys(&format!("N05{}", Key::Enter)).await;
+    browser.wait_for_text("h1.path-title", "n050000").await;
+
+    browser.click("tree-collapse").await;
+    browser
+        .wait_until_gone(&format!("{ROWS}[aria-level='2']"))
+        .await;
+    browser.click_selector(&row_selector("tree", "/html")).await;
+    browser.type_keys("tr").await;
+    expect_focus("/tree").await;
+
+    browser.type_keys(&format!("{}gl", Key::Escape)).await;
+    browser.find_id("locks-page").await;
+    browser.type_keys("gt").await;
+}
+
+async fn check_width(browser: &Browser) {
+    const SPLITTER: &str = "[data-testid=tree-splitter]";
+    let expect_width = async |width: u32| {
+        let script = "return document.querySelector('.explorer')?.clientWidth ?? null";
+        browser.wait_for_script(script, width.into()).await;
+    };
+    expect_width(336).await;
+
+    // The splitter is 7 px wide.
+    browser.move_mouse(SPLITTER, [0.5, 10.5], true).await;
+    expect_width(406).await;
+    tab_to(browser, SPLITTER).await;
+    browser.press_key(Key::Left).await;
+    expect_width(390).await;
+
+    browser.reload().await;
+    expect_width(390).await;
 }
 
 #[tokio::test]
@@ -270,7 +349,7 @@ async fn linked_znode_keeps_focus_on_slow_connection() {
     toggle(&browser, "/far").await;
     browser.find(&row_selector("tree", "/far/n000000")).await;
     browser
-        .script("document.querySelector('.rows.t-tree').scrollTop = 1500 * 32")
+        .script("document.querySelector('.rows.t-tree').scrollTop = 1500 * 24")
         .await;
     browser.find(&row_selector("tree", "/far/n001500")).await;
     browser.close().await;
@@ -306,9 +385,8 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
         .unwrap();
     browser.wait_for_text(&billing, "changed").await;
 
-    browser
-        .click_selector("[data-testid=tree-sort] option[value=size]")
-        .await;
+    browser.click("tree-menu-button").await;
+    browser.click_selector("[data-sort=size]").await;
     wait_for_rows(
         &browser,
         "child",
@@ -326,33 +404,103 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
 
     // The filter stays while its results are opened, and ends with another directory.
     browser.click_selector(&billing).await;
-    browser.wait_for_text(PANEL, "changed").await;
+    wait_for_shown(&browser, "changed").await;
     wait_for_focus(&browser, &row_selector("tree", "/values/billing")).await;
     assert_eq!(
         browser.count(&row_selector("tree", "/values/mail")).await,
         0
     );
 
-    browser.click_selector(&row_selector("tree", "/")).await;
+    browser.click("tree-menu-button").await;
+    browser.click("tree-root").await;
     browser.find(&row_selector("tree", "/values/mail")).await;
     assert!(!browser.location().await.contains("q="));
     browser.close().await;
 }
 
 #[tokio::test]
-async fn data_of_a_parent_is_shown_beside_its_children() {
+async fn bookmarks_and_recent_paths_lead_back_to_znodes() {
+    const BOOKMARKS: &str = "[data-testid=bookmarks] a";
+    const RECENT: &str = "[data-testid=recent-paths] a";
+    const TREE_TOP: &str = "return document.querySelector('.t-tree').getBoundingClientRect().top";
+
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
-    zookeeper::put(&client, "/parent", b"its own data").await;
-    zookeeper::put(&client, "/parent/child", b"").await;
-    fixture.console.wait_for_znode("/parent/child").await;
-    open_screen(&browser, &fixture.console, "tree?path=/parent").await;
-    wait_for_rows(&browser, "child", &["/parent/child"]).await;
+    zookeeper::put(&client, "/again", b"its own data").await;
+    for name in ["a", "b", "c"] {
+        zookeeper::put(&client, &format!("/again/{name}"), b"").await;
+    }
+    fixture.console.wait_for_znode("/again/c").await;
+
+    open_screen(&browser, &fixture.console, "tree").await;
+    browser.find(ROWS).await;
+    let top = browser.script(TREE_TOP).await;
+    browser.fill("filter", "/again/a").await;
+    browser.press_key(Key::Enter).await;
+    browser.click("bookmark-button").await;
+
+    for path in ["/again/b", "/again/c"] {
+        browser.click_selector(&row_selector("tree", path)).await;
+    }
     browser
-        .wait_for_exact_text("pre.data", "its own data")
+        .wait_for_attributes(RECENT, "data-path", &["/again/b"])
         .await;
+    assert_eq!(browser.script(TREE_TOP).await, top, "the tree has moved");
+    check_appearance(&browser, "bookmarks").await;
+
+    // Another tab has added a bookmark and left a damaged entry.
+    let change_storage = "const key = Object.keys(localStorage).find(key => key.startsWith('zooscope.paths'));
+        const stored = JSON.parse(localStorage[key]);
+        localStorage[key] = JSON.stringify({...stored, bookmarks: [...stored.bookmarks, 7, '/again']});
+        dispatchEvent(new StorageEvent('storage', {key}))";
+    browser.script(change_storage).await;
+    browser
+        .wait_for_attributes(BOOKMARKS, "data-path", &["/again/a", "/again"])
+        .await;
+
+    // Two keys from any page.
+    open_screen(&browser, &fixture.console, "locks").await;
+    open_finder(&browser).await;
+    browser
+        .wait_for_texts("#found", &["/again/a\nBookmark", "/again/c\nRecent"])
+        .await;
+    browser.press_key(Key::Enter).await;
+    wait_for_focus(&browser, &row_selector("tree", "/again/a")).await;
+
+    // Without storage, a change still works and comes with a warning.
+    browser
+        .script("Storage.prototype.setItem = () => { throw new Error('blocked') }")
+        .await;
+    browser.click("bookmark-button").await;
+    browser.wait_for_text("body", "until you reload").await;
+    browser
+        .wait_for_attributes(BOOKMARKS, "data-path", &["/again"])
+        .await;
+
+    check_phone(&browser).await;
     browser.close().await;
+}
+
+/// A tap on a folder only opens or closes it, because its details would replace the tree.
+async fn check_phone(browser: &Browser) {
+    let folder = row_selector("tree", "/again");
+    browser.set_width(390).await;
+    browser.click_selector(".back-link").await;
+
+    for is_open in ["false", "true"] {
+        browser.click_selector(&format!("{folder} .name")).await;
+        browser
+            .wait_for_attribute(&folder, "aria-expanded", is_open)
+            .await;
+    }
+
+    browser
+        .click_selector(&format!("{folder} [data-testid=tree-details]"))
+        .await;
+    wait_for_shown(browser, "its own data").await;
+    browser.click("tab-children").await;
+    wait_for_rows(browser, "child", &["/again/a", "/again/b", "/again/c"]).await;
 }
 
 async fn toggle(browser: &Browser, path: &str) {

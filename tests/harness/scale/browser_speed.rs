@@ -9,7 +9,7 @@ use crate::console::CLUSTER;
 use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
 
 const LOCKS_ROOT: &str = "/many";
-/// Pixels per frame, which is three rows.
+/// Pixels per frame, which is four rows.
 const SCROLL_STEP: u32 = 96;
 
 #[derive(Debug, Clone)]
