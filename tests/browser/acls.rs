@@ -7,7 +7,8 @@ use harness::zookeeper;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    confirm_plan, open_screen, tab_to, undo_job, wait_for_focus, wait_until_job_done,
+    open_screen, tab_to, undo_job, wait_for_focus, wait_for_input_plan, wait_until_done,
+    wait_until_job_done,
 };
 
 const EDIT: &str = "[data-testid=acl-edit]";
@@ -19,7 +20,12 @@ async fn acl_is_replaced_by_keyboard() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/access/config", b"data").await;
-    open_screen(&browser, &fixture.console, "tree?path=/access/config").await;
+    open_screen(
+        &browser,
+        &fixture.console,
+        "tree?path=/access/config&tab=access",
+    )
+    .await;
     browser.wait_until_enabled(EDIT, true).await;
     tab_to(&browser, EDIT).await;
     browser.press_key(Key::Enter).await;
@@ -29,17 +35,31 @@ async fn acl_is_replaced_by_keyboard() {
     browser
         .type_keys(&format!("{0}ana{0}sesame", Key::Tab))
         .await;
+    let plan = wait_for_input_plan(&browser, &["Old ACLs are saved"]).await;
+    assert!(
+        !plan.contains("console"),
+        "anyone keeps all permissions: {plan}"
+    );
     check_appearance(&browser, "acl").await;
     wait_for_focus(&browser, &format!("{NEW_ENTRY} [data-testid=acl-password]")).await;
     browser.press_key(Key::Enter).await;
-    wait_for_focus(&browser, "[data-testid=plan-reason]").await;
-    confirm_plan(&browser, "ana reads the configuration", "config").await;
+    wait_until_done(&browser).await;
     tab_to(&browser, EDIT).await;
 
     let panel = "[data-testid=node-panel]";
     browser.wait_for_text(panel, "digest:ana").await;
     let acl = client.get_acl("/access/config").await.unwrap().0;
     assert_eq!((acl.len(), acl[1].auth_id().scheme()), (2, "digest"));
+
+    // Only ana would be left.
+    browser.press_key(Key::Enter).await;
+    browser
+        .click_selector(&format!("{NEW_ENTRY} .acl-choice:nth-child(5) input"))
+        .await;
+    browser.click("acl-remove").await;
+    wait_for_input_plan(&browser, &["This locks the console out"]).await;
+    browser.find_id("plan-confirm").await;
+    check_appearance(&browser, "acl-lockout").await;
     browser.close().await;
 }
 
@@ -54,16 +74,16 @@ async fn acl_is_set_for_a_subtree() {
     }
 
     open_screen(&browser, &fixture.console, "tree?path=/access-tree").await;
+    browser.click("tab-access").await;
     browser.click("acl-edit").await;
     browser.click("acl-add").await;
     browser.fill("acl-text", "ana").await;
     browser.fill("acl-password", "sesame").await;
     browser.click("acl-tree").await;
-    check_appearance(&browser, "acl-tree").await;
-    browser.click("acl-review").await;
     browser
         .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
+    check_appearance(&browser, "acl-tree").await;
     browser.fill("plan-reason", "ana reads everything").await;
     browser.click("plan-execute").await;
     wait_until_job_done(&browser).await;

@@ -9,11 +9,13 @@ use zooscope_protocol::Action;
 use crate::appearance::check_appearance;
 use crate::editor::wait_for_shown;
 use crate::helpers::{
-    CHANGED, EXECUTE, PLAN_DIALOG, RELEASE_BUTTON, open_as, start_with_users, wait_until_done,
-    wait_until_job_done, wait_until_live,
+    CHANGED, EXECUTE, PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, start_with_users,
+    wait_for_input_plan, wait_until_done, wait_until_job_done, wait_until_live,
 };
+use crate::znodes::MENU_BUTTON;
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
+const MARKERS: &str = "where the console keeps markers";
 const REQUEST: &str = "[data-testid=plan-request]";
 const CARD: &str = "[data-testid=approval]";
 const APPROVE: &str = "[data-testid=approval] [data-testid=approval-approve]";
@@ -32,6 +34,7 @@ async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Brows
 async fn request_approval(browser: &Browser, reason: &str) -> String {
     browser.click_selector(RELEASE_BUTTON).await;
     browser.wait_for_text(PLAN_DIALOG, "second person").await;
+    browser.wait_for_text(PLAN_DIALOG, MARKERS).await;
     browser.fill("plan-reason", reason).await;
     browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
@@ -49,7 +52,9 @@ async fn request_approval(browser: &Browser, reason: &str) -> String {
 
 #[tokio::test]
 async fn approved_release_is_executed_by_requester() {
-    let fixture = start_with_users(RULES).await;
+    let creation = "[[policy]]\npath = '/apps/**'\nrequire = { approvals = 1 }\n\
+                    allow = { operator = ['create'] }\n";
+    let fixture = start_with_users(&format!("{RULES}{creation}")).await;
     let kazoo = fixture.kazoo().await;
     let observer = fixture.client().await;
     let sessions = kazoo
@@ -107,8 +112,33 @@ async fn approved_release_is_executed_by_requester() {
     );
 
     eve.wait_for_text("main", "No pending approvals").await;
+    zookeeper::put(&observer, "/apps", b"").await;
+    create_with_approval(&fixture.console, &ann, &eve).await;
+    assert!(observer.check_stat("/apps/new").await.unwrap().is_some());
+
     ann.close().await;
     eve.close().await;
+}
+
+/// The requirements, the request and its approval all appear in the dialog that has the fields.
+async fn create_with_approval(console: &Console, ann: &Browser, eve: &Browser) {
+    open_screen(ann, console, "tree?path=/apps").await;
+    ann.click_selector(MENU_BUTTON).await;
+    ann.click("znode-create").await;
+    ann.fill("create-name", "new").await;
+
+    let plan = wait_for_input_plan(ann, &["Creates a znode"]).await;
+    assert!(!plan.contains(MARKERS), "it is the second write: {plan}");
+    ann.wait_for_texts(PLAN_DIALOG, &["second person", "Enter a reason."])
+        .await;
+
+    ann.fill("plan-reason", "a new service").await;
+    ann.click("plan-execute").await;
+    eve.click_selector(APPROVE).await;
+    ann.wait_for_attribute(REQUEST, "data-state", "approved")
+        .await;
+    ann.click("plan-execute").await;
+    wait_until_done(ann).await;
 }
 
 #[tokio::test]

@@ -67,6 +67,13 @@ pub(crate) async fn plan_text(browser: &Browser) -> String {
         .await
 }
 
+/// Waits until a dialog with fields shows the plan of their input, with these texts.
+pub(crate) async fn wait_for_input_plan(browser: &Browser, parts: &[&str]) -> String {
+    browser
+        .wait_for_texts("[data-testid=input-plan][aria-busy=false]", parts)
+        .await
+}
+
 /// Fills in the plan dialog, executes the plan, and returns the audit id.
 pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: &str) -> String {
     submit_plan(browser, reason, confirmation).await;

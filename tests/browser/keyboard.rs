@@ -251,8 +251,14 @@ async fn znode_is_found_edited_and_restored_by_keyboard() {
         press(&browser, "znode-menu-button").await;
         press(&browser, "znode-create").await;
         type_into(&browser, "create-name", "child").await;
-        press(&browser, "create-review").await;
+        crate::helpers::wait_for_input_plan(&browser, &["Creates a znode"]).await;
         execute_by_keyboard(&browser, "").await;
+
+        // The new znode is selected.
+        browser.script("history.back()").await;
+        browser
+            .wait_for_editor_text("editor-text", "host=b\nport=10")
+            .await;
         press(&browser, "znode-menu-button").await;
         press(&browser, "znode-delete-tree").await;
         execute_by_keyboard(&browser, &name).await;

@@ -145,7 +145,8 @@ async fn null_data_is_shown_as_null() {
     let browser = Browser::start().await;
     zookeeper::put(&fixture.client().await, PATH, b"").await;
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
-    browser.wait_for_text("main", "No data.").await;
+    browser.wait_for_editor_text("editor-text", "").await;
+    assert!(!browser.text("main").await.contains("is null"));
 
     // The other client cannot write null.
     let options = ConnectOptions {

@@ -8,8 +8,8 @@ use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    OUTCOME, confirm_plan, execute_by_keyboard, open_screen, press, row_selector, short_pause,
-    type_into, wait_for_focus,
+    EXECUTE, NEWEST_TOAST, OUTCOME, confirm_plan, execute_by_keyboard, open_screen, press,
+    row_selector, short_pause, type_into, wait_for_focus, wait_for_input_plan, wait_until_done,
 };
 
 /// In the panel of the selected znode.
@@ -25,17 +25,19 @@ async fn znode_is_created_deleted_and_restored_by_keyboard() {
     open_screen(&browser, &fixture.console, "tree?path=/znodes").await;
     wait_for_focus(&browser, &row_selector("tree", "/znodes")).await;
 
+    browser.press_key(Key::Escape).await;
     browser.type_keys("n").await;
     wait_for_focus(&browser, "[data-testid=create-name]").await;
     browser.type_keys("existing/b/c").await;
-    type_into(&browser, "create-data", "by keyboard").await;
-    press(&browser, "create-review").await;
-    execute_by_keyboard(&browser, "").await;
+    browser.wait_for_editor_text("create-data", "").await;
+    browser.type_keys(&format!("{}by keyboard", Key::Tab)).await;
+    wait_for_input_plan(&browser, &["11 bytes", "the parent /znodes/existing/b"]).await;
+    browser.press_with(Key::Control, 's').await;
+    wait_until_done(&browser).await;
 
     let path = "/znodes/existing/b/c";
     assert_eq!(client.get_data(path).await.unwrap().0, b"by keyboard");
 
-    open_screen(&browser, &fixture.console, &format!("tree?path={path}")).await;
     let row = row_selector("tree", path);
     wait_for_focus(&browser, &row).await;
     open_menu(&browser).await;
@@ -93,25 +95,29 @@ async fn znode_is_created_in_each_width() {
         browser.click_selector(MENU_BUTTON).await;
         browser.click("znode-create").await;
         browser.fill("create-name", &width.to_string()).await;
-        browser.click("create-review").await;
+        wait_for_input_plan(&browser, &["Creates a znode"]).await;
         confirm_plan(&browser, "a test", "").await;
-        browser
-            .find(&row_selector("child", &format!("/widths/{width}")))
-            .await;
+        wait_for_selection(&browser, &format!("/widths/{width}")).await;
     }
+
+    open_screen(&browser, &fixture.console, "tree?path=/widths").await;
 
     check_appearance(&browser, "directory").await;
     browser.click_selector(MENU_BUTTON).await;
     browser.find("[data-testid=znode-create]:enabled").await;
     check_appearance(&browser, "znode-menu").await;
     browser.click("znode-create").await;
-    browser.find_id("create-name").await;
+    browser.fill("create-name", "a/b/c").await;
+    browser
+        .replace_editor_text("create-data", r#"{"a":1}"#)
+        .await;
+    wait_for_input_plan(&browser, &["7 bytes", "/widths/a/b"]).await;
     check_appearance(&browser, "create").await;
     browser.close().await;
 }
 
 #[tokio::test]
-async fn new_znode_accepts_an_absolute_path() {
+async fn sequential_znode_is_selected_and_undone_with_parents() {
     let fixture = FIXTURE.get().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
@@ -124,11 +130,27 @@ async fn new_znode_accepts_an_absolute_path() {
     open_screen(&browser, &fixture.console, "tree?path=/absolute/selected").await;
     browser.click_selector(MENU_BUTTON).await;
     browser.click("znode-create").await;
-    browser.fill("create-name", "/absolute/new").await;
-    browser.click("create-review").await;
-    confirm_plan(&browser, "a test", "").await;
+    browser.fill("create-name", "child").await;
+    wait_for_input_plan(&browser, &["already exists"]).await;
+    assert!(!browser.is_enabled(EXECUTE).await);
 
-    assert!(client.check_stat("/absolute/new").await.unwrap().is_some());
+    browser.fill("create-name", "/absolute/a/b/run-").await;
+    browser.click_selector("dialog .segment:nth-child(2)").await;
+    let parents = "the parents /absolute/a and /absolute/a/b";
+    wait_for_input_plan(&browser, &[parents, "appends a number"]).await;
+    browser.click("plan-execute").await;
+    wait_until_done(&browser).await;
+    wait_for_selection(&browser, "/absolute/a/b/run-0000000000").await;
+
+    browser.click("toast-lead").await;
+    browser
+        .wait_for_text(NEWEST_TOAST, "Undid the creation")
+        .await;
+    wait_for_selection(&browser, "/absolute").await;
+    assert_eq!(
+        client.list_children("/absolute").await.unwrap(),
+        ["selected"]
+    );
     browser.close().await;
 }
 
@@ -175,6 +197,11 @@ async fn refused_deletion_keeps_the_row() {
         1
     );
     browser.close().await;
+}
+
+async fn wait_for_selection(browser: &Browser, path: &str) {
+    let script = "return new URLSearchParams(location.search).get('path')";
+    browser.wait_for_script(script, path.into()).await;
 }
 
 async fn open_menu(browser: &Browser) {

@@ -49,8 +49,10 @@ const FIND_BROKEN_WORDS: &str = r"
 /// A desktop and a phone.
 pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];
 
-/// An open dialog plans again every few seconds. That is refused once its target has changed, also by the action itself.
-const REFUSED_PLANS: [&str; 2] = [
+/// An open dialog plans again every few seconds. That is refused once its target has changed, also by the action itself. A form also
+/// plans half-typed input.
+const REFUSED_PLANS: [&str; 3] = [
+    "/plans?dry_run=true - Failed to load resource: the server responded with a status of 4",
     "/plans - Failed to load resource: the server responded with a status of 404",
     "/plans - Failed to load resource: the server responded with a status of 409",
 ];
