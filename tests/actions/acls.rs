@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use harness::console::CLUSTER;
 use harness::queue_fixture::refusal_code;
-use harness::zookeeper::{self, PERSISTENT, SESSION_TIMEOUT};
-use harness::{Console, Fixture, TIMEOUT, confirmation, eventually};
+use harness::zookeeper::{self, Options, PERSISTENT, SESSION_TIMEOUT};
+use harness::{Console, Fixture, TIMEOUT, confirmation, eventually, write_private_file};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Client, Error, Permission};
-use zooscope_protocol::action::{Restore, SetAcl};
+use zooscope_protocol::action::{Restore, SetAcl, WarningCode};
 use zooscope_protocol::job::{
     JobAction, JobProgress, JobRequest, JobState, SelectedJob, SelectedTree, Selection,
 };
@@ -95,6 +95,57 @@ async fn password_gives_access_until_acl_is_restored() {
         RefusalCode::NothingToRestore
     );
     check_secrets(console, &executed.audit_id).await;
+}
+
+#[tokio::test]
+async fn lockout_is_announced_only_if_it_would_happen() {
+    // The digest is that of `super:admin`.
+    let java = vec![
+        "-Dzookeeper.DigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs="
+            .to_owned(),
+    ];
+    let options = Options {
+        java,
+        ..zookeeper::options()
+    };
+    let server = zookeeper::start(options).await;
+    let connect = server.connect();
+    zookeeper::put(&zookeeper::client(&connect).await, "/app/config", b"").await;
+
+    let folder = tempfile::tempdir().unwrap();
+    let start = async |user: &str, password: &str| {
+        let file = write_private_file(folder.path(), user, password);
+        let config = format!(
+            "[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\n\
+             [cluster.auth]\nscheme = 'digest'\nuser = '{user}'\npassword_file = '{}'\n",
+            file.display()
+        );
+        let console = Console::start_configured(&config).await;
+        console.wait_until_live(TIMEOUT).await;
+        console
+    };
+
+    let ana = start("ana", PASSWORD).await;
+    let own = format!("password:ana:{PASSWORD}");
+    let other = "password:ana:another";
+    let loses = Some(WarningCode::ConsoleLosesAccess);
+    for (acl, expected) in [
+        (vec![(own.as_str(), 31)], None),
+        (vec![(other, 31)], loses),
+        (vec![("world:anyone", 1), (own.as_str(), 16)], None),
+        (vec![("world:anyone", 15), (other, 31)], loses),
+        (vec![(own.as_str(), 30)], loses),
+        (vec![("ip:127.0.0.0/8", 17)], None),
+        (vec![("ip:10.0.0.0/8", 31)], loses),
+    ] {
+        assert_eq!(ana.lockout_warning("/app", &acl).await, expected, "{acl:?}");
+    }
+
+    let super_user = start("super", "admin").await;
+    assert_eq!(
+        super_user.lockout_warning("/app", &[(other, 31)]).await,
+        None
+    );
 }
 
 async fn check_secrets(console: &Console, audit_id: &str) {

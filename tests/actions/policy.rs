@@ -568,6 +568,29 @@ async fn denial_applies_to_actions_without_path() {
 }
 
 #[tokio::test]
+async fn dry_run_is_neither_stored_nor_audited() {
+    let rules = "[[policy]]\npath = '/closed/**'\ndeny = { admin = ['create'] }\n";
+    let fixture = Fixture::start_with_rules(rules).await;
+    let bob = fixture.console.sign_in("bob").await;
+    let denials = async || {
+        let audit: AuditPage = bob.get_json("/audit?outcome=denied").await;
+        audit.items.len()
+    };
+
+    for (query, is_kept) in [("?dry_run=true", false), ("", true)] {
+        let route = format!("/clusters/test/plans{query}");
+        let create = |path: &str| json!({"type": "create", "path": path});
+
+        let denied = bob.post(&route, &create("/closed/a")).await;
+        assert_eq!(denied.error_response().code, RefusalCode::Forbidden);
+        assert_eq!(denials().await, usize::from(is_kept));
+
+        let plan: Plan = bob.post(&route, &create("/open")).await.json();
+        assert_eq!(bob.execute_plan(&plan, "key").await.is_ok(), is_kept);
+    }
+}
+
+#[tokio::test]
 async fn only_final_actions_need_a_typed_name() {
     let rules = "[[policy]]\npath = '/final/**'\ndeny = { admin = ['restore'] }\n";
     let fixture = Fixture::start_with_rules(rules).await;
@@ -611,7 +634,8 @@ async fn only_production_needs_a_reason_for_a_copy() {
         let fixture = Fixture::start_with_users("", rules, &cluster).await;
         let client = fixture.client().await;
         let bob = fixture.console.sign_in("bob").await;
-        for path in ["/source/a", "/used/b"] {
+        // The first write to a cluster is always reviewed.
+        for path in ["/source/a", "/used/b", "/zooscope/ops"] {
             zookeeper::put(&client, path, b"data").await;
         }
 

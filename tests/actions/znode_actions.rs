@@ -216,6 +216,29 @@ async fn znode_is_created_with_parents_and_their_acl() {
         console.execute_action(&create(path, mode)).await;
         assert_eq!(client.get_data(path).await.unwrap().0, b"new");
     }
+
+    check_undo_of_creations(&fixture).await;
+}
+
+async fn check_undo_of_creations(fixture: &Fixture) {
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    let execute = async |path, mode| console.execute_action(&create(path, mode)).await.1;
+
+    let plain = execute("/undone/b/c", CreateMode::Persistent).await;
+    console.execute_action(&restore(&plain)).await;
+    assert!(client.check_stat("/undone").await.unwrap().is_none());
+
+    // Another znode has the prefix as its name, and the same data.
+    let sequential = execute("/shared/b/run-", CreateMode::Sequential).await;
+    zookeeper::put(&client, "/shared/b/run-", b"new").await;
+    let (undo, _) = console.execute_action(&restore(&sequential)).await;
+    assert_eq!(undo.excluded.len(), 2, "the parents are in use");
+    assert_eq!(client.list_children("/shared/b").await.unwrap(), ["run-"]);
+
+    let edited = execute("/edited", CreateMode::Persistent).await;
+    zookeeper::put(&client, "/edited", b"newer").await;
+    assert!(console.plan(&restore(&edited)).await.is_err());
 }
 
 #[tokio::test]

@@ -124,7 +124,7 @@ async fn commands_read_and_change_znodes() {
 async fn create_takes_any_data(shell: &Shell) {
     let create = "zooscope create /new/a/b text";
     let plan = format!("{create} --dry-run");
-    shell.expect(&plan, 0, "Also creates `/new/a`").await;
+    shell.expect(&plan, 0, "`/new` and `/new/a`").await;
     assert_eq!(shell.data("/new").await, None);
 
     let create = format!("{create} --yes");

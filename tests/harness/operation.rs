@@ -124,6 +124,29 @@ impl ApiClient {
         self.review(&Action::DeleteTree(target)).await
     }
 
+    /// The warning of a lock-out for an ACL of `scheme:id` and permissions. Asserts that the plan for the subtree has the same.
+    pub async fn lockout_warning(&self, path: &str, acl: &[(&str, u32)]) -> Option<WarningCode> {
+        let entry = |(grantee, permissions): &(&str, u32)| {
+            let (scheme, id) = grantee.split_once(':').expect("a scheme and an ID");
+            json!({"scheme": scheme, "id": id, "permissions": permissions})
+        };
+        let acl: Vec<Value> = acl.iter().map(entry).collect();
+        let action = json!({"type": "set_acl", "acl_version": 0, "acl": acl});
+
+        let target = json!(self.wait_for_target(path).await);
+        let subtree = json!({"action": action, "select": {"tree": target}});
+        let subtree = self.review(&subtree).await;
+        let single = self.review(&with_options(action, target)).await;
+
+        let codes = [
+            WarningCode::ConsoleLosesAccess,
+            WarningCode::ConsoleMayLoseAccess,
+        ];
+        let warning = |review: &Review| codes.into_iter().find(|code| review.has_warning(*code));
+        assert_eq!(warning(&single), warning(&subtree), "{acl:?}");
+        warning(&single)
+    }
+
     /// Executes a plan, and waits until it has ended.
     pub async fn try_run(
         &self,

@@ -14,6 +14,7 @@ use harness::{Console, TIMEOUT, eventually, write_private_file};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Error, Permission, SaslOptions};
+use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::{ClusterStatus, Outcome, Role};
 
 pub(crate) const MIRROR_PASSWORD: &str = "mirror-canary-7af3";
@@ -477,6 +478,32 @@ async fn release_lock(console: &Console, app: &Client) {
     );
 }
 
+/// `with_both` is the warning for an ACL that names the mirror and the actor.
+async fn check_lockouts(
+    console: &Console,
+    app: &Client,
+    [mirror, actor, other]: [&str; 3],
+    with_both: Option<WarningCode>,
+) {
+    zookeeper::put(app, "/access/config", b"").await;
+
+    for (acl, expected) in [
+        ([("world:anyone", 1), (actor, 31)], None),
+        ([(mirror, 1), (actor, 31)], with_both),
+        (
+            [(other, 1), (actor, 31)],
+            Some(WarningCode::ConsoleMayLoseAccess),
+        ),
+        (
+            [(mirror, 1), (other, 31)],
+            Some(WarningCode::ConsoleLosesAccess),
+        ),
+    ] {
+        let warning = console.lockout_warning("/access", &acl).await;
+        assert_eq!(warning, expected, "{acl:?}");
+    }
+}
+
 async fn connection_error(console: &Console) -> String {
     eventually("an error is shown", TIMEOUT, async || {
         let info = console.cluster_info().await.info;
@@ -508,6 +535,13 @@ async fn sasl_authenticates_mirror_and_actor() {
     let config = |password: &str| cluster_config(&connect, "sasl", password, folder.path());
     let console = Console::start_configured(&config(MIRROR_PASSWORD)).await;
     release_lock(&console, &app).await;
+    check_lockouts(
+        &console,
+        &app,
+        ["sasl:mirror", "sasl:actor", "sasl:app"],
+        None,
+    )
+    .await;
 
     let marker = app.list_children("/zooscope/ops").await.unwrap().remove(0);
     let denied = app
@@ -584,6 +618,16 @@ async fn certificate_authenticates_mirror_and_actor() {
     );
     let console = Console::start_configured(&config).await;
     release_lock(&console, &app).await;
+
+    // Only the server knows the name in the mirror's own certificate.
+    let grantees = ["x509:CN=mirror", "x509:CN=actor", "x509:CN=app"];
+    check_lockouts(
+        &console,
+        &app,
+        grantees,
+        Some(WarningCode::ConsoleMayLoseAccess),
+    )
+    .await;
 
     let console = Console::start_configured(&format!("{secure}{ca}")).await;
     let error = connection_error(&console).await;
