@@ -12,6 +12,7 @@ mod blind_spots;
 mod busy_lists;
 mod charts;
 mod clusters;
+mod code_editor;
 mod connection;
 mod cross_site;
 mod data;

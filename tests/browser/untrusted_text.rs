@@ -23,18 +23,23 @@ const FIND_PROBLEMS: &str = r#"
     if (window.harmed) problems.push("a script ran");
     if (({}).polluted !== undefined || Object.keys(Object.prototype).length) problems.push("Object.prototype was changed");
     for (const line of window.cspViolations) problems.push(`CSP violation: ${line}`);
-    const injected = "[data-evil], x-evil, img, iframe, object, embed, base, math, details[ontoggle], plaintext, xmp, frame, meta[http-equiv], form[action*=evil]";
-    for (const element of document.querySelectorAll(injected)) problems.push(`injected element: ${element.outerHTML.slice(0, 200)}`);
+    const shadowRoots = [...document.querySelectorAll("*")].flatMap(element => element.shadowRoot ?? []);
+    const all = selector => [document, ...shadowRoots].flatMap(root => [...root.querySelectorAll(selector)]);
+    // The editor puts empty images beside its marks, for the cursor.
+    const injected = "[data-evil], x-evil, img:not(.cm-widgetBuffer), iframe, object, embed, base, math, details[ontoggle], plaintext, xmp, frame, meta[http-equiv], form[action*=evil]";
+    for (const element of all(injected)) problems.push(`injected element: ${element.outerHTML.slice(0, 200)}`);
     // Uses the browser's own Unicode tables.
     const hidden = /(?![\n\r\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
     const check = (where, text) => { if (hidden.test(text)) problems.push(`invisible character in ${where}: ${JSON.stringify(text.slice(0, 200))}`); };
     check("the title", document.title);
-    const texts = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
-    while (texts.nextNode()) check(`<${texts.currentNode.parentElement?.localName} class="${texts.currentNode.parentElement?.className}">`, texts.currentNode.data);
-    for (const element of document.querySelectorAll("*")) {
+    for (const root of [document.documentElement, ...shadowRoots]) {
+        const texts = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
+        while (texts.nextNode()) check(`<${texts.currentNode.parentElement?.localName} class="${texts.currentNode.parentElement?.className}">`, texts.currentNode.data);
+    }
+    for (const element of all("*")) {
         for (const {name, value} of element.attributes) {
             if (name.startsWith("on")) problems.push(`injected attribute: ${name}`);
-            if (name === "title" || name === "placeholder" || name === "alt" || name.startsWith("aria-")) check(`${name} of <${element.localName}>`, value);
+            if (name === "title" || name === "placeholder" || name === "alt" || name === "data-error" || name.startsWith("aria-")) check(`${name} of <${element.localName}>`, value);
             if (["href", "src", "action"].includes(name) && !/^(\/|#|https?:)/.test(value)) problems.push(`injected URL: ${value.slice(0, 200)}`);
         }
     }
@@ -181,9 +186,11 @@ async fn untrusted_text_is_harmless_on_every_screen() {
 
         let name = format!("n{index:03}");
         browser.wait_for_text(".crumbs", &name).await;
-        browser
-            .wait_for_text("[data-testid=node-panel]", "Access")
-            .await;
+        let is_shown = async || match browser.editor_text("editor-text").await {
+            shown if shown.is_empty() && !text.is_empty() => Err(shown),
+            _ => Ok(()),
+        };
+        browser.wait_for("the data is shown", is_shown).await;
         assert_harmless(&browser, &format!("{path}: {text:?}")).await;
     }
 

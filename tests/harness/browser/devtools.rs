@@ -36,6 +36,13 @@ impl Browser {
         self.script_as("return window.cspViolations").await
     }
 
+    /// Lets all requests fail whose URL matches one of the patterns, which have `*` as a wildcard. Replaces earlier patterns.
+    pub async fn block_requests(&self, patterns: &[&str]) {
+        self.devtools("Network.enable", json!({})).await;
+        self.devtools("Network.setBlockedURLs", json!({"urls": patterns}))
+            .await;
+    }
+
     /// The new network events of the DevTools protocol. Needs [`BrowserOptions::record_network`].
     pub async fn network_events(&self) -> Vec<Value> {
         let lines = self.log_lines("performance").await;
