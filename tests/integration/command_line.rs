@@ -52,7 +52,8 @@ async fn reading_works_directly_and_through_console() {
     let url = fixture.console.url("");
     for source in [("ZOOSCOPE_ZOOKEEPER", &*connect), ("ZOOSCOPE_URL", &url)] {
         let variables = &[source, ("ZOOSCOPE__THRESHOLDS__WAITING_S", "[1, 1, 3600]")];
-        expect("locks", variables, 0, "/app/lock  mutex or election  ann").await;
+        let locks = expect("locks", variables, 0, "/app/lock  mutex*  ann").await;
+        assert!(locks.contains("\n* A mutex or an election"), "{locks}");
         expect("who /app/lock", variables, 0, "waiting  bob\\u{202e}").await;
         expect("ensemble", variables, 0, "  standalone  ").await;
         expect("queues --json", variables, 0, "\"depth\":3").await;

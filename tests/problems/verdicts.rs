@@ -123,7 +123,7 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
 
     let url = fixture.console.url("");
     for (command, part) in [
-        (&["locks"][..], "1 on standby"),
+        (&["locks"][..], "  1        standby\n"),
         (&["who", "/app/leader"], "\nstandby  "),
         (&["who", "/locks/deploy"], ": mutex or election, "),
         (&["who", "/locks/order-17"], ", usually held for "),

@@ -278,7 +278,7 @@ fn families(families: &[LockFamily], now: Timestamp) -> String {
             "CONTENDED",
             "WAITERS",
             "RATE",
-            "LONGEST WAIT",
+            "MAX WAIT",
         ],
         families.iter().map(row),
     )
@@ -286,6 +286,10 @@ fn families(families: &[LockFamily], now: Timestamp) -> String {
 
 fn locks(mut items: Vec<LockBody>) -> String {
     items.sort_by(|first, second| first.lock.order(&second.lock, Default::default()));
+    let footnote = match items.iter().any(|item| is_kind_unknown(&item.lock)) {
+        true => Tone::Muted.paint("* A mutex or an election: their znodes look the same.") + "\n",
+        false => String::new(),
+    };
 
     let row = |LockBody {
                    lock,
@@ -302,38 +306,34 @@ fn locks(mut items: Vec<LockBody>) -> String {
             ))
         };
         let held = cell(length(lock.time_held(), held_ms));
-        let longest_wait = cell(length(lock.longest_wait(), longest_wait_ms));
+        let waiters = lock.waiters_are_known().then_some(lock.waiter_count);
+        let longest_wait = match (lock.kind, waiters) {
+            (LockKind::Election, Some(1..)) => "standby".to_owned(),
+            _ => cell(length(lock.longest_wait(), longest_wait_ms)),
+        };
 
-        let is_election = lock.kind == LockKind::Election;
-        let waiters = match lock.waiter_count {
-            _ if !lock.waiters_are_known() => cell(()),
-            count @ 1.. if is_election => format!("{count} on standby"),
-            count => cell(count),
+        let kind = match is_kind_unknown(&lock) {
+            true => "mutex*".to_owned(),
+            false => cell(lock.kind),
         };
 
         [
             cell(&lock.path),
-            kind(&lock),
+            kind,
             holder(&lock),
             held,
             cell(usual_hold(&lock)),
-            waiters,
+            cell(waiters),
             longest_wait,
         ]
     };
 
     table(
         [
-            "LOCK",
-            "KIND",
-            "HOLDER",
-            "HELD",
-            "USUALLY",
-            "WAITERS",
-            "LONGEST WAIT",
+            "LOCK", "KIND", "HOLDER", "HELD", "USUALLY", "WAITERS", "MAX WAIT",
         ],
         items.into_iter().map(row),
-    )
+    ) + &footnote
 }
 
 fn usual_hold(lock: &Lock) -> Option<String> {
@@ -343,11 +343,8 @@ fn usual_hold(lock: &Lock) -> Option<String> {
     ))
 }
 
-fn kind(lock: &Lock) -> String {
-    match lock.kind_evidence {
-        KindEvidence::Missing => "mutex or election".to_owned(),
-        _ => cell(lock.kind),
-    }
+fn is_kind_unknown(lock: &Lock) -> bool {
+    lock.kind_evidence == KindEvidence::Missing
 }
 
 pub(super) fn holder(lock: &Lock) -> String {
@@ -498,10 +495,13 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
     let usual =
         usual_hold(lock).map_or_else(String::new, |usual| format!(", usually held for {usual}"));
 
+    let kind = match is_kind_unknown(lock) {
+        true => "mutex or election".to_owned(),
+        false => cell(lock.kind),
+    };
     let title = format!(
-        "{}: {}, {} ({}){usual}",
+        "{}: {kind}, {} ({}){usual}",
         Tone::Name.paint(cell(path)),
-        kind(lock),
         one_line(&recipe.to_string()),
         cell(confidence)
     );
