@@ -4,7 +4,10 @@ use zooscope_protocol::AclEntry;
 use zooscope_protocol::compare::{ComparedZnode, DifferenceKind, ShownData};
 use zooscope_protocol::diff::{DiffKind, DiffLine, diff_lines, folded_range, line_end_note};
 
-use super::terminal::{Tone, one_line};
+use super::terminal::{STANDARD_WIDTH, Tone, break_data, one_line};
+
+/// The rest of a line, after the label of a plan and the sign.
+pub(super) const DATA_WIDTH: usize = STANDARD_WIDTH - 13;
 
 /// The source has the sign `-`, and the target `+`.
 pub(super) fn znode_changes(compared: &ComparedZnode, kind: DifferenceKind) -> Vec<String> {
@@ -98,25 +101,33 @@ fn text_changes(before: &str, after: &str) -> Vec<String> {
         let kind = run[0].kind;
         let folded = folded_range(kind, run.len(), index == 0, index + 1 == runs.len());
 
-        lines.extend(run[..folded.start].iter().map(signed_line));
+        lines.extend(run[..folded.start].iter().flat_map(signed_lines));
         if !folded.is_empty() {
             lines.push(fold_line(kind, folded.len()));
         }
-        lines.extend(run[folded.end..].iter().map(signed_line));
+        lines.extend(run[folded.end..].iter().flat_map(signed_lines));
     }
     lines
 }
 
-fn signed_line(line: &DiffLine) -> String {
+/// A long line continues after `↪`.
+fn signed_lines(line: &DiffLine) -> Vec<String> {
     // A carriage return would overwrite the sign. That of a CRLF is no part of the line.
     let text = line.text.strip_suffix('\r').unwrap_or(&line.text);
     let text = text.replace('\r', "\\r").replace('\n', "\\n");
+    // A tab has no fixed width.
+    let text = text.replace('\t', "\\t");
 
-    match line.kind {
-        DiffKind::Same => format!("  {text}"),
-        DiffKind::Removed => Tone::Bad.paint(format!("- {text}")),
-        DiffKind::Added => Tone::Good.paint(format!("+ {text}")),
-    }
+    let signed = |(index, piece): (usize, &str)| {
+        let link = if index == 0 { ' ' } else { '↪' };
+        match line.kind {
+            DiffKind::Same => format!(" {link}{piece}"),
+            DiffKind::Removed => Tone::Bad.paint(format!("-{link}{piece}")),
+            DiffKind::Added => Tone::Good.paint(format!("+{link}{piece}")),
+        }
+    };
+    let pieces = break_data(&text, DATA_WIDTH);
+    pieces.into_iter().enumerate().map(signed).collect()
 }
 
 /// A fold has at least two lines.
@@ -167,6 +178,15 @@ mod tests {
                 r#"+   "b":3"#,
                 "  }"
             ]
+        );
+    }
+
+    #[test]
+    fn long_line_continues_with_its_sign() {
+        let start = "x".repeat(DATA_WIDTH);
+        assert_eq!(
+            changes(b"", format!("{start} y").as_bytes()),
+            [format!("+ {start}"), "+↪ y".to_owned()]
         );
     }
 

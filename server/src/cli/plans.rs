@@ -10,8 +10,8 @@ use zooscope_protocol::job::{Job, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::PlanRequest;
 use zooscope_protocol::{Action, Bytes, Step};
 
-use super::changes::{data_changes, data_size};
-use super::terminal::{Stream, Tone, one_line, pad};
+use super::changes::{DATA_WIDTH, data_changes, data_size};
+use super::terminal::{STANDARD_WIDTH, Stream, Tone, break_data, one_line, pad, wrap};
 
 pub(super) const MAX_LISTED_ZNODES: usize = 20;
 const LABEL_WIDTH: usize = 7;
@@ -116,7 +116,7 @@ impl PlanText {
         let data = match work.preview.as_deref() {
             Some(Preview { before, after, .. }) => match (before, after) {
                 (Some(before), Some(after)) => data_changes(before, after),
-                _ => before.iter().chain(after).map(data_line).collect(),
+                _ => before.iter().chain(after).flat_map(data_lines).collect(),
             },
             None if work.data_masked => vec!["It is masked, and so not shown.".to_owned()],
             None => Vec::new(),
@@ -178,7 +178,7 @@ impl PlanText {
     fn add_lines(&mut self, label: &str, lines: impl IntoIterator<Item = String>) {
         for (index, line) in lines.into_iter().enumerate() {
             let label = if index == 0 { label } else { "" };
-            self.text += &(labelled(label, Tone::Muted, &line) + "\n");
+            self.text += &(wrap(&labelled(label, Tone::Muted, &line), STANDARD_WIDTH) + "\n");
         }
     }
 }
@@ -192,11 +192,11 @@ fn labelled(label: &str, tone: Tone, text: &str) -> String {
 }
 
 /// The start of the data, with its size.
-fn data_line(data: &ShownData) -> String {
+fn data_lines(data: &ShownData) -> Vec<String> {
     const MAX_BYTES: usize = 200;
 
     let Some(Bytes(bytes)) = &data.bytes else {
-        return data_size(data);
+        return vec![data_size(data)];
     };
     let start = &bytes[..bytes.len().min(MAX_BYTES)];
     let text = one_line(&String::from_utf8_lossy(start));
@@ -205,7 +205,10 @@ fn data_line(data: &ShownData) -> String {
     } else {
         ""
     };
-    format!("\"{text}{rest}\" ({})", data_size(data))
+
+    let line = format!("\"{text}{rest}\" ({})", data_size(data));
+    let pieces = break_data(&line, DATA_WIDTH);
+    pieces.into_iter().map(str::to_owned).collect()
 }
 
 pub(super) fn difference_line(difference: &ZnodeDifference) -> String {

@@ -235,6 +235,25 @@ pub(crate) fn hang(label: &str, text: &str, columns: usize) -> String {
     lines.join("\n")
 }
 
+/// Breaks data after any character, because its spaces matter. There is always one piece.
+pub(crate) fn break_data(text: &str, columns: usize) -> Vec<&str> {
+    let mut pieces = Vec::new();
+    let mut start = 0;
+    let mut used = 0;
+
+    for (index, c) in text.char_indices() {
+        let needed = width(c.encode_utf8(&mut [0; 4]));
+        if used + needed > columns {
+            pieces.push(&text[start..index]);
+            (start, used) = (index, 0);
+        }
+        used += needed;
+    }
+
+    pieces.push(&text[start..]);
+    pieces
+}
+
 /// Splits a line after its label and the gap, or else after its indent.
 fn split_label(line: &str, max_width: usize) -> (&str, &str) {
     let content = line.trim_start_matches(' ');
@@ -281,6 +300,7 @@ mod tests {
     #[test]
     fn chinese_characters_take_two_columns() {
         assert_eq!(wrap("订单 订单 订单", 10), "订单 订单\n订单");
+        assert_eq!(break_data("a订单 b", 4), ["a订", "单 b"]);
         assert_eq!(pad("订单", 5), "订单 ");
     }
 

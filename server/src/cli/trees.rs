@@ -23,6 +23,7 @@ use super::files::FilesFlags;
 use super::moment::Moment;
 use super::plans::{difference_line, summary};
 use super::source::Source;
+use super::terminal::{Stream, wrap};
 use super::{Failure, folder, one_line, print};
 
 /// The changed lines of each znode cost a request.
@@ -337,7 +338,7 @@ async fn describe_differences(
     let mut detailed = 0;
 
     for difference in &comparison.items {
-        text += &(difference_line(difference) + "\n");
+        text += &(wrap(&difference_line(difference), Stream::Output.width()) + "\n");
 
         let is_changed = matches!(
             difference.kind,

@@ -12,7 +12,7 @@ use zooscope_protocol::{
 use super::Failure;
 use super::changes::acl_entry;
 use super::client::{Client, Json};
-use super::terminal::{Tone, one_line, pad};
+use super::terminal::{Stream, Tone, hang, one_line, pad, width};
 
 const UNKNOWN: &str = "-";
 const STAT_NAME_WIDTH: usize = 16;
@@ -60,6 +60,7 @@ pub(super) async fn read_children(
 pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result<String, Failure> {
     let mut text = Tone::Name.paint(one_line(root.as_str())) + "\n";
     let mut open = read_branches(client, root, 1, "").await?;
+    let columns = Stream::Output.width();
 
     while let Some(branch) = open.pop() {
         let (fork, stem) = match branch.is_last {
@@ -68,12 +69,12 @@ pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result
         };
         let is_expanded = branch.level < depth;
 
-        text += &Tone::Muted.paint(format!("{}{fork}", branch.indent));
-        text += &tree_label(&branch.child, is_expanded);
-        text.push('\n');
+        let head = Tone::Muted.paint(format!("{}{fork}", branch.indent)) + &name(&branch.child);
+        let indent = branch.indent + stem;
+        let details = details(&branch.child, is_expanded);
+        text += &tree_lines(&head, details.as_deref(), &indent, columns);
 
         if is_expanded && branch.child.num_children > 0 {
-            let indent = branch.indent + stem;
             match read_branches(client, &branch.path, branch.level + 1, &indent).await {
                 // It was deleted after its parent was listed.
                 Err(failure) if failure.refusal == Some(RefusalCode::NoNode) => {}
@@ -107,12 +108,30 @@ async fn read_branches(
     children.into_iter().rev().enumerate().map(branch).collect()
 }
 
-fn tree_label(child: &Child, is_expanded: bool) -> String {
-    let name = match child.num_children {
-        1.. => Tone::Name.paint(one_line(&child.name)),
-        _ => one_line(&child.name),
+/// Details that have no room beside the name stand below it, after the lines of the tree in `indent`.
+fn tree_lines(head: &str, details: Option<&str>, indent: &str, columns: usize) -> String {
+    let Some(details) = details else {
+        return format!("{head}\n");
     };
 
+    let line = format!("{head}  {}", Tone::Muted.paint(details));
+    if width(&line) <= columns {
+        return line + "\n";
+    }
+
+    let wrapped = hang("", details, columns.saturating_sub(width(indent)));
+    let below = |line| Tone::Muted.paint(format!("{indent}{line}")) + "\n";
+    format!("{head}\n{}", wrapped.lines().map(below).collect::<String>())
+}
+
+fn name(child: &Child) -> String {
+    match child.num_children {
+        1.. => Tone::Name.paint(one_line(&child.name)),
+        _ => one_line(&child.name),
+    }
+}
+
+fn details(child: &Child, is_expanded: bool) -> Option<String> {
     let children = match child.num_children {
         1 if !is_expanded => Some("1 child".to_owned()),
         count @ 2.. if !is_expanded => Some(format!("{count} children")),
@@ -131,11 +150,7 @@ fn tree_label(child: &Child, is_expanded: bool) -> String {
     ];
 
     let details: Vec<String> = details.into_iter().flatten().collect();
-    if details.is_empty() {
-        return name;
-    }
-    let details = format!("({})", one_line(&details.join(", ")));
-    format!("{name}  {}", Tone::Muted.paint(details))
+    (!details.is_empty()).then(|| format!("({})", one_line(&details.join(", "))))
 }
 
 fn recipe_kind(state: RecipeState) -> &'static str {
@@ -204,4 +219,19 @@ fn without_hash(entry: &AclEntry) -> String {
     let mut entry = entry.clone();
     entry.remove_password_hash();
     acl_entry(&entry)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::terminal::unpainted;
+
+    #[test]
+    fn long_details_move_below_the_name() {
+        let details = Some("(kazoo.Lock, 3 children)");
+        let lines = |columns| unpainted(&tree_lines("├── pay", details, "│   ", columns));
+
+        assert_eq!(lines(33), "├── pay  (kazoo.Lock, 3 children)\n");
+        assert_eq!(lines(20), "├── pay\n│   (kazoo.Lock, 3\n│   children)\n");
+    }
 }

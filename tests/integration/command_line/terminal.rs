@@ -103,6 +103,8 @@ pub(super) async fn check_listings(fixture: &Fixture) {
         (&format!("who {LOCK}"), &kazoo_contender(1)),
         (&history, HOLDER),
         (&format!("ls {LOCK}"), &members[0]),
+        ("tree /services --depth 6", &kazoo_contender(1)),
+        (&format!("stat {LOCK}"), LOCK),
         ("problems --explain", "Fix:"),
         ("ensemble", "UPTIME"),
         (&format!("release {LOCK} --dry-run --verbose"), &members[0]),
