@@ -241,7 +241,7 @@ pub(super) async fn execute(
     let (last_line, undo_arguments) = match job {
         Some(job) => (
             jobs::report(client, &job, &answer, omissions, completeness).await?,
-            format!("--job {}", job.digest),
+            Some(format!("--job {}", job.digest)),
         ),
         None if needs_approval => {
             return Err(Failure::runtime(
@@ -251,7 +251,8 @@ pub(super) async fn execute(
         None => {
             let result: ExecutionResult = from_json(&answer)?;
             let line = report(&result, &body.plan, &omissions, completeness)?;
-            (line, result.audit_id)
+            let is_done = result.outcome == Outcome::Done;
+            (line, is_done.then_some(result.audit_id))
         }
     };
     if flags.json {
@@ -259,9 +260,11 @@ pub(super) async fn execute(
     }
 
     print(last_line + "\n")?;
-    if body.requirements.undo {
+    if body.requirements.undo
+        && let Some(arguments) = undo_arguments
+    {
         let connection = flags.connection.repeated();
-        let hint = format!("To undo: zooscope undo {undo_arguments}{connection}");
+        let hint = format!("To undo: zooscope undo {arguments}{connection}");
         note_unwrapped(&Tone::Muted.paint(one_line(&hint)));
     }
     Ok(())

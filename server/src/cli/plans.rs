@@ -116,7 +116,8 @@ impl PlanText {
         let data = match work.preview.as_deref() {
             Some(Preview { before, after, .. }) => match (before, after) {
                 (Some(before), Some(after)) => data_changes(before, after),
-                _ => before.iter().chain(after).flat_map(data_lines).collect(),
+                (None, Some(new)) => data_changes(&ShownData::whole(Some(b"")), new),
+                (old, None) => old.iter().flat_map(data_lines).collect(),
             },
             None if work.data_masked => vec!["It is masked, and so not shown.".to_owned()],
             None => Vec::new(),
