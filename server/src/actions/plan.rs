@@ -21,12 +21,12 @@ use zooscope_changes::Payloads;
 use zooscope_cluster::Reread;
 use zooscope_model::{Revision, plan_following};
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::action::{Batch, Confirmation};
+use zooscope_protocol::action::{Batch, Confirmation, SetData};
 use zooscope_protocol::job::{
     JobAction, JobRequest, LeftOverFilter, SelectedJob, SelectedTree, SelectedTrees, Selection,
 };
 use zooscope_protocol::operation::Requirements;
-use zooscope_protocol::{Action, Plan, Refusal, Step, Target, ZnodePath, Zxid};
+use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, Target, ZnodePath, Zxid};
 
 use self::defaults::{resolve_defaults, resolve_job_defaults};
 use self::effects::marker_directory_effect;
@@ -245,6 +245,12 @@ async fn plan_by_selection(
 fn znodes_to_reread(action: &Action) -> Reread<'_> {
     match action {
         Action::DeleteTree(target) => Reread::subtree(&target.path),
+        // No watch reports the creation of a znode that the console cannot read.
+        Action::Delete(target) | Action::SetData(SetData { target, .. })
+            if target.version == Stat::UNKNOWN_VERSION =>
+        {
+            Reread::subtree(&target.path)
+        }
         // These begin with a comparison, which reads both sides again.
         Action::Import(_) | Action::Copy(_) | Action::Move(_) => Reread::Nothing,
         action => action.path().map_or(Reread::Nothing, Reread::Znode),
