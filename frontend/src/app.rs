@@ -186,12 +186,13 @@ fn provide_state() {
 
     let operations = Operations::follow(user, clock);
     provide_context(operations);
-    let reviews = Reviews::new(stream, router, toasts);
+    let drafts = Drafts::new(router, user);
+    provide_context(drafts);
+    let reviews = Reviews::new(stream, router, toasts, drafts);
     provide_context(reviews);
     show_job_toasts(stream, operations, reviews, router, toasts);
 
     provide_context(Permissions::new(user, router));
-    provide_context(Drafts::new(router));
 
     let cluster_name = Memo::new(move |_| router.cluster());
     let cluster = ClusterState::follow(stream, rewind, user, cluster_name.into());

@@ -77,7 +77,7 @@ class Editor {
       EditorView.updateListener.of((update) => this.#report(update)),
       // Always on: when it is switched on, CodeMirror lays out all of a long line once, which can take minutes.
       EditorView.lineWrapping,
-      keys(listeners.onSave),
+      keys(() => this.#save()),
       lineNumbers(),
       folding,
       highlightActiveLine(),
@@ -168,6 +168,12 @@ class Editor {
       this.#checkLater();
     }
     if (docChanged || selectionSet) this.#reportCursor();
+  }
+
+  // The last key may have made or repaired an error.
+  #save() {
+    this.#check();
+    this.#listeners.onSave();
   }
 
   #reportCursor() {

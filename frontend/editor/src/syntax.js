@@ -39,7 +39,7 @@ function jsonError(text) {
 
 function yamlError(text) {
   // The parser's own search for duplicate keys takes quadratic time.
-  const documents = parseAllDocuments(text, { prettyErrors: false, uniqueKeys: false });
+  const documents = parseAllDocuments(text, { prettyErrors: false, uniqueKeys: false, intAsBigInt: true });
 
   for (const document of documents.empty ? [documents] : documents) {
     if (document.errors.some((error) => error.code === "RESOURCE_EXHAUSTION")) throw new RangeError("nested too deeply");

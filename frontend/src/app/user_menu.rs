@@ -14,7 +14,7 @@ use crate::components::{
 };
 use crate::format::{browser_name, format_duration};
 use crate::router::sign_in_url;
-use crate::state::{CurrentUser, Fetch, Load, Theme, Toasts, capabilities, use_fetch};
+use crate::state::{CurrentUser, Drafts, Fetch, Load, Theme, Toasts, capabilities, use_fetch};
 use crate::{api, text};
 
 /// The dialogs that the menu opens.
@@ -89,12 +89,14 @@ fn theme_control() -> impl IntoView {
 fn menu_panel(session: &UserBody, open: RwSignal<bool>, dialogs: MenuDialogs) -> AnyView {
     let user = expect_context::<CurrentUser>();
     let toasts = expect_context::<Toasts>();
+    let drafts = expect_context::<Drafts>();
     let can_step_up = matches!(session.mode, AuthMode::Static | AuthMode::Oidc);
     let can_sign_out = can_step_up || session.mode == AuthMode::Invitation;
 
     let press_sign_out = move |_| {
         toasts.run(async move {
             api::sign_out().await?;
+            drafts.clear();
             let _ = window().location().replace(&sign_in_url(None));
             Ok(())
         });

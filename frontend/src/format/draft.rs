@@ -20,13 +20,21 @@ pub enum Encoding {
 /// What turns the text in the editor into the stored bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextEncoding {
-    /// The stored JSON, if it has one line and is edited with indentation.
-    one_line: Option<Arc<str>>,
+    layout: Layout,
     has_bom: bool,
     /// Whether all lines end with CRLF. If only some do, their CR is a part of the text.
     is_crlf: bool,
     charset: Charset,
     compression: Option<Compression>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Layout {
+    AsTyped,
+    /// The text is indented, and is saved with the spacing of this JSON.
+    OneLine(Arc<str>),
+    /// The text was invalid when it should return to one line. It is saved as typed, until it is edited as JSON again.
+    WasOneLine(Arc<str>),
 }
 
 /// Why a draft cannot be saved.
@@ -85,7 +93,7 @@ impl Draft {
 
         let draft = Self {
             encoding: Encoding::Text(TextEncoding {
-                one_line: None,
+                layout: Layout::AsTyped,
                 has_bom: stored.starts_with(BOM),
                 is_crlf,
                 charset,
@@ -114,12 +122,17 @@ impl Draft {
     pub fn with_indentation(mut self) -> Self {
         let is_one_line = !self.text.trim().contains('\n');
         let indented = is_one_line.then(|| self.formatted()).flatten();
+        let Encoding::Text(encoding) = &mut self.encoding else {
+            return self;
+        };
 
-        if let (Encoding::Text(encoding), Some(indented)) = (&mut self.encoding, indented)
-            && encoding.one_line.is_none()
-        {
-            encoding.one_line = Some(self.text.as_str().into());
-            self.text = indented;
+        match (&encoding.layout, indented) {
+            (Layout::OneLine(_), _) | (Layout::AsTyped, None) => {}
+            (_, Some(indented)) => {
+                encoding.layout = Layout::OneLine(self.text.as_str().into());
+                self.text = indented;
+            }
+            (Layout::WasOneLine(stored), None) => encoding.layout = Layout::OneLine(stored.clone()),
         }
         self
     }
@@ -127,11 +140,18 @@ impl Draft {
     /// The text as it is saved. Invalid JSON keeps its indentation, and is then saved with it.
     #[must_use]
     pub fn without_indentation(mut self) -> Self {
-        if let Ok(text) = self.saved_text() {
-            self.text = text;
-        }
-        if let Encoding::Text(encoding) = &mut self.encoding {
-            encoding.one_line = None;
+        let saved = self.saved_text();
+
+        if let Encoding::Text(encoding) = &mut self.encoding
+            && let Layout::OneLine(stored) = &encoding.layout
+        {
+            match saved {
+                Ok(text) => {
+                    encoding.layout = Layout::AsTyped;
+                    self.text = text;
+                }
+                Err(_) => encoding.layout = Layout::WasOneLine(stored.clone()),
+            }
         }
         self
     }
@@ -145,15 +165,11 @@ impl Draft {
         })
     }
 
-    /// Whether it has the content of this data, which another compressor may have packed differently.
-    pub fn is_same_as(&self, data: &[u8]) -> bool {
-        let Ok(plain) = self.uncompressed_data() else {
-            return false;
-        };
-
+    /// Whether two values are the same to this draft. Another compressor may pack the same content differently.
+    pub fn has_same_content(&self, data: &[u8], other: &[u8]) -> bool {
         match self.compression() {
-            Some(_) => Compression::remove(data).is_some_and(|(_, stored)| stored == plain),
-            None => data == plain,
+            Some(_) => Compression::remove(data) == Compression::remove(other),
+            None => data == other,
         }
     }
 
@@ -191,7 +207,10 @@ impl Draft {
     }
 
     fn one_line(&self) -> Option<&str> {
-        self.text_encoding()?.one_line.as_deref()
+        match &self.text_encoding()?.layout {
+            Layout::OneLine(stored) => Some(stored),
+            Layout::AsTyped | Layout::WasOneLine(_) => None,
+        }
     }
 
     fn compression(&self) -> Option<Compression> {
@@ -220,7 +239,7 @@ impl Draft {
         };
 
         let names = [
-            encoding.one_line.is_some().then_some("Stored on one line"),
+            self.is_indented().then_some("Stored on one line"),
             Some(encoding.charset.name()),
             encoding.has_bom.then_some("BOM"),
             encoding.is_crlf.then_some("CRLF"),
@@ -229,11 +248,15 @@ impl Draft {
         names.into_iter().flatten().collect()
     }
 
+    /// Whether the text is a valid JSON object or array.
+    pub fn is_json(&self) -> bool {
+        self.text.trim_start().starts_with(['{', '[']) && json::is_valid(&self.text, false)
+    }
+
     /// The JSON with one value on each line. Only white space changes. `None` if the text is no JSON object or array, or would become
     /// too large to save.
     pub fn formatted(&self) -> Option<String> {
-        let has_members = self.text.trim_start().starts_with(['{', '[']);
-        if !has_members || !json::is_valid(&self.text, false) {
+        if !self.is_json() {
             return None;
         }
 
@@ -312,12 +335,12 @@ mod tests {
     fn compression_and_character_set_are_kept() {
         let stored = Compression::Gzip.apply(b"\xff\xfea\0");
         let mut draft = Draft::in_charset(&stored, Charset::Utf16Le);
-        assert!(draft.text == "a" && draft.is_same_as(&stored));
+        assert!(draft.text == "a" && draft.has_same_content(&draft.data().unwrap(), &stored));
 
         draft.text.push('b');
         let saved = Compression::remove(&draft.data().unwrap());
         assert_eq!(saved, Some((Compression::Gzip, b"\xff\xfea\0b\0".to_vec())));
-        assert!(!draft.is_same_as(&stored));
+        assert!(!draft.has_same_content(&draft.data().unwrap(), &stored));
 
         let two_streams = Compression::Gzip.apply(b"a").repeat(2);
         assert!(
@@ -401,7 +424,11 @@ mod tests {
 
         draft.text = "two words".to_owned();
         assert_eq!(draft.data(), Err(DraftError::InvalidJson));
-        assert_eq!(draft.without_indentation().data().unwrap(), b"two words");
+        let mut draft = draft.without_indentation();
+        assert_eq!(draft.data().unwrap(), b"two words");
+
+        draft.text = "[\n  1.50,\n  4\n]".to_owned();
+        assert_eq!(draft.with_indentation().data().unwrap(), b"[1.50,4]\r\n");
     }
 
     #[test]
@@ -528,7 +555,7 @@ mod tests {
         );
 
         parts.prop_map(|(charset, compression, [has_bom, is_crlf])| TextEncoding {
-            one_line: None,
+            layout: Layout::AsTyped,
             has_bom,
             is_crlf,
             charset,
@@ -565,7 +592,7 @@ mod tests {
         fn only_the_edited_value_changes(text in prop_oneof![json_text(), yaml_text(), plain_text()], encoding in encoding()) {
             let stored = store(&text.replace(VALUE, "77.70"), &encoding);
             let mut draft = Draft::in_charset(&stored, encoding.charset);
-            prop_assert!(draft.is_text() && draft.is_same_as(&stored));
+            prop_assert!(draft.is_text());
             prop_assert_eq!(draft.data(), Ok(stored));
 
             draft.text = draft.text.replace("77.70", "\"x, y\"");

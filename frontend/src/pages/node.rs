@@ -8,6 +8,8 @@ mod tabs;
 mod values;
 mod watchers;
 
+use std::time::Duration;
+
 use leptos::prelude::*;
 use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::request::NodeRequest;
@@ -35,6 +37,7 @@ use crate::{api, text};
 
 /// ZooKeeper's default `jute.maxbuffer`. More data is loaded only on request.
 const FIRST_BYTES: usize = 1024 * 1024;
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The znode with its data and ACL, from the HTTP API.
 type FetchedNode = Fetch<Node>;
@@ -75,6 +78,9 @@ pub(crate) fn node_panel(
 
     let max_bytes = RwSignal::new(FIRST_BYTES);
     let fetched = fetch_node(node, max_bytes);
+    fetched.refresh_every(RETRY_INTERVAL, move || {
+        fetched.error().is_some() && node.read().as_ref().is_some_and(|node| node.truncated)
+    });
     let load_rest = Callback::new(move |()| max_bytes.set(NodeRequest::MAX_BYTES));
 
     let znode = OpenZnode {

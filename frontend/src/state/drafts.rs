@@ -1,50 +1,90 @@
 //! Edits of data that are not saved yet. They stay in memory while other pages are open, and are never stored, because data may be secret.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use leptos::prelude::*;
 use zooscope_protocol::Node;
 
 use crate::format::Draft;
 use crate::router::Router;
+use crate::state::CurrentUser;
 
 /// The unsaved edit of one znode.
 #[derive(Clone)]
 pub(crate) struct UnsavedEdit {
     /// The version that the user started to edit.
-    pub(crate) original: Node,
+    pub(crate) original: Arc<Node>,
     pub(crate) draft: Draft,
+    pub(crate) reviewed: Option<Arc<ReviewedEdit>>,
+}
+
+/// What was last sent to the review dialog.
+pub(crate) struct ReviewedEdit {
+    pub(crate) draft: Draft,
+    pub(crate) data: Vec<u8>,
+    /// Whether `data` also has changes of others.
+    pub(crate) is_merged: bool,
+}
+
+impl UnsavedEdit {
+    /// Whether `data` was sent to the review dialog, and the user has typed nothing since.
+    pub(crate) fn is_saved_as(&self, data: &[u8]) -> bool {
+        let is_same =
+            |reviewed: &ReviewedEdit| reviewed.data == data && reviewed.draft == self.draft;
+        self.reviewed.as_deref().is_some_and(is_same)
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct DraftKey {
+struct Key {
     cluster: String,
     path: String,
+}
+
+#[derive(Default)]
+struct Slot {
+    edit: ArcRwSignal<Option<UnsavedEdit>>,
+    open_editors: usize,
+}
+
+impl Slot {
+    fn has_edit(&self) -> bool {
+        self.edit.read_untracked().is_some()
+    }
 }
 
 /// The unsaved edits of all clusters.
 #[derive(Clone, Copy)]
 pub(crate) struct Drafts {
     router: Router,
-    edits: RwSignal<HashMap<DraftKey, UnsavedEdit>>,
+    slots: RwSignal<HashMap<Key, Slot>>,
 }
 
 impl Drafts {
-    /// The browser asks before it closes or reloads a page with drafts.
-    pub(crate) fn new(router: Router) -> Self {
-        let edits = RwSignal::new(HashMap::new());
+    /// The browser asks before it closes or reloads a page with drafts. They are discarded when another user signs in.
+    pub(crate) fn new(router: Router, user: CurrentUser) -> Self {
+        let drafts = Self {
+            router,
+            slots: RwSignal::default(),
+        };
 
         let _ = window_event_listener_untyped("beforeunload", move |event| {
-            if !edits.read_untracked().is_empty() {
+            if drafts.slots.read_untracked().values().any(Slot::has_edit) {
                 event.prevent_default();
             }
         });
-        Self { router, edits }
+
+        let subject = Memo::new(move |_| user.with(|session| session.subject.clone()));
+        Effect::new(move || {
+            subject.with(|_| ());
+            drafts.clear();
+        });
+        drafts
     }
 
-    /// A znode of the current cluster. Reactive.
-    pub(crate) fn key(self, path: &str) -> DraftKey {
-        DraftKey {
+    fn key(self, path: &str) -> Key {
+        Key {
             cluster: self.router.cluster(),
             path: path.to_owned(),
         }
@@ -52,18 +92,48 @@ impl Drafts {
 
     /// Whether a znode of the current cluster has a draft. Reactive.
     pub(crate) fn has(self, path: &str) -> bool {
-        self.edits.read().contains_key(&self.key(path))
+        let slots = self.slots.read();
+        let slot = slots.get(&self.key(path));
+        slot.is_some_and(|slot| slot.edit.read().is_some())
     }
 
-    pub(crate) fn get(self, key: &DraftKey) -> Option<UnsavedEdit> {
-        self.edits.read_untracked().get(key).cloned()
-    }
+    /// The edit of a znode of the current cluster, for its editor. What the signal holds when the editor closes is kept.
+    pub(crate) fn open(self, path: &str) -> RwSignal<Option<UnsavedEdit>> {
+        let key = untrack(|| self.key(path));
 
-    /// `None` removes the draft.
-    pub(crate) fn set(self, key: &DraftKey, edit: Option<UnsavedEdit>) {
-        self.edits.maybe_update(|edits| match edit {
-            Some(edit) => edits.insert(key.clone(), edit).is_none(),
-            None => edits.remove(key).is_some(),
+        let mut slots = self.slots.write();
+        slots.retain(|_, slot| slot.open_editors > 0 || slot.has_edit());
+        let slot = slots.entry(key.clone()).or_default();
+        slot.open_editors += 1;
+
+        on_cleanup(move || {
+            self.slots.try_update_untracked(|slots| {
+                if let Some(slot) = slots.get_mut(&key) {
+                    slot.open_editors -= 1;
+                }
+            });
         });
+        slot.edit.clone().into()
+    }
+
+    /// Ends the edit that was saved as `data`. An open editor does that itself, when it has the new version to show.
+    pub(crate) fn remove_saved(self, cluster: &str, path: &str, data: &[u8]) {
+        let key = Key {
+            cluster: cluster.to_owned(),
+            path: path.to_owned(),
+        };
+
+        if let Some(slot) = self.slots.read_untracked().get(&key)
+            && slot.open_editors == 0
+        {
+            slot.edit
+                .update(|edit| drop(edit.take_if(|edit| edit.is_saved_as(data))));
+        }
+    }
+
+    pub(crate) fn clear(self) {
+        for slot in self.slots.read_untracked().values() {
+            slot.edit.set(None);
+        }
     }
 }

@@ -22,7 +22,7 @@ use crate::api::{ApiError, Execution, StoredPlan};
 use crate::browser::after_dialog_closes;
 use crate::format::{Charset, Level, identity_name};
 use crate::router::{Page, Route, Router};
-use crate::state::{Stream, Toast, ToastAction, ToastLink, Toasts};
+use crate::state::{Drafts, Stream, Toast, ToastAction, ToastLink, Toasts};
 use crate::{api, text};
 
 const MAX_REMEMBERED_JOBS: usize = 10;
@@ -420,6 +420,7 @@ pub(crate) struct Reviews {
     progress: RwSignal<HashMap<ActionTarget, Progress>>,
     router: Router,
     toasts: Toasts,
+    drafts: Drafts,
 }
 
 impl Reviews {
@@ -434,7 +435,7 @@ impl Reviews {
         });
     }
 
-    pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts) -> Self {
+    pub(crate) fn new(stream: Stream, router: Router, toasts: Toasts, drafts: Drafts) -> Self {
         let progress = RwSignal::<HashMap<ActionTarget, Progress>>::default();
 
         let is_mirrored = move |target: &ActionTarget, progress: &Progress| match progress {
@@ -453,6 +454,7 @@ impl Reviews {
         Self {
             open: RwSignal::new(None),
             shown_job: RwSignal::new(None),
+            drafts,
             background_job: RwSignal::new(None),
             requested_jobs: StoredValue::new(Vec::new()),
             is_undo_next: StoredValue::new(false),
@@ -660,6 +662,11 @@ impl Reviews {
             if let (Review::Action(review), Stage::Finished(result)) = (&review, &next)
                 && result.outcome == Outcome::Done
             {
+                if let Action::SetData(SetData { target, data }) = &review.action {
+                    self.drafts
+                        .remove_saved(&review.cluster, target.path.as_str(), &data.0);
+                }
+
                 let shortfall = text::shortfall(result, executed.plan.excluded_count());
                 if stage.is_disposed() {
                     return self.show_result(review, &executed, result, shortfall);

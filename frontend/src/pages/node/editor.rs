@@ -3,6 +3,8 @@
 mod conflict;
 mod pane;
 
+use std::sync::Arc;
+
 use leptos::prelude::*;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
@@ -16,7 +18,9 @@ use crate::components::{EditorStatus, Syntax, latest};
 use crate::format::{DataFormat, Draft, DraftError, Language, Merge, MergeRegion};
 use crate::pages::node::data::ViewState;
 use crate::router::Router;
-use crate::state::{Drafts, Fetch, Permissions, Reviews, UnsavedEdit, expected_node, use_fetch};
+use crate::state::{
+    Drafts, Fetch, Permissions, ReviewedEdit, Reviews, UnsavedEdit, expected_node, use_fetch,
+};
 use crate::{api, text};
 
 /// The author of a change is searched among this many of the newest entries.
@@ -29,15 +33,9 @@ const PLAIN_TEXT: DataFormat = DataFormat::Text(Language::Text);
 enum SaveError {
     Unchanged,
     OpenConflict,
+    InvalidMerge,
     TooLarge,
     Draft(DraftError),
-}
-
-/// What was last sent to the review dialog.
-struct Reviewed {
-    draft: Draft,
-    /// With the changes of others, if they were merged.
-    data: Vec<u8>,
 }
 
 #[derive(Clone, Copy)]
@@ -57,23 +55,17 @@ pub(super) struct Editor {
     merge: Memo<Option<Merge>>,
     choices: RwSignal<Vec<Choice>>,
     result: Memo<Result<Vec<u8>, SaveError>>,
-    reviewed: StoredValue<Option<Reviewed>>,
     load_rest: Callback<()>,
 }
 
 impl Editor {
     /// Continues with the draft that the user has left at `path`. `load_rest` makes `node` load all of its data.
     pub(super) fn new(path: &ZnodePath, node: Memo<Option<Node>>, load_rest: Callback<()>) -> Self {
-        let drafts = expect_context::<Drafts>();
-        let key = untrack(|| drafts.key(path.as_str()));
-        let restored = drafts.get(&key);
-
+        let edit = expect_context::<Drafts>().open(path.as_str());
         let view = ViewState::of_node(node);
-        if let Some(edit) = &restored {
-            view.charset.set(edit.draft.charset());
+        if let Some(edit) = &*edit.read_untracked() {
+            restore_view(view, edit);
         }
-        let edit = RwSignal::new(restored);
-        Effect::new(move || drafts.set(&key, edit.get()));
 
         let current = latest(move || node.get().filter(has_all_data));
         let unedited = Memo::new(move |_| {
@@ -90,7 +82,7 @@ impl Editor {
             let merged = merge
                 .read()
                 .as_ref()
-                .map(|merge| resolve(merge, &choices.read()))
+                .map(|merge| resolve(merge, draft, &choices.read()))
                 .transpose()?;
             data_to_save(merged.as_ref().unwrap_or(draft), current.read().as_ref())
         });
@@ -106,20 +98,19 @@ impl Editor {
             merge,
             choices,
             result,
-            reviewed: StoredValue::new(None),
             load_rest,
         };
 
         // A merge needs all data of the other version.
-        let is_edited = Memo::new(move |_| editor.is_edited());
+        let needs_rest = Memo::new(move |_| editor.is_edited() && editor.is_truncated());
         Effect::new(move || {
-            if is_edited.get() {
+            if needs_rest.get() {
                 load_rest.run(());
             }
         });
         Effect::new(move || {
             current.with(|_| ());
-            untrack(|| editor.close_if_saved());
+            untrack(|| editor.follow_save());
         });
         editor
     }
@@ -127,6 +118,10 @@ impl Editor {
     /// Whether there is a draft. Reactive.
     pub(super) fn is_edited(self) -> bool {
         self.edit.read().is_some()
+    }
+
+    fn is_truncated(self) -> bool {
+        self.node.read().as_ref().is_some_and(|node| node.truncated)
     }
 
     fn with_draft<T>(self, read: impl FnOnce(&Draft) -> T) -> Option<T> {
@@ -185,8 +180,9 @@ impl Editor {
     fn change(self, apply: impl FnOnce(&mut Draft)) {
         let start = || {
             Some(UnsavedEdit {
-                original: self.current.get_untracked()?,
+                original: Arc::new(self.current.get_untracked()?),
                 draft: self.unedited.get_untracked()?,
+                reviewed: None,
             })
         };
         let Some(mut edit) = self.edit.get_untracked().or_else(start) else {
@@ -206,26 +202,28 @@ impl Editor {
     fn discard(self) {
         self.edit.set(None);
         self.choices.set(Vec::new());
-        self.reviewed.set_value(None);
     }
 
-    fn close_if_saved(self) {
+    /// Called for each new version of the znode.
+    fn follow_save(self) {
+        let (Some(mut edit), Some(current)) = (self.edit.get(), self.current.get()) else {
+            return;
+        };
         if self.merge.read().is_none() {
             return;
         }
 
-        let is_reviewed_version = self.reviewed.with_value(|reviewed| {
-            let current = self.current.read();
-            let Some((reviewed, current)) = reviewed.as_ref().zip(current.as_ref()) else {
-                return false;
-            };
-            reviewed.data == current.data.0
-                && self.with_draft(|draft| *draft == reviewed.draft) == Some(true)
-        });
+        if edit.is_saved_as(&current.data.0) || *self.result.read() == Err(SaveError::Unchanged) {
+            return self.discard();
+        }
 
-        // The user may have been on another page while the change was approved.
-        if is_reviewed_version || *self.result.read() == Err(SaveError::Unchanged) {
-            self.discard();
+        // The user has typed on since the save, and must not get a conflict with that.
+        let is_own =
+            |reviewed: &ReviewedEdit| !reviewed.is_merged && reviewed.data == current.data.0;
+        if edit.reviewed.as_deref().is_some_and(is_own) {
+            edit.original = Arc::new(current);
+            edit.reviewed = None;
+            self.edit.set(Some(edit));
         }
     }
 
@@ -262,6 +260,9 @@ impl Editor {
         Some(match self.result.read().as_ref().err()? {
             SaveError::Unchanged => "No changes.",
             SaveError::OpenConflict => "Choose a version first.",
+            SaveError::InvalidMerge => {
+                "The merged JSON is not valid. Change your text, or choose another version."
+            }
             SaveError::TooLarge => "The data must not exceed 16 MB.",
             SaveError::Draft(DraftError::InvalidJson) => text::FIX_SYNTAX,
             SaveError::Draft(DraftError::InvalidBase64) => "This is not valid base64.",
@@ -272,7 +273,7 @@ impl Editor {
     }
 
     fn review(self, reviews: Reviews) {
-        let (Some(node), Some(edit), Ok(data)) = (
+        let (Some(node), Some(mut edit), Ok(data)) = (
             self.current.get_untracked(),
             self.edit.get_untracked(),
             self.result.get_untracked(),
@@ -281,10 +282,12 @@ impl Editor {
         };
 
         let charset = edit.draft.charset();
-        self.reviewed.set_value(Some(Reviewed {
-            draft: edit.draft,
+        edit.reviewed = Some(Arc::new(ReviewedEdit {
+            draft: edit.draft.clone(),
             data: data.clone(),
+            is_merged: self.merge.read_untracked().is_some(),
         }));
+        self.edit.set(Some(edit));
 
         reviews.start_save(expected_node(&node), data, charset);
     }
@@ -292,6 +295,20 @@ impl Editor {
 
 fn has_all_data(node: &Node) -> bool {
     node.readable && !node.truncated
+}
+
+/// Selects the format in which a draft was written.
+fn restore_view(view: ViewState, edit: &UnsavedEdit) {
+    let charset = edit.draft.charset();
+    let is_indented_at_first = Draft::in_charset(&edit.original.data.0, charset).is_indented();
+    view.charset.set(charset);
+
+    if !edit.draft.is_text() {
+        view.reset(true);
+        view.select_format(DataFormat::Base64);
+    } else if is_indented_at_first && !edit.draft.is_indented() {
+        view.select_format(PLAIN_TEXT);
+    }
 }
 
 /// Only the format JSON indents JSON that is stored on one line.
@@ -303,7 +320,8 @@ fn in_format(draft: Draft, format: DataFormat) -> Draft {
 }
 
 fn merge_of(edit: &UnsavedEdit, current: &Node) -> Option<Merge> {
-    if edit.original.stat.mzxid == current.stat.mzxid {
+    // A restored ensemble gives out zxids again.
+    if edit.original.stat.mzxid == current.stat.mzxid && edit.original.data == current.data {
         return None;
     }
 
@@ -312,20 +330,26 @@ fn merge_of(edit: &UnsavedEdit, current: &Node) -> Option<Merge> {
     Merge::new(&original, &theirs, &edit.draft)
 }
 
-fn resolve(merge: &Merge, choices: &[Choice]) -> Result<Draft, SaveError> {
+fn resolve(merge: &Merge, yours: &Draft, choices: &[Choice]) -> Result<Draft, SaveError> {
     let chosen = |region: &MergeRegion| {
         let choice = choices.iter().find(|choice| choice.region == *region)?;
         Some(choice.text.clone())
     };
-    merge.result(chosen).ok_or(SaveError::OpenConflict)
+    let merged = merge.result(chosen).ok_or(SaveError::OpenConflict)?;
+
+    // A merge by line can lose or double a comma.
+    match yours.is_json() && !merged.is_json() {
+        true => Err(SaveError::InvalidMerge),
+        false => Ok(merged),
+    }
 }
 
 fn data_to_save(draft: &Draft, current: Option<&Node>) -> Result<Vec<u8>, SaveError> {
-    if current.is_some_and(|node| draft.is_same_as(&node.data.0)) {
+    let data = draft.data().map_err(SaveError::Draft)?;
+    if current.is_some_and(|node| draft.has_same_content(&data, &node.data.0)) {
         return Err(SaveError::Unchanged);
     }
 
-    let data = draft.data().map_err(SaveError::Draft)?;
     match data.len() {
         0..=SetData::MAX_DATA => Ok(data),
         _ => Err(SaveError::TooLarge),

@@ -8,7 +8,7 @@ use zooscope_protocol::action::SetData;
 use zooscope_protocol::request::NodeDataRequest;
 
 use crate::components::{
-    CodeEditor, CopyButton, EDIT, action_button, code_editor, dynamic, guarded_button,
+    CodeEditor, CopyButton, EDIT, Syntax, action_button, code_editor, dynamic, guarded_button,
     segmented_control, syntax_label, unreadable_note, when,
 };
 use crate::format::{DataFormat, Draft, Language};
@@ -105,12 +105,11 @@ fn language_of(editor: Editor, shows_draft: bool) -> Language {
 pub(in crate::pages::node) fn editor_pane(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     let pane = Pane::new(editor, is_deleted);
     let is_unreadable = Memo::new(move |_| {
-        !pane.is_edited.get()
-            && editor
-                .node
-                .read()
-                .as_ref()
-                .is_some_and(|node| !node.readable)
+        editor
+            .node
+            .read()
+            .as_ref()
+            .is_some_and(|node| !node.readable)
     });
 
     let unreadable = move || {
@@ -209,12 +208,16 @@ fn tools(pane: Pane) -> AnyView {
         is_json && !is_indented && pane.shows_draft.get() && pane.is_writable.get()
     };
 
+    // The editor has checked the draft, but a merge is saved.
+    let has_verdict =
+        move || editor.merge.read().is_none() || *editor.status.syntax.read() != Syntax::Valid;
+
     view! {
         <div class="data-tools">
             {dynamic(format_control)}
             {when(move || !pane.is_edited.get() && view.has_charsets(), move || charset_select(view))}
             {when(can_indent, move || indent_button(editor))}
-            {syntax_label(editor.status, pane.language)}
+            {when(has_verdict, move || syntax_label(editor.status, pane.language))}
             <span class="spacer"></span>
             <span class="data-actions">
                 <CopyButton value=pane.text what="data"/>
@@ -229,9 +232,8 @@ fn tools(pane: Pane) -> AnyView {
 fn indent_button(editor: Editor) -> AnyView {
     let formatted = move || editor.with_draft(Draft::formatted).flatten();
     let disabled_reason = move || {
-        formatted()
-            .is_none()
-            .then(|| "Only valid JSON up to 16 MB can be formatted.".to_owned())
+        (editor.with_draft(Draft::is_json) != Some(true))
+            .then(|| "Only valid JSON can be formatted.".to_owned())
     };
 
     guarded_button("editor-indent", "Format", disabled_reason, move || {
@@ -272,7 +274,9 @@ fn reading_actions(pane: Pane) -> AnyView {
         path,
         move || editor.read_only_reason(permissions),
         move |_| {
-            editor.load_rest.run(());
+            if untrack(|| editor.is_truncated()) {
+                editor.load_rest.run(());
+            }
             is_requested.set(true);
         },
     );
