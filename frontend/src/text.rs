@@ -79,7 +79,7 @@ pub const NO_NODE_BODY: &str =
 pub const CHOOSE_BODY: &str =
     "Select a znode in the tree. Move with the arrow keys, or type the beginning of a name.";
 pub const SORTED_BY_NAME: &str = "More than 10\u{202f}000 children are sorted by name.";
-pub const NOT_READABLE: &str = "The ACL does not let the console read this znode.";
+pub const NOT_READABLE: &str = "The console is not allowed to read this znode.";
 pub const NOT_READABLE_FIXES: [&str; 3] = [
     "Give the console credentials that the ACL names.",
     "Or repair the ACL in `zkCli.sh`, with such credentials or as ZooKeeper's super user (`superDigest`).",

@@ -21,7 +21,7 @@ fn acl_note() -> AnyView {
     let fix = |sentence| view! { <li>{prose(sentence)}</li> };
 
     view! {
-        <div class="unreadable" data-testid="unreadable">
+        <div class="acl-note" data-testid="unreadable">
             <p class="warn">{text::NOT_READABLE}</p>
             <details>
                 <summary>"How to fix this"</summary>

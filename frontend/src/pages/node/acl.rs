@@ -9,7 +9,7 @@ use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 use crate::browser::{find_element, set_focus};
 use crate::components::{
     EDIT_ACL, ReviewForm, action_button, dynamic, footnote, keyed_rows, prose, review_form,
-    section, when,
+    section, unreadable_note, when,
 };
 use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
@@ -61,6 +61,12 @@ pub(super) fn acl_section(fetched: FetchedNode) -> impl IntoView {
                 };
                 view! { <p class=class>{prose(&error.message())}</p> }.into_any()
             }
+            Load::Ready(Node {
+                acl: None,
+                readable: false,
+                path,
+                ..
+            }) => unreadable_note(path),
             Load::Ready(Node { acl: None, .. }) => footnote("Unknown."),
             Load::Ready(Node { acl: Some(acl), .. }) => access_list(acl).into_any(),
         })
