@@ -238,7 +238,28 @@ async fn check_undo_of_creations(fixture: &Fixture) {
 
     let edited = execute("/edited", CreateMode::Persistent).await;
     zookeeper::put(&client, "/edited", b"newer").await;
-    assert!(console.plan(&restore(&edited)).await.is_err());
+
+    let replaced = execute("/replaced", CreateMode::Persistent).await;
+    client.delete("/replaced", None).await.unwrap();
+    zookeeper::put(&client, "/replaced", b"new").await;
+
+    let guarded = execute("/guarded", CreateMode::Persistent).await;
+    let acl = [Acl::new(Permission::READ, AuthId::anyone())];
+    client.set_acl("/guarded", &acl, None).await.unwrap();
+
+    for changed in [edited, replaced, guarded] {
+        let code = refusal_code(console, &restore(&changed)).await;
+        assert_eq!(code, RefusalCode::Changed, "{changed:?}");
+    }
+
+    // Kafka arrives after the creation.
+    let protected = execute("/kafka/config/topics", CreateMode::Persistent).await;
+    assert!(console.plan(&restore(&protected)).await.is_ok());
+    for path in KAFKA {
+        zookeeper::put(&client, path, b"").await;
+    }
+    let code = refusal_code(console, &restore(&protected)).await;
+    assert_eq!(code, RefusalCode::Forbidden);
 }
 
 #[tokio::test]

@@ -9,14 +9,14 @@ use zooscope_changes::{
 use zooscope_cluster::Reread;
 use zooscope_protocol::action::refusal::{OperationRefusal, RestoreRefusal};
 use zooscope_protocol::action::{
-    AclGrant, Confirmation, Create, CreateMode, Effect, Guard, Preview, Prompt, Restore, Transfer,
-    Warning,
+    AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer,
 };
-use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
+use zooscope_protocol::audit::AuditOutcome;
 use zooscope_protocol::compare::{ShownData, TreeSource};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Permission, Plan, Refusal, Step, ZnodePath};
 
+use super::creation::{add_sequence_number, check_undo_of_creation};
 use super::draft::finish_job;
 use super::side::PlannedCluster;
 use crate::access::Need;
@@ -68,7 +68,7 @@ pub(in crate::actions) async fn plan_undo(
 
     let transaction = (restore.audit_id.clone(), caller.name().to_owned());
     let mut undo = draft_undo(caller, vec![transaction]).await?;
-    undo.draft.warnings.extend(protection_of_creation(&lines));
+    check_undo_of_creation(caller, &lines, &mut undo.draft)?;
     if undo.draft.job.batch_count() > 1 {
         let job = finish_undo_job(caller, undo)?;
         return Ok(PlannedUndo::Job(Box::new(job)));
@@ -76,18 +76,6 @@ pub(in crate::actions) async fn plan_undo(
 
     let (plan, payloads) = single_plan(caller, undo.draft).await?;
     Ok(PlannedUndo::Transaction(Box::new(plan), Box::new(payloads)))
-}
-
-/// The undo of a creation needs the same rule of the policy as the creation did.
-fn protection_of_creation(lines: &[AuditEntry]) -> Option<Warning> {
-    let plan = lines.iter().find_map(recorded_plan)?;
-    if !matches!(plan.work.action, Action::Create(_)) {
-        return None;
-    }
-
-    let mut warnings = plan.warnings.iter().filter_map(Statement::fact);
-    let protection = warnings.find(|warning| matches!(warning, Warning::Protection { .. }));
-    protection.cloned()
 }
 
 /// Undoes the transactions of a job, the last one first. Those of a move can be in two clusters.
@@ -188,31 +176,6 @@ async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<Un
         scopes,
         regions,
     })
-}
-
-/// A sequential znode was saved before it got its number, which only the outcome has. If the reply was lost, it is left out.
-async fn add_sequence_number(
-    caller: &Caller,
-    create: &Create,
-    transaction: &mut SavedTransaction,
-) -> Result<(), Refusal> {
-    if create.mode != CreateMode::Sequential {
-        return Ok(());
-    }
-
-    let action = caller.app.audit.action(&transaction.audit_id).await?;
-    let mut lines = action.into_iter().flat_map(|action| action.lines);
-    let created = lines.find_map(|entry| ZnodePath::parse(&entry.created?).ok());
-
-    let znodes = &mut transaction.znodes;
-    match (
-        created,
-        znodes.iter_mut().find(|znode| znode.path == create.path),
-    ) {
-        (Some(created), Some(znode)) => znode.path = created,
-        _ => znodes.retain(|znode| znode.path != create.path),
-    }
-    Ok(())
 }
 
 /// `changed` has the scope in each cluster with saved znodes.
