@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness::console::CLUSTER;
 use harness::queue_fixture::refusal_code;
-use harness::zookeeper::{self, Options, PERSISTENT, SESSION_TIMEOUT};
+use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT, SESSION_TIMEOUT};
 use harness::{Console, Fixture, TIMEOUT, confirmation, eventually, write_private_file};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Client, Error, Permission};
@@ -110,7 +110,9 @@ async fn lockout_is_announced_only_if_it_would_happen() {
     };
     let server = zookeeper::start(options).await;
     let connect = server.connect();
-    zookeeper::put(&zookeeper::client(&connect).await, "/app/config", b"").await;
+    let client = zookeeper::client(&connect).await;
+    zookeeper::put(&client, "/app/config", b"").await;
+    client.create("/member", b"", &EPHEMERAL).await.unwrap();
 
     let folder = tempfile::tempdir().unwrap();
     let start = async |user: &str, password: &str| {
@@ -140,6 +142,10 @@ async fn lockout_is_announced_only_if_it_would_happen() {
     ] {
         assert_eq!(ana.lockout_warning("/app", &acl).await, expected, "{acl:?}");
     }
+
+    // No trial can run below an ephemeral znode.
+    let own_address = [("ip:127.0.0.1", 31)];
+    assert_eq!(ana.lockout_warning("/member", &own_address).await, None);
 
     let super_user = start("super", "admin").await;
     assert_eq!(

@@ -28,18 +28,22 @@ pub(super) async fn lockout_warning(
         }
     }
 
-    // A mirror with a login of its own may still read what actions cannot.
     let has_one_login = config.mirror_access == config.action_access;
-    if !has_one_login && permissions & READ != 0 {
-        permissions &= !READ;
-        is_certain = false;
-    }
-    if permissions != 0 {
-        return Ok(Some(Warning::ConsoleLosesAccess { permissions }));
+    if !has_one_login {
+        let mirror_reads = mirror_can_read(probe, config, acl).await?;
+        is_certain &= mirror_reads;
+
+        // The mirror may still read what actions cannot.
+        if permissions == READ || mirror_reads && permissions & READ != 0 {
+            permissions &= !READ;
+            is_certain = false;
+        }
     }
 
-    let is_safe = is_certain && (has_one_login || mirror_can_read(probe, config, acl).await?);
-    Ok((!is_safe).then_some(Warning::ConsoleMayLoseAccess))
+    Ok(match permissions {
+        0 => (!is_certain).then_some(Warning::ConsoleMayLoseAccess),
+        _ => Some(Warning::ConsoleLosesAccess { permissions }),
+    })
 }
 
 /// The mirror never writes, so it cannot try an ACL. `false` proves nothing: it may be a super user, or have a mapped Kerberos name.

@@ -136,7 +136,8 @@ impl Probe for ZooKeeperProbe {
             Box::pin(self.try_directory(path)).await?
         };
 
-        if rights.create {
+        let is_ephemeral = matches!(&answer, Answer::Found(_, stat) if stat.owner().is_some());
+        if rights.create && !is_ephemeral {
             self.trial_parent.get_or_insert_with(|| path.clone());
         }
         self.directories.insert(path.clone(), rights);
