@@ -7,7 +7,7 @@ use harness::zookeeper;
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
-    open_screen, tab_to, undo_job, wait_for_focus, wait_for_input_plan, wait_until_done,
+    EXECUTE, open_screen, tab_to, undo_job, wait_for_focus, wait_for_input_plan, wait_until_done,
     wait_until_job_done,
 };
 
@@ -84,6 +84,13 @@ async fn acl_is_set_for_a_subtree() {
         .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
     check_appearance(&browser, "acl-tree").await;
+
+    // Typing does not read the subtree again.
+    browser.fill("acl-password", "open sesame").await;
+    browser.wait_for_exact_text(EXECUTE, "Review").await;
+    browser.click("plan-execute").await;
+    browser.find_id("job-plan").await;
+
     browser.fill("plan-reason", "ana reads everything").await;
     browser.click("plan-execute").await;
     wait_until_job_done(&browser).await;

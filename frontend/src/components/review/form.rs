@@ -8,6 +8,7 @@ use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{Action, ActionKind};
 
 use super::Dialog;
+use super::input::InputState;
 use crate::components::{
     Icon, button, dynamic, focus_field_on_mount, form_footer, icon, is_reason_missing, level_mark,
     when,
@@ -114,6 +115,9 @@ impl Dialog {
     fn button_label(self) -> String {
         if self.is_working() {
             return "Working…".to_owned();
+        }
+        if self.input.is_some_and(InputState::needs_review) {
+            return "Review".to_owned();
         }
         if self.needs_approval() {
             return "Ask for approval".to_owned();

@@ -45,6 +45,16 @@ pub(super) struct InputState {
     is_submitting: StoredValue<bool>,
     /// Counts inputs and requests, so that only the newest request gets its response.
     turn: StoredValue<u32>,
+    dry_run: StoredValue<DryRun>,
+}
+
+/// Only one runs at a time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DryRun {
+    Idle,
+    Running,
+    /// The next one, which has this turn, waits for the running one.
+    Queued(u32),
 }
 
 /// `fields` gets the callback that submits the form.
@@ -58,6 +68,7 @@ pub(crate) fn review_form(
         is_outdated: RwSignal::new(false),
         is_submitting: StoredValue::new(false),
         turn: StoredValue::new(0),
+        dry_run: StoredValue::new(DryRun::Idle),
     };
     let subject = form.blank.subject();
     let action_kind = form.blank.kind().to_string();
@@ -117,9 +128,17 @@ impl InputState {
         self.is_outdated.get()
     }
 
+    /// Whether a submit only shows the plan. Reactive.
+    pub(super) fn needs_review(self) -> bool {
+        self.is_outdated() && matches!(*self.review.read(), Ok(Review::Job(_)))
+    }
+
     fn plan_while_typing(self, dialog: Dialog) {
+        let was_job = StoredValue::new(false);
+
         Effect::new(move || {
             let is_complete = self.review.read().is_ok();
+            let is_job = matches!(*self.review.read(), Ok(Review::Job(_)));
             // Plan again after a connection loss.
             self.cluster.disabled_reason.track();
             if is_executing(&dialog.stage.read_untracked()) {
@@ -129,6 +148,13 @@ impl InputState {
             let turn = self.next_turn();
             self.is_outdated.set(is_complete);
             if !is_complete {
+                return dialog.stage.set(Stage::Planning);
+            }
+
+            // The plan of a job reads its whole subtree. After the first one, the user asks for the next.
+            let is_next_job = is_job && was_job.get_value();
+            was_job.set_value(is_job);
+            if is_next_job {
                 return dialog.stage.set(Stage::Planning);
             }
 
@@ -147,17 +173,23 @@ impl InputState {
         };
 
         let turn = self.next_turn();
+        if self.dry_run.get_value() != DryRun::Idle {
+            return self.dry_run.set_value(DryRun::Queued(turn));
+        }
+
+        self.dry_run.set_value(DryRun::Running);
         spawn_local(async move {
-            let response = review
-                .clone()
-                .load_plan(PlanOptions { dry_run: true })
-                .await;
+            let options = PlanOptions { dry_run: true };
+            let response = review.clone().load_plan(options).await;
+
+            let state = self
+                .dry_run
+                .try_update_value(|state| std::mem::replace(state, DryRun::Idle));
             if self.is_turn(turn) {
-                self.show(
-                    dialog,
-                    review,
-                    response.map_or_else(Stage::Refused, Stage::Ready),
-                );
+                let stage = response.map_or_else(Stage::Refused, Stage::Ready);
+                self.show(dialog, review, stage);
+            } else if matches!(state, Some(DryRun::Queued(next)) if self.is_turn(next)) {
+                self.dry_run(dialog);
             }
         });
     }
