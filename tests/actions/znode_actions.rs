@@ -253,13 +253,11 @@ async fn check_undo_of_creations(fixture: &Fixture) {
     }
 
     // Kafka arrives after the creation.
-    let protected = execute("/kafka/config/topics", CreateMode::Persistent).await;
+    let protected = execute("/kafka/brokers/topics/orders", CreateMode::Persistent).await;
     assert!(console.plan(&restore(&protected)).await.is_ok());
-    for path in KAFKA {
-        zookeeper::put(&client, path, b"").await;
-    }
+    zookeeper::put(&client, "/kafka/controller_epoch", b"1").await;
     let code = refusal_code(console, &restore(&protected)).await;
-    assert_eq!(code, RefusalCode::Forbidden);
+    assert_eq!(code, RefusalCode::NotAllowed);
 }
 
 #[tokio::test]
