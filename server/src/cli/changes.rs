@@ -51,6 +51,14 @@ pub(super) fn data_changes(before: &ShownData, after: &ShownData) -> Vec<String>
     lines
 }
 
+/// The data of a new znode, as added lines.
+pub(super) fn new_data(data: &ShownData) -> Vec<String> {
+    match text_of(data) {
+        Some(text) => text_changes("", text),
+        None => vec![Tone::Muted.paint(format!("Binary data: {}", data_size(data)))],
+    }
+}
+
 pub(super) fn data_size(data: &ShownData) -> String {
     match (&data.bytes, data.size) {
         (None, _) => "null".to_owned(),

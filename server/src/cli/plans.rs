@@ -10,8 +10,8 @@ use zooscope_protocol::job::{Job, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::PlanRequest;
 use zooscope_protocol::{Action, Bytes, Step};
 
-use super::changes::{DATA_WIDTH, data_changes, data_size};
-use super::terminal::{STANDARD_WIDTH, Stream, Tone, break_data, one_line, pad, wrap};
+use super::changes::{DATA_WIDTH, data_changes, data_size, new_data};
+use super::terminal::{STANDARD_WIDTH, Stream, Tone, break_data, one_line, pad, width, wrap};
 
 pub(super) const MAX_LISTED_ZNODES: usize = 20;
 const LABEL_WIDTH: usize = 7;
@@ -116,7 +116,7 @@ impl PlanText {
         let data = match work.preview.as_deref() {
             Some(Preview { before, after, .. }) => match (before, after) {
                 (Some(before), Some(after)) => data_changes(before, after),
-                (None, Some(new)) => data_changes(&ShownData::whole(Some(b"")), new),
+                (None, Some(new)) => new_data(new),
                 (old, None) => old.iter().flat_map(data_lines).collect(),
             },
             None if work.data_masked => vec!["It is masked, and so not shown.".to_owned()],
@@ -207,9 +207,19 @@ fn data_lines(data: &ShownData) -> Vec<String> {
         ""
     };
 
-    let line = format!("\"{text}{rest}\" ({})", data_size(data));
-    let pieces = break_data(&line, DATA_WIDTH);
-    pieces.into_iter().map(str::to_owned).collect()
+    let quoted = format!("\"{text}{rest}\"");
+    let size = format!("({})", data_size(data));
+    let line = format!("{quoted} {size}");
+    if width(&line) <= DATA_WIDTH {
+        return vec![line];
+    }
+
+    let pieces = break_data(&quoted, DATA_WIDTH);
+    pieces
+        .into_iter()
+        .map(str::to_owned)
+        .chain([size])
+        .collect()
 }
 
 pub(super) fn difference_line(difference: &ZnodeDifference) -> String {
