@@ -109,9 +109,15 @@ fn dialog_element(
     } = kind;
     let dialog = open_on_mount();
 
+    let is_outside = move |event: &web_sys::MouseEvent| {
+        let dialog = dialog.try_get_untracked().flatten();
+        dialog.is_some_and(|dialog| is_on_backdrop(&dialog, event))
+    };
+
+    // A selection of text that ends outside is reported as a click, too.
+    let began_outside = StoredValue::new(false);
     let handle_click = move |event: web_sys::MouseEvent| {
-        let dialog = dialog.get_untracked();
-        if dialog.is_some_and(|dialog| is_on_backdrop(&dialog, &event)) {
+        if is_outside(&event) && began_outside.get_value() {
             close();
         }
     };
@@ -123,6 +129,7 @@ fn dialog_element(
             data-testid=testid.to_owned()
             style:inset=inset
             node_ref=dialog
+            on:mousedown=move |event| began_outside.set_value(is_outside(&event))
             on:cancel=move |event: web_sys::Event| {
                 event.prevent_default();
                 close();
