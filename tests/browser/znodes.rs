@@ -9,7 +9,7 @@ use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
     EXECUTE, NEWEST_TOAST, OUTCOME, confirm_plan, execute_by_keyboard, open_screen, press,
-    row_selector, short_pause, type_into, wait_for_focus, wait_for_input_plan, wait_until_done,
+    row_selector, short_pause, wait_for_focus, wait_for_input_plan, wait_until_done,
 };
 
 /// In the panel of the selected znode.

@@ -600,7 +600,15 @@ impl Reviews {
 
         if let Some(path) = selected {
             let page = Page::Tree(Some(path.to_string()));
-            self.router.navigate(Route::new(&review.cluster, page));
+            let route = Route::new(&review.cluster, page);
+
+            let in_tree = self
+                .router
+                .route_untracked()
+                .filter(|open| matches!(open.page, Page::Tree(_)));
+            let sort = in_tree.as_ref().and_then(|open| open.get("sort"));
+            self.router
+                .navigate(route.with("sort", sort.unwrap_or_default()));
         }
     }
 

@@ -309,7 +309,8 @@ fn plan_view(dialog: Dialog) -> Option<AnyView> {
         Stage::Refused(error) => return Some(refusal_note(dialog, error)),
         Stage::Finished(result) => {
             let done = dialog.review.read_value().title().to_owned();
-            return Some(result_panel(result, done, 0));
+            let retry = (result.outcome == Outcome::Refused).then(|| retry_button(dialog));
+            return Some(view! { {result_panel(result, done, 0)} {retry} }.into_any());
         }
         _ => {}
     }
@@ -321,14 +322,15 @@ fn plan_view(dialog: Dialog) -> Option<AnyView> {
     }
 }
 
-fn refusal_note(dialog: Dialog, error: &ApiError) -> AnyView {
-    let retry = error
-        .is_connection_problem()
-        .then(|| button("plan-look-again", "Retry", move || dialog.plan()));
+/// The cause of a refusal may go away while the input stays the same.
+fn retry_button(dialog: Dialog) -> AnyView {
+    button("plan-look-again", "Retry", move || dialog.plan())
+}
 
+fn refusal_note(dialog: Dialog, error: &ApiError) -> AnyView {
     view! {
         <p class="risk" data-testid="plan-refused">
-            {level_mark(Level::Warn)} <span>{prose(&error.message())}</span> {retry}
+            {level_mark(Level::Warn)} <span>{prose(&error.message())}</span> {retry_button(dialog)}
         </p>
     }
     .into_any()
