@@ -6,6 +6,7 @@ mod changes;
 mod form;
 mod handover;
 mod input;
+mod input_dialog;
 mod job;
 mod options;
 mod plan_view;
@@ -29,7 +30,7 @@ use crate::format::Level;
 use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
 
-pub(crate) use self::input::{ReviewForm, review_form};
+pub(crate) use self::input_dialog::{ReviewForm, review_form};
 pub(crate) use self::job::{job_figures, job_plan};
 
 /// The state of the open dialog.

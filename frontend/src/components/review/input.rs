@@ -1,4 +1,4 @@
-//! The review dialog with fields of its own. It shows the plan of their input while the user types.
+//! Plans the input of a review dialog with fields, while the user types.
 //!
 //! These plans are dry runs, which the server neither keeps nor audits. On submit the dialog requests the real plan, and executes it
 //! if it is the one that is shown.
@@ -11,30 +11,12 @@ use zooscope_protocol::Outcome;
 use zooscope_protocol::action::EffectCode;
 use zooscope_protocol::operation::{OperationPlanBody, PlanOptions};
 
-use super::approval::approval_status;
-use super::form::confirm_form;
-use super::job::job_plan;
-use super::plan_view::input_summary;
-use super::{Dialog, stage_banner};
-use crate::api::{self, ApiError};
+use super::Dialog;
+use crate::api;
 use crate::browser::scoped_timeout;
-use crate::components::{
-    DialogKind, button, dialog_head, dynamic, level_mark, modal, prose, result_panel,
-};
-use crate::format::Level;
-use crate::state::{ClusterState, Review, Stage, StartedJob};
+use crate::state::{ClusterState, Review, Stage};
 
 const TYPING_PAUSE: Duration = Duration::from_millis(350);
-
-pub(crate) struct ReviewForm {
-    /// The scope of `blank` follows it.
-    pub(crate) title: &'static str,
-    /// The review of the empty form. It names the cluster, the znode and the kind of action, and is never planned.
-    pub(crate) blank: Review,
-    /// The review of the current input, or what is wrong with it.
-    pub(crate) review: Memo<Result<Review, String>>,
-    pub(crate) close: Callback<()>,
-}
 
 #[derive(Clone, Copy)]
 pub(super) struct InputState {
@@ -57,67 +39,18 @@ enum DryRun {
     Queued(u32),
 }
 
-/// `fields` gets the callback that submits the form.
-pub(crate) fn review_form(
-    form: ReviewForm,
-    fields: impl FnOnce(Callback<()>) -> AnyView,
-) -> AnyView {
-    let input = InputState {
-        review: form.review,
-        cluster: expect_context(),
-        is_outdated: RwSignal::new(false),
-        is_submitting: StoredValue::new(false),
-        turn: StoredValue::new(0),
-        dry_run: StoredValue::new(DryRun::Idle),
-    };
-    let subject = form.blank.subject();
-    let action_kind = form.blank.kind().to_string();
-    let dialog = Dialog::new(form.blank, Some(input), form.close);
-
-    input.plan_while_typing(dialog);
-    close_when_job_starts(dialog);
-
-    let fields = fields(Callback::new(move |()| input.submit(dialog)));
-    let submit = move |event: web_sys::SubmitEvent| {
-        event.prevent_default();
-        input.submit(dialog);
-    };
-
-    // Most refusals are about half-typed input, and need no alert.
-    let no_replacement = Callback::new(|()| None);
-    let banner = move || {
-        let is_refused = matches!(*dialog.stage.read(), Stage::Refused(_));
-        (!is_refused).then(|| stage_banner(dialog, no_replacement))?
-    };
-
-    let body = view! {
-        <div class="sheet-body" class:changed=dialog.has_changed data-action=action_kind>
-            {dialog_head(form.title, Some(&subject), move || dialog.close())}
-            {dynamic(banner)}
-            <div class="sheet-read">
-                <form on:submit=submit>
-                    <div class="sheet-form input-fields" prop:inert=move || is_executing(&dialog.stage.read())>{fields}</div>
-                    // Without it, Enter does nothing in a form with several fields.
-                    <button type="submit" prop:hidden=true></button>
-                </form>
-                <div class="input-plan" aria-live="polite" aria-busy=move || input.is_outdated().to_string() data-testid="input-plan">
-                    {dynamic(move || plan_view(dialog))}
-                </div>
-                {dynamic(move || dialog.approval.read().as_ref().map(approval_status))}
-            </div>
-            {confirm_form(dialog)}
-        </div>
-    };
-
-    let kind = DialogKind {
-        class: "sheet with-fields",
-        label: form.title,
-        testid: "plan-dialog",
-    };
-    modal(kind, move || dialog.dismiss(), body)
-}
-
 impl InputState {
+    pub(super) fn new(review: Memo<Result<Review, String>>) -> Self {
+        Self {
+            review,
+            cluster: expect_context(),
+            is_outdated: RwSignal::new(false),
+            is_submitting: StoredValue::new(false),
+            turn: StoredValue::new(0),
+            dry_run: StoredValue::new(DryRun::Idle),
+        }
+    }
+
     /// Reactive.
     pub(super) fn problem(self) -> Option<String> {
         self.review.read().as_ref().err().cloned()
@@ -133,7 +66,7 @@ impl InputState {
         self.is_outdated() && matches!(*self.review.read(), Ok(Review::Job(_)))
     }
 
-    fn plan_while_typing(self, dialog: Dialog) {
+    pub(super) fn plan_while_typing(self, dialog: Dialog) {
         let was_job = StoredValue::new(false);
 
         Effect::new(move || {
@@ -256,7 +189,7 @@ impl InputState {
 }
 
 /// Whether the plan of this stage may run or have run, so that the input must stay as it is.
-fn is_executing(stage: &Stage) -> bool {
+pub(super) fn is_executing(stage: &Stage) -> bool {
     match stage {
         Stage::Working(_)
         | Stage::Started(_)
@@ -287,51 +220,4 @@ fn is_shown_by_fields(body: &OperationPlanBody) -> bool {
     });
 
     !plan.is_job() && !writes_more && plan.warnings.is_empty() && plan.notes.is_empty()
-}
-
-fn close_when_job_starts(dialog: Dialog) {
-    Effect::new(move || {
-        let id = match &*dialog.stage.read() {
-            Stage::Started(id) => id.clone(),
-            _ => return,
-        };
-
-        let cluster = dialog.review.read_value().cluster().to_owned();
-        let job = StartedJob { cluster, id };
-        dialog.reviews.background_job.set(Some(job));
-        dialog.close();
-    });
-}
-
-/// Reactive.
-fn plan_view(dialog: Dialog) -> Option<AnyView> {
-    match &*dialog.stage.read() {
-        Stage::Refused(error) => return Some(refusal_note(dialog, error)),
-        Stage::Finished(result) => {
-            let done = dialog.review.read_value().title().to_owned();
-            let retry = (result.outcome == Outcome::Refused).then(|| retry_button(dialog));
-            return Some(view! { {result_panel(result, done, 0)} {retry} }.into_any());
-        }
-        _ => {}
-    }
-
-    let plan = dialog.shown_plan.get()?.plan;
-    match plan.to_action() {
-        Some(plan) => Some(input_summary(&plan)),
-        None => job_plan(dialog.review.read_value().cluster(), &plan.digest, &plan),
-    }
-}
-
-/// The cause of a refusal may go away while the input stays the same.
-fn retry_button(dialog: Dialog) -> AnyView {
-    button("plan-look-again", "Retry", move || dialog.plan())
-}
-
-fn refusal_note(dialog: Dialog, error: &ApiError) -> AnyView {
-    view! {
-        <p class="risk" data-testid="plan-refused">
-            {level_mark(Level::Warn)} <span>{prose(&error.message())}</span> {retry_button(dialog)}
-        </p>
-    }
-    .into_any()
 }
