@@ -65,7 +65,9 @@ const LAZY_WEBASSEMBLY: &str =
 const READ_TEXT: &str = r"
     const element = document.querySelector(arguments[0]);
     if (!element?.checkVisibility({opacityProperty: true, visibilityProperty: true})) return '';
-    const text = element.innerText ?? element.textContent;
+    const editors = [...element.querySelectorAll('.code-editor-host')].filter(host => host.checkVisibility());
+    const edited = editors.map(host => host.shadowRoot?.querySelector('.cm-content')?.innerText ?? '');
+    const text = [element.innerText ?? element.textContent, ...edited].join('\n');
     return text.replace(/[\t\u00a0]/g, ' ').replace(/\n\s*\n/g, '\n').trim();";
 
 #[derive(Debug)]
@@ -217,7 +219,8 @@ impl Browser {
             .map_or(0, |found| found.len())
     }
 
-    /// The visible text of the first match, without empty lines. Empty if there is no match, or while a page loads.
+    /// The visible text of the first match, without empty lines, and then that of the code editors in it. Empty if there is no match, or
+    /// while a page loads.
     pub async fn text(&self, selector: &str) -> String {
         let text = self.client.execute(READ_TEXT, vec![json!(selector)]).await;
         text.ok()
