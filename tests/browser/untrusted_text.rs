@@ -99,6 +99,7 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
         .filter(|text| !text.contains('/') && root.child(text).is_ok())
         .cloned()
         .collect();
+    assert!(names.len() > 120, "{} usable as names", names.len());
 
     for directory in [
         "/hostile",
@@ -109,23 +110,20 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
         client.mkdir(directory, &PERSISTENT).await.unwrap();
     }
 
+    let mut acls = vec![Acl::new(Permission::ALL, AuthId::anyone())];
     for (index, text) in texts.iter().enumerate() {
-        let id = AuthId::new("digest", &format!("x:{}", text.replace([':', '\0'], "_")));
-        let acls = [
-            Acl::new(Permission::ALL, AuthId::anyone()),
-            Acl::new(Permission::READ, id),
-        ];
-        let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
-
+        let path = format!("/hostile/data/n{index:03}");
         client
-            .create(
-                &format!("/hostile/data/n{index:03}"),
-                text.as_bytes(),
-                &mode,
-            )
+            .create(&path, text.as_bytes(), &PERSISTENT)
             .await
             .unwrap();
+
+        let id = AuthId::new("digest", &format!("x:{}", text.replace([':', '\0'], "_")));
+        acls.push(Acl::new(Permission::READ, id));
     }
+
+    let mode = CreateMode::Persistent.with_acls(Acls::new(&acls));
+    client.create("/hostile/access", b"", &mode).await.unwrap();
 
     for (index, name) in names.iter().enumerate() {
         client
@@ -152,14 +150,11 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn untrusted_text_is_harmless_on_every_screen() {
+async fn hostile_text_is_harmless_in_the_tree() {
     let fixture = start_with_users("").await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     let names = create_untrusted_znodes(&client).await;
-    assert!(names.len() > 120, "{} usable as names", names.len());
-
-    write_untrusted_reasons(&fixture.console).await;
 
     browser.record_csp_violations().await;
     open_as(&browser, &fixture.console, "bob", "tree?path=/hostile/tree").await;
@@ -201,6 +196,25 @@ async fn untrusted_text_is_harmless_on_every_screen() {
         assert_harmless(&browser, &format!("the znode {name:?}")).await;
     }
 
+    navigate(&browser, "/c/test/tree?path=/hostile/access&tab=access").await;
+    browser.wait_for_text(".access-tab", "world:anyone").await;
+    assert_harmless(&browser, "the ACL").await;
+
+    check_prototype_names(&browser).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn hostile_text_is_harmless_on_all_other_screens() {
+    let fixture = start_with_users("").await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+    let names = create_untrusted_znodes(&client).await;
+    write_untrusted_reasons(&fixture.console).await;
+
+    browser.record_csp_violations().await;
+    open_as(&browser, &fixture.console, "bob", "locks").await;
+
     for (index, name) in names.iter().enumerate() {
         open_lock(&browser, index, name).await;
         assert_harmless(&browser, &format!("the lock {name:?}")).await;
@@ -218,7 +232,6 @@ async fn untrusted_text_is_harmless_on_every_screen() {
     }
 
     check_dialogs(&browser, &fixture, &names).await;
-    check_prototype_names(&browser).await;
     browser.close().await;
 }
 
