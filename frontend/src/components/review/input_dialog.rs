@@ -17,8 +17,9 @@ use crate::format::Level;
 use crate::state::{Review, Stage, StartedJob};
 
 pub(crate) struct ReviewForm {
-    /// The scope of `blank` follows it.
     pub(crate) title: &'static str,
+    /// The path that follows the title.
+    pub(crate) subject: Signal<String>,
     /// The review of the empty form. It names the cluster, the znode and the kind of action, and is never planned.
     pub(crate) blank: Review,
     /// The review of the current input, or what is wrong with it.
@@ -32,7 +33,7 @@ pub(crate) fn review_form(
     fields: impl FnOnce(Callback<()>) -> AnyView,
 ) -> AnyView {
     let input = InputState::new(form.review);
-    let subject = form.blank.subject();
+    let ReviewForm { title, subject, .. } = form;
     let action_kind = form.blank.kind().to_string();
     let dialog = Dialog::new(form.blank, Some(input), form.close);
 
@@ -54,7 +55,7 @@ pub(crate) fn review_form(
 
     let body = view! {
         <div class="sheet-body" class:changed=dialog.has_changed data-action=action_kind>
-            {dialog_head(form.title, Some(&subject), move || dialog.close())}
+            {dynamic(move || dialog_head(title, Some(&subject.get()), move || dialog.close()))}
             {dynamic(banner)}
             <div class="sheet-read">
                 <form on:submit=submit>
@@ -73,7 +74,7 @@ pub(crate) fn review_form(
 
     let kind = DialogKind {
         class: "sheet with-fields",
-        label: form.title,
+        label: title,
         testid: "plan-dialog",
     };
     modal(kind, move || dialog.dismiss(), body)

@@ -234,6 +234,7 @@ fn acl_form(opened: OpenedAcl, close: Callback<()>) -> AnyView {
 
     let form = ReviewForm {
         title: "Edit access to",
+        subject: Signal::stored(blank.subject()),
         blank,
         review,
         close,

@@ -42,9 +42,18 @@ pub(super) fn create_dialog(dialogs: TreeDialogs, parent: String) -> AnyView {
         mode: CreateMode::default(),
     });
 
+    let selected = parent.clone();
+    let subject = Memo::new(
+        move |_| match fields.name.read().trim_start().starts_with('/') {
+            true => "/".to_owned(),
+            false => selected.clone(),
+        },
+    );
+
     let base = parent.clone();
     let form = ReviewForm {
         title: "New znode in",
+        subject: subject.into(),
         blank,
         review: Memo::new(move |_| fields.request(&parent).map(&review_of)),
         close: Callback::new(move |()| dialogs.set(None)),
