@@ -50,7 +50,14 @@ async fn problems_without_console(fixture: &Fixture) -> (Option<i32>, String) {
         "--config",
         config.to_str().unwrap(),
     ];
-    run_command(&arguments).await
+    let (code, output) = run_command(&arguments).await;
+    (code, unwrapped(&output))
+}
+
+/// Where a sentence wraps depends on its durations and addresses.
+fn unwrapped(output: &str) -> String {
+    let lines: Vec<&str> = output.lines().map(str::trim).collect();
+    lines.join(" ")
 }
 
 #[tokio::test]
@@ -126,11 +133,16 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
         (&["locks"][..], "  1        standby\n"),
         (&["who", "/app/leader"], "\nstandby  "),
         (&["who", "/locks/deploy"], ": mutex or election, "),
-        (&["who", "/locks/order-17"], ", usually held for "),
     ] {
         let (_, output) = run_command(&[command, &["--url", &url]].concat()).await;
         assert!(output.contains(part), "{output}");
     }
+
+    let (_, output) = run_command(&["who", "/locks/order-17", "--url", &url]).await;
+    assert!(
+        unwrapped(&output).contains(", usually held for "),
+        "{output}"
+    );
 
     // Without a console there is no recording, so nothing shows that the orders are locks.
     let (code, output) = problems_without_console(&fixture).await;
