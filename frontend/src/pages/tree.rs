@@ -27,6 +27,7 @@ use self::row::tree_row;
 use self::saved::{record_visits, saved_paths};
 use self::table::children_table;
 use self::width::PaneWidth;
+use crate::browser::{is_touch_screen, shows_panes_side_by_side};
 use crate::components::{
     Icon, Lines, ListHandle, ListKind, Point, dynamic, empty_state, loading_state_of,
     popup_menu_at, virtual_rows,
@@ -104,6 +105,8 @@ struct TreeState {
     dialogs: TreeDialogs,
     /// The rows whose box is checked.
     selection: ZnodeSelection,
+    /// Whether all rows show their buttons, and not only the one under the pointer.
+    shows_buttons: Memo<bool>,
 }
 
 impl SelectableRows for Memo<TreeRows> {
@@ -147,6 +150,7 @@ pub(crate) fn Tree() -> impl IntoView {
         query: name_filter(router),
     });
 
+    let selection = ZnodeSelection::new();
     let tree = TreeState {
         directories,
         rows,
@@ -164,7 +168,8 @@ pub(crate) fn Tree() -> impl IntoView {
         sort: order,
         problems: ProblemPaths::follow(),
         dialogs,
-        selection: ZnodeSelection::new(),
+        selection,
+        shows_buttons: follow_buttons(selection),
     };
 
     provide_context(tree.selection);
@@ -234,6 +239,17 @@ pub(crate) fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
         TreeDialog::Transfer(draft) => transfer_dialog(draft, close),
         TreeDialog::Export(path) => export_dialog(&path, close),
     }
+}
+
+fn follow_buttons(selection: ZnodeSelection) -> Memo<bool> {
+    let resized = Trigger::new();
+    let listener = window_event_listener(leptos::ev::resize, move |_| resized.notify());
+    on_cleanup(move || listener.remove());
+
+    Memo::new(move |_| {
+        resized.track();
+        selection.count() > 0 || is_touch_screen() || !shows_panes_side_by_side()
+    })
 }
 
 /// The filter in the URL. Empty while a path is typed into its field. Reactive.

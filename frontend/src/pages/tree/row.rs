@@ -212,6 +212,10 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         row.open_context_menu(Some(Point::of(&event)));
     };
 
+    // Hidden buttons would be nearly half of the elements that scrolling creates.
+    let was_hovered = RwSignal::new(false);
+    let has_buttons = move || was_hovered.get() || tree.shows_buttons.get();
+
     // Leptos has no method for this attribute.
     let aria_level = custom_attribute("aria-level", level.to_string());
 
@@ -234,13 +238,14 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             on:click=move |event| row.handle_click(&event)
             on:keydown=move |event| row.handle_key(&event)
             on:contextmenu=open_context_menu
+            on:pointerenter=move |_| was_hovered.set(true)
         >
             <span class="indent" style:width=format!("{}px", level.saturating_sub(1) * INDENT)></span>
             <span class="twist" class:open=is_open aria-hidden="true" on:click=press_arrow>
                 {when(move || has_children.get(), || icon(Icon::CHEVRON))}
             </span>
             {content(row, name, child, is_fresh)}
-            {buttons(row)}
+            {when(has_buttons, move || buttons(row))}
         </div>
     }
     .into_any()
