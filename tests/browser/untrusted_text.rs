@@ -118,7 +118,9 @@ async fn create_untrusted_znodes(client: &Client) -> Vec<String> {
             .await
             .unwrap();
 
-        let id = AuthId::new("digest", &format!("x:{}", text.replace([':', '\0'], "_")));
+        // An ACL with characters beyond U+FFFF cannot be read back.
+        let is_unusable = |c: char| matches!(c, ':' | '\0' | '\u{10000}'..);
+        let id = AuthId::new("digest", &format!("a{}:x", text.replace(is_unusable, "_")));
         acls.push(Acl::new(Permission::READ, id));
     }
 
