@@ -39,7 +39,8 @@ const FIND_BROKEN_WORDS: &str = r"
         for (const word of text.data.matchAll(WORDS)) {
             range.setStart(text, word.index);
             range.setEnd(text, word.index + word[0].length);
-            if (lineCount() > 1 && !isGenerated(word[0])) {
+            const isContender = /[0-9a-f]{32}__$/.test(text.data.slice(0, word.index));
+            if (lineCount() > 1 && !isGenerated(word[0]) && !isContender) {
                 broken.push(`${word[0]} in ${element.closest('[class]')?.className}: ${text.data.slice(0, 80)}`);
             }
         }
