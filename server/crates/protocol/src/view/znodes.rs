@@ -40,7 +40,7 @@ pub struct ChildRange {
     #[serde(default)]
     pub around: Option<String>,
     /// Instead of `start` and `around`: the range starts at the first child whose name begins with this text, ignoring case. It is empty
-    /// if there is none. Like `query`, it reads the names again after each change, so end the subscription after its first answer.
+    /// if no name matches. Each change rescans all names, as with `query`, so unsubscribe after the first response.
     #[serde(default)]
     pub prefix: Option<String>,
     /// The maximum number of children, up to [`View::MAX_ROWS`](super::View::MAX_ROWS).
