@@ -506,6 +506,7 @@ fn public_settings(cluster: &config::Cluster) -> ClusterSettings {
         address: cluster.mirror_access.connect.to_string(),
         environment: cluster.environment.clone(),
         read_only: cluster.read_only,
+        leave_out: cluster.leave_out.patterns().to_vec(),
         ..ClusterSettings::default()
     }
 }

@@ -260,7 +260,7 @@ mod sentence_tests;
 mod tests {
     use proptest::prelude::*;
     use zooscope_model::views::ContentSource;
-    use zooscope_model::{Record, Tree};
+    use zooscope_model::{Coverage, Record, Tree};
     use zooscope_protocol::lock::LockSort;
     use zooscope_protocol::queue::QueueSort;
     use zooscope_protocol::view::{
@@ -310,6 +310,7 @@ mod tests {
                 data: Arc::from(data),
                 is_null: false,
                 readable: true,
+                coverage: Coverage::Full,
             },
         );
     }

@@ -18,7 +18,7 @@ use zooscope_cluster::zookeeper::{
 use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_host::certificates::{Store, is_store};
 use zooscope_host::secret::Secret;
-use zooscope_model::{Declarations, Thresholds};
+use zooscope_model::{Declarations, LeaveOut, Thresholds};
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{Colour, Environment};
 
@@ -39,6 +39,7 @@ pub struct Cluster {
     pub action_access: ConnectOptions,
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
+    pub leave_out: LeaveOut,
     /// The address of each server's AdminServer. `None` if the console must not use it.
     pub admin: Option<AdminUrl>,
     pub four_letter_words: bool,
@@ -114,6 +115,7 @@ impl Config {
             read_only: cluster.read_only,
             session_timeout: cluster.session_timeout,
             read_rate: cluster.read_rate,
+            leave_out: cluster.leave_out.clone(),
             admin: cluster.admin.clone(),
             four_letter_words: cluster.four_letter_words,
             learn_addresses: cluster.learn_addresses,
@@ -144,6 +146,7 @@ pub(super) struct ClusterTable {
     requests_per_second: u32,
     kib_per_second: u32,
     adaptive_rate: bool,
+    leave_out: Vec<String>,
     admin: String,
     four_letter_words: bool,
     learn_addresses: bool,
@@ -234,6 +237,7 @@ impl Default for ClusterTable {
             requests_per_second: 500,
             kib_per_second: 16_384,
             adaptive_rate: true,
+            leave_out: Vec::new(),
             admin: AdminUrl::DEFAULT.to_owned(),
             four_letter_words: true,
             learn_addresses: true,
@@ -366,6 +370,9 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         return invalid(format!("{key}.environment"), "must have 1 to 32 characters");
     }
 
+    let leave_out = LeaveOut::parse(&table.leave_out)
+        .map_err(|error| Error::value(format!("{key}.leave_out"), error.to_string()))?;
+
     let has_proxy = connect.proxy().is_some();
     let directories = parse_directories(key, has_proxy, table.reverse_dns, table.kubernetes)?;
 
@@ -414,6 +421,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
         directories,
         jute_maxbuffer: table.jute_maxbuffer,
         session_timeout: Duration::from_millis(table.session_timeout_ms),
+        leave_out,
         read_rate: ReadRate {
             requests_per_second: positive("requests_per_second", table.requests_per_second)?,
             kib_per_second: positive("kib_per_second", table.kib_per_second)?,

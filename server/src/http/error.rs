@@ -84,6 +84,7 @@ fn status(code: RefusalCode) -> StatusCode {
         RefusalCode::NotHolder
         | RefusalCode::HolderWaits
         | RefusalCode::NotItem
+        | RefusalCode::LeftOut
         | RefusalCode::NotAllowed
         | RefusalCode::NothingToRestore
         | RefusalCode::NotConfirmed

@@ -13,7 +13,7 @@ use flate2::bufread::MultiGzDecoder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
-use zooscope_model::{PutResult, Record, Tree};
+use zooscope_model::{Coverage, PutResult, Record, Tree};
 use zooscope_protocol::action::refusal::{FileDefect, FileRefusal};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
@@ -386,6 +386,7 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
         data: Arc::default(),
         is_null: false,
         readable: true,
+        coverage: Coverage::Full,
     };
 
     Ok(match data {

@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zooscope_model::{Record, Revision, Tree};
+use zooscope_model::{Coverage, Record, Revision, Tree};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Stat, Timestamp, ZnodePath, Zxid};
 
 use crate::table::Row;
@@ -62,6 +62,7 @@ fn record(number: u32, owner: i64) -> Record {
         data: Arc::from(&b"job"[..]),
         is_null: false,
         readable: true,
+        coverage: Coverage::Full,
     }
 }
 

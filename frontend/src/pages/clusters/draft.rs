@@ -41,6 +41,8 @@ pub(super) struct Draft {
     pub(super) chroot: RwSignal<String>,
     pub(super) colour: RwSignal<Colour>,
     pub(super) read_only: RwSignal<bool>,
+    /// One pattern in each line.
+    pub(super) leave_out: RwSignal<String>,
     pub(super) authentication: RwSignal<Authentication>,
     pub(super) user: RwSignal<String>,
     pub(super) password: RwSignal<String>,
@@ -60,6 +62,7 @@ impl Draft {
         draft.chroot.set(saved.chroot);
         draft.colour.set(choice_for(&saved.environment));
         draft.read_only.set(saved.read_only);
+        draft.leave_out.set(saved.leave_out.join("\n"));
         draft
             .allows_unencrypted
             .set(saved.allow_unencrypted_password);
@@ -122,7 +125,7 @@ impl Draft {
         }
     }
 
-    /// Hidden fields are left out. Reactive.
+    /// Without the hidden fields. Reactive.
     pub(super) fn request(self) -> ClusterForm {
         let trimmed = |field: RwSignal<String>| field.read().trim().to_owned();
         let filled = |text: String| (!text.is_empty()).then_some(text);
@@ -146,6 +149,7 @@ impl Draft {
             chroot: trimmed(self.chroot),
             environment: self.environment(),
             read_only: self.read_only.get(),
+            leave_out: self.patterns(),
             login,
             tls: self.has_tls().then(|| Tls {
                 ca: self.ca.get(),
@@ -169,6 +173,15 @@ impl Draft {
                 None
             },
         }
+    }
+
+    fn patterns(self) -> Vec<String> {
+        let text = self.leave_out.read();
+        let lines = text.lines().map(str::trim);
+        lines
+            .filter(|line| !line.is_empty())
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The API allows other labels than the form. They stay until another environment is chosen.

@@ -86,6 +86,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
                 {address_fields(draft)}
                 {authentication_fields(draft)}
                 {tls_fields(draft)}
+                {leave_out_field(draft)}
                 {checkbox("Read-only", Some("Disables all actions in this cluster."), draft.read_only)}
             </div>
             {test_result(result, testing.is_running)}
@@ -199,7 +200,7 @@ fn tls_fields(draft: Draft) -> AnyView {
     };
 
     let ca = move || {
-        pem_field(
+        text_area(
             "CA certificate",
             "cluster-ca",
             draft.ca,
@@ -213,8 +214,8 @@ fn tls_fields(draft: Draft) -> AnyView {
         });
 
         view! {
-            {pem_field("Client certificate", "cluster-certificate", draft.certificate, hint)}
-            {pem_field("Private key", "cluster-key", draft.key, secret_hint(draft))}
+            {text_area("Client certificate", "cluster-certificate", draft.certificate, hint)}
+            {text_area("Private key", "cluster-key", draft.key, secret_hint(draft))}
         }
     };
 
@@ -223,6 +224,17 @@ fn tls_fields(draft: Draft) -> AnyView {
         {when(move || draft.has_password() && !draft.has_tls(), consent)}
         {when(move || draft.has_tls(), ca)}
         {when(move || draft.offers_certificate(), certificate)}
+    }
+    .into_any()
+}
+
+fn leave_out_field(draft: Draft) -> AnyView {
+    let hint = "/app/logs\n/tables/*/blocks".into();
+    view! {
+        <div class="wide">
+            {text_area("Subtrees to leave out (optional)", "cluster-leave-out", draft.leave_out, hint)}
+            <p class="help">"One path or pattern per line. The console does not read the znodes below them, and detects no problems there."</p>
+        </div>
     }
     .into_any()
 }
@@ -250,7 +262,7 @@ fn text_field(
     .into_any()
 }
 
-fn pem_field(
+fn text_area(
     label: &'static str,
     testid: &'static str,
     value: RwSignal<String>,

@@ -238,6 +238,7 @@ impl FilesReader {
             recipe: None,
             application: None,
             part_of: None,
+            left_out: None,
         })
     }
 

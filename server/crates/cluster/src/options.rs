@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Uri;
-use zooscope_model::{Declarations, Thresholds};
+use zooscope_model::{Declarations, LeaveOut, Thresholds};
 use zooscope_protocol::{Environment, PathPattern};
 
 use crate::zookeeper::{ConnectOptions, Server, TlsOptions};
@@ -27,6 +27,8 @@ pub struct Options {
     /// A request: ZooKeeper grants between `minSessionTimeout` and `maxSessionTimeout`.
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
+    /// The subtrees that are not mirrored.
+    pub leave_out: LeaveOut,
     /// `None` if the AdminServer must not be used.
     pub admin: Option<AdminUrl>,
     /// Whether session details may be queried with `cons`, `dump` and `wchp`.
@@ -165,6 +167,7 @@ impl Options {
                 kib_per_second: NonZeroU32::MAX,
                 is_adaptive: false,
             },
+            leave_out: LeaveOut::default(),
             admin: None,
             four_letter_words: false,
             learn_addresses: true,

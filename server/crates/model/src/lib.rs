@@ -60,8 +60,8 @@ pub use session_report::{LockWatches, SessionReport, ZnodeWatches};
 pub use state::{ClusterState, RecordedName};
 pub use thresholds::{SeverityLevels, Thresholds};
 pub use tree::{
-    Difference, DifferenceKind, OpenDirectory, PutResult, Record, Tree, TreeBuilder, TreeRules,
-    TreeSlot, Znode, diff,
+    Coverage, Difference, DifferenceKind, LeaveOut, LeaveOutError, OpenDirectory, Place, PutResult,
+    Record, Tree, TreeBuilder, TreeRules, TreeSlot, Znode, diff,
 };
 pub use usual_holds::{RecentHolds, UsualHolds};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zooscope_protocol::{Stat, Timestamp, ZnodePath};
 
 use crate::members::{is_claim_directory, sequence};
-use crate::tree::Record;
+use crate::tree::{Coverage, Record};
 
 impl Record {
     /// The record of a znode that the console may not read. `earlier` is the record at this path until now.
@@ -41,6 +41,7 @@ impl Record {
             data: Arc::default(),
             is_null: false,
             readable: false,
+            coverage: earlier.map_or(Coverage::Full, |earlier| earlier.coverage),
         }
     }
 }

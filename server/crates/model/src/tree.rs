@@ -12,10 +12,12 @@ use zooscope_protocol::{Stat, ZnodePath};
 
 mod builder;
 mod dates;
+mod left_out;
 mod restricted;
 mod sharing;
 
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
+pub use left_out::{Coverage, LeaveOut, LeaveOutError, Place};
 pub use restricted::TreeRules;
 
 /// The name of a znode among its siblings. Shared by the tree and the indexes of it.
@@ -37,6 +39,7 @@ pub struct Record {
     pub is_null: bool,
     /// Whether the console may read it. If not, its data is unknown, and it may have more children than the tree shows.
     pub readable: bool,
+    pub coverage: Coverage,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -50,8 +53,16 @@ pub struct Znode {
 #[derive(Debug, Clone, Default)]
 struct Descendants {
     children: OrdMap<Name, Child>,
+    size: Size,
+}
+
+/// The totals of some znodes, or a change of them. The arithmetic wraps, so that a change can be negative.
+#[derive(Debug, Clone, Copy, Default)]
+struct Size {
     znodes: u64,
     bytes: u64,
+    /// The number of tops of left-out subtrees.
+    left_out: u64,
 }
 
 /// Compares by pointer, which makes diffing two trees cheap.
@@ -95,6 +106,7 @@ impl Default for Record {
             data: Arc::default(),
             is_null: false,
             readable: true,
+            coverage: Coverage::Full,
         }
     }
 }
@@ -107,8 +119,30 @@ impl Record {
         self
     }
 
-    fn bytes(&self) -> u64 {
-        u64::try_from(self.stat.data_length).unwrap_or(0)
+    fn size(&self) -> Size {
+        Size {
+            znodes: 1,
+            bytes: u64::try_from(self.stat.data_length).unwrap_or(0),
+            left_out: u64::from(self.coverage != Coverage::Full),
+        }
+    }
+}
+
+impl Size {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            znodes: self.znodes.wrapping_add(other.znodes),
+            bytes: self.bytes.wrapping_add(other.bytes),
+            left_out: self.left_out.wrapping_add(other.left_out),
+        }
+    }
+
+    fn minus(self, other: Self) -> Self {
+        Self {
+            znodes: self.znodes.wrapping_sub(other.znodes),
+            bytes: self.bytes.wrapping_sub(other.bytes),
+            left_out: self.left_out.wrapping_sub(other.left_out),
+        }
     }
 }
 
@@ -121,11 +155,6 @@ impl PartialEq for Child {
 impl Child {
     pub(crate) fn znode(&self) -> &Znode {
         &self.0
-    }
-
-    /// The number of its znodes and their bytes, including itself.
-    fn size(&self) -> (u64, u64) {
-        (self.0.descendants() + 1, self.0.subtree_bytes())
     }
 }
 
@@ -197,12 +226,18 @@ impl Znode {
 
     /// The number of znodes below it, at any depth. Constant time.
     pub fn descendants(&self) -> u64 {
-        self.below.as_ref().map_or(0, |below| below.znodes)
+        self.below.as_ref().map_or(0, |below| below.size.znodes)
     }
 
     /// The size of its data and of everything below it.
     pub fn subtree_bytes(&self) -> u64 {
-        self.record.bytes() + self.below.as_ref().map_or(0, |below| below.bytes)
+        self.size().bytes
+    }
+
+    /// Includes itself.
+    fn size(&self) -> Size {
+        let below = self.below.as_ref().map(|below| below.size);
+        self.record.size().plus(below.unwrap_or_default())
     }
 
     fn new(record: Record, below: Descendants) -> Self {
@@ -260,29 +295,22 @@ impl Descendants {
             .chain(odd)
             .map(|(_, child)| child)
             .collect();
-        let sizes = children.values().map(Child::size);
-        let (znodes, bytes) = sizes.fold((0, 0), |sum, size| (sum.0 + size.0, sum.1 + size.1));
+        let sizes = children.values().map(|child| child.0.size());
+        let size = sizes.fold(Size::default(), Size::plus);
 
-        Self {
-            children,
-            znodes,
-            bytes,
-        }
+        Self { children, size }
     }
 
     fn insert(&mut self, name: Name, child: Child) {
-        let (znodes, bytes) = child.size();
         self.remove(&name);
+        self.size = self.size.plus(child.0.size());
         self.children.insert(name, child);
-        (self.znodes, self.bytes) = (self.znodes + znodes, self.bytes + bytes);
     }
 
     fn remove(&mut self, name: &str) {
-        let (znodes, bytes) = self
-            .children
-            .remove(name)
-            .map_or((0, 0), |child| child.size());
-        (self.znodes, self.bytes) = (self.znodes - znodes, self.bytes - bytes);
+        if let Some(child) = self.children.remove(name) {
+            self.size = self.size.minus(child.0.size());
+        }
     }
 }
 
@@ -324,8 +352,8 @@ impl Tree {
             return PutResult::Unchanged;
         }
 
-        let added = record.bytes().wrapping_sub(znode.record.bytes());
-        if let Some(znode) = self.get_mut(path, 0, added) {
+        let added = record.size().minus(znode.record.size());
+        if let Some(znode) = self.get_mut(path, added) {
             znode.record = record;
         }
         PutResult::Changed
@@ -358,10 +386,8 @@ impl Tree {
             return false;
         };
 
-        let removed = znode.descendants().saturating_add(1);
-        let bytes = znode.subtree_bytes();
-        let Some(parent) = self.get_mut(&parent, removed.wrapping_neg(), bytes.wrapping_neg())
-        else {
+        let added = Size::default().minus(znode.size());
+        let Some(parent) = self.get_mut(&parent, added) else {
             return false;
         };
 
@@ -447,8 +473,7 @@ impl Tree {
         }
 
         let parent = path.parent().filter(|parent| self.get(parent).is_some());
-        let Some(parent) = parent.and_then(|parent| self.get_mut(&parent, 1, record.bytes()))
-        else {
+        let Some(parent) = parent.and_then(|parent| self.get_mut(&parent, record.size())) else {
             return PutResult::Orphan;
         };
 
@@ -457,13 +482,12 @@ impl Tree {
         PutResult::Created
     }
 
-    /// Returns a znode to change. Adds `znodes` and `bytes` to the totals of its ancestors.
-    fn get_mut(&mut self, path: &ZnodePath, znodes: u64, bytes: u64) -> Option<&mut Znode> {
+    /// Returns a znode to change. Adds `added` to the totals of its ancestors.
+    fn get_mut(&mut self, path: &ZnodePath, added: Size) -> Option<&mut Znode> {
         let mut znode = Arc::make_mut(&mut self.root);
         for name in path.segments() {
             let below = znode.below.as_mut()?;
-            below.znodes = below.znodes.wrapping_add(znodes);
-            below.bytes = below.bytes.wrapping_add(bytes);
+            below.size = below.size.plus(added);
             znode = Arc::make_mut(&mut below.children.get_mut(&ShortName(name))?.0);
         }
         Some(znode)

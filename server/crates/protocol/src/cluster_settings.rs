@@ -20,6 +20,8 @@ pub struct ClusterSettings {
     pub environment: Environment,
     /// Disables all actions in this cluster.
     pub read_only: bool,
+    /// Patterns of the subtrees that are not mirrored, such as `/app/logs` or `/tables/*/blocks`.
+    pub leave_out: Vec<String>,
     pub login: Option<Login>,
     pub tls: Option<Tls>,
     /// Required to send the password to another machine without TLS.

@@ -143,6 +143,7 @@ impl Delta {
                 Some(Self::Children {
                     list: ChildList {
                         rows: Vec::new(),
+                        left_out: b.left_out.clone(),
                         ..*b
                     },
                     rows: RowChanges::between(&a.rows, &b.rows),

@@ -80,4 +80,4 @@ pub use session::{ClientInfo, Session, SessionSource, SourceKind};
 pub use stat::Stat;
 pub use team_note::TeamNote;
 pub use view::{ChildRange, Content, View};
-pub use znode::{AclEntry, Bytes, Child, Node, Target};
+pub use znode::{AclEntry, Bytes, Child, LeftOut, Node, Target};

@@ -13,6 +13,16 @@ use crate::{LockKind, RecipeNames, SessionId, SessionSource, Stat, Timestamp, Zn
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Bytes(pub Vec<u8>);
 
+/// A subtree that the console does not mirror, because a pattern of `leave_out` matches its top.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LeftOut {
+    /// The top. It is mirrored itself, but nothing below it is.
+    pub path: ZnodePath,
+    /// The number of children of the top. `None` if ZooKeeper withholds it, or if some of them may be hidden.
+    pub children: Option<u32>,
+}
+
 /// One child in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -35,6 +45,10 @@ pub struct Child {
     pub descendants: u64,
     /// The size of its data and of everything below it.
     pub subtree_bytes: u64,
+    /// Whether it or a znode below it is left out. `descendants` and `subtree_bytes` are then lower bounds.
+    pub is_partial: bool,
+    /// Set if the znodes below it are left out.
+    pub left_out: Option<LeftOut>,
     /// The first [`Child::VALUE_BYTES`] bytes of its data. `None` if they were not requested.
     pub value: Option<Bytes>,
     /// Whether the console may read it. If not, its data and children are unknown.
@@ -112,9 +126,11 @@ pub struct Node {
     pub application: Option<String>,
     /// The lock or queue to which it belongs.
     pub part_of: Option<PartOf>,
+    /// Set if the znodes below it are left out.
+    pub left_out: Option<LeftOut>,
 }
 
-/// The sessions that watch a znode, such as the clients that wait at a barrier. The console's own session is left out.
+/// The sessions that watch a znode, such as the clients that wait at a barrier. The console's own session is not included.
 ///
 /// Servers list data, exists and persistent watches. They list no child watches, and a recursive watch only at the znode on which it was
 /// set (observed with `wchp` of 3.9.6).

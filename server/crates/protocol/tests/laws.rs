@@ -170,6 +170,8 @@ prop_compose! {
             num_children: 0,
             descendants: size,
             subtree_bytes: 2 - size,
+is_partial: false,
+left_out: None,
             value: (size > 0).then(Bytes::default),
             readable,
             recipe: None,

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use serde_json::{Value, json};
 use zooscope_model::views::ContentSource;
-use zooscope_model::{Record, Revision, Tree, plan};
+use zooscope_model::{Coverage, Record, Revision, Tree, plan};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{
@@ -149,6 +149,7 @@ fn put(tree: &mut Tree, path: &ZnodePath, session: i64, data: &str) {
             data,
             is_null: false,
             readable: true,
+            coverage: Coverage::Full,
         },
     );
 }

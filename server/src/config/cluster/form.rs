@@ -35,6 +35,7 @@ impl Cluster {
             colour: Some(settings.environment.colour),
             production: settings.environment.production,
             read_only: settings.read_only,
+            leave_out: settings.leave_out.clone(),
             ..ClusterTable::default()
         };
         let mut cluster = parse_cluster("cluster", table, false)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use zooscope_changes::{ADMIN, Acl, Answer, CREATE, DELETE, READ, WRITE};
-use zooscope_model::{Record, Tree};
+use zooscope_model::{Coverage, Record, Tree};
 use zooscope_protocol::finding::directories::QuotaUnit;
 use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
 
@@ -265,6 +265,7 @@ impl Ensemble {
                 is_null: data.is_none(),
                 data: data.unwrap_or_default(),
                 readable,
+                coverage: Coverage::Full,
             };
             tree.put(path, record);
         }

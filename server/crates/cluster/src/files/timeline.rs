@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use zooscope_model::{ClusterState, Record, Tree};
+use zooscope_model::{ClusterState, Coverage, Record, Tree};
 use zooscope_protocol::files::{Certainty, FilesInfo, OpeningStage};
 use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::{PathPattern, Timestamp};
@@ -211,5 +211,6 @@ pub(super) fn to_record(version: &Version, data: &mut DataReader<'_>) -> Record 
         },
         is_null: version.data.is_null,
         readable: true,
+        coverage: Coverage::Full,
     }
 }

@@ -153,7 +153,8 @@ impl Follower {
 
         let limits = ReadLimits::new(self.options.read_rate);
         let clock = self.writer.mirror.clock().clone();
-        let reader = Arc::new(Reader::new(session.clone(), limits, clock));
+        let leave_out = self.options.leave_out.clone();
+        let reader = Arc::new(Reader::new(session.clone(), limits, leave_out, clock));
 
         let mut tasks = Vec::new();
         let fallback = match self.set_watch(&session).await? {

@@ -11,7 +11,9 @@ use futures::stream::{FuturesOrdered, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use zooscope_host::clock::Clock;
-use zooscope_model::{OpenDirectory, Record, Tree, TreeBuilder, TreeSlot, Znode};
+use zooscope_model::{
+    Coverage, LeaveOut, OpenDirectory, Record, Tree, TreeBuilder, TreeSlot, Znode,
+};
 use zooscope_protocol::{AclEntry, Stat, ZnodePath};
 
 use super::listings::ChildEvents;
@@ -31,6 +33,7 @@ const STAT_BYTES: usize = 88;
 #[derive(Debug)]
 pub struct Reader {
     pub(super) session: SessionHandle,
+    pub(super) leave_out: LeaveOut,
     pub(super) dirty: DirtyPaths,
     pub(super) child_events: ChildEvents,
     /// The number of watch events whose paths were marked as dirty.
@@ -58,7 +61,12 @@ pub(super) struct Listing {
 }
 
 impl Reader {
-    pub(super) fn new(session: SessionHandle, limits: ReadLimits, clock: Clock) -> Self {
+    pub(super) fn new(
+        session: SessionHandle,
+        limits: ReadLimits,
+        leave_out: LeaveOut,
+        clock: Clock,
+    ) -> Self {
         let max_reads = if session.has_multi_read() {
             MAX_READS
         } else {
@@ -67,6 +75,7 @@ impl Reader {
 
         Self {
             session,
+            leave_out,
             dirty: DirtyPaths::default(),
             child_events: ChildEvents::default(),
             marked_events: AtomicU64::new(0),
@@ -294,6 +303,7 @@ impl Reader {
                     data,
                     is_null,
                     readable: true,
+                    coverage: Coverage::Full,
                 }))
             }
             ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) | ReadResult::Stat(_) => {
@@ -318,6 +328,7 @@ impl Reader {
                         data: Arc::from([]),
                         is_null: false,
                         readable: false,
+                        coverage: Coverage::Full,
                     }));
                 }
             }

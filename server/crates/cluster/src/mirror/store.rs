@@ -311,6 +311,7 @@ impl Mirror {
             recipe: None,
             application: None,
             part_of: None,
+            left_out: None,
         })
     }
 
@@ -544,6 +545,8 @@ impl PackingPolicy {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_model::Coverage;
+
     use super::*;
 
     #[test]
@@ -567,6 +570,7 @@ mod tests {
                     data: Arc::default(),
                     is_null: false,
                     readable: true,
+                    coverage: Coverage::Full,
                 },
             );
             writer.info.status = status;

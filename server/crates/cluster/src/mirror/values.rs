@@ -128,6 +128,8 @@ impl Values {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_model::Coverage;
+
     use zooscope_protocol::{Stat, Zxid};
 
     use super::*;
@@ -150,6 +152,7 @@ mod tests {
                 data: data.into(),
                 is_null: false,
                 readable: true,
+                coverage: Coverage::Full,
             },
         );
 

@@ -252,6 +252,7 @@ pub(super) fn read_znodes(
                 data,
                 is_null: false,
                 readable: row.get(5)?,
+                coverage: zooscope_model::Coverage::Full,
             },
             recipe: recipe.and_then(|recipe| serde_json::from_slice(&recipe).ok()),
             lock: parse_path(row.get(2)?),

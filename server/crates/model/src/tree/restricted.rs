@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 
-use super::{Child, Tree, Znode};
+use super::{Child, Coverage, Tree, Znode};
 
 /// The rules that apply to a znode and to the znodes below it.
 pub trait TreeRules: Sized {
@@ -46,7 +46,9 @@ fn restrict(
     }
 
     let znode = &full.0;
-    if znode.below.is_none() && !rules.is_masked() {
+    let hides_count = znode.is_left_out() && rules.may_hide_below();
+    let keeps_record = !rules.is_masked() && !hides_count;
+    if znode.below.is_none() && keeps_record {
         return Some(full.clone());
     }
 
@@ -87,7 +89,7 @@ fn restrict(
         }
     }
 
-    if is_shared && !rules.is_masked() {
+    if is_shared && keeps_record {
         return Some(full.clone());
     }
 
@@ -98,7 +100,10 @@ fn restrict(
         record.readable = false;
     }
 
-    if below.children.len() != znode.child_count() {
+    if hides_count {
+        record.coverage = Coverage::LeftOutUncounted;
+    }
+    if hides_count || below.children.len() != znode.child_count() {
         // These would reveal that there are other children.
         record.stat.num_children = i32::try_from(below.children.len()).unwrap_or(i32::MAX);
         (record.stat.cversion, record.stat.pzxid) = (record.stat.num_children, record.stat.czxid);

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use zooscope_protocol::ZnodePath;
 
-use super::{Child, Descendants, Name, PutResult, Record, Tree, Znode};
+use super::{Child, Descendants, Name, PutResult, Record, Size, Tree, Znode};
 
 /// The children of each directory, all as leaves so far. The key of the root is empty.
 type Listings = HashMap<String, Vec<(Name, Child)>>;
 
 impl Tree {
-    /// The znodes may come in any order, but siblings in a row are fastest. Those without a parent are left out.
+    /// The znodes may come in any order, but siblings in a row are fastest. Those without a parent are skipped.
     pub fn from_records(
         records: impl Iterator<Item = (ZnodePath, Record)>,
         similar: &Self,
@@ -72,10 +72,10 @@ impl Tree {
 
         let leaf = equal_leaf(similar.get(&parent), path.name(), &record);
         let old = self.get(&parent).map(|parent| parent.child(path.name()));
-        let (result, znodes, old_bytes) = match old {
-            Some(None) => (PutResult::Created, 1, 0),
+        let (result, old_size) = match old {
+            Some(None) => (PutResult::Created, Size::default()),
             Some(Some(old)) if old.below.is_none() && old.record != record => {
-                (PutResult::Changed, 0, old.record.bytes())
+                (PutResult::Changed, old.size())
             }
             _ => return self.put(path, record),
         };
@@ -83,8 +83,7 @@ impl Tree {
             return self.put(path, record);
         };
 
-        if let Some(parent) = self.get_mut(&parent, znodes, record.bytes().wrapping_sub(old_bytes))
-        {
+        if let Some(parent) = self.get_mut(&parent, record.size().minus(old_size)) {
             parent.below.get_or_insert_default().insert(name, leaf);
         }
         result

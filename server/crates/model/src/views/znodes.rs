@@ -93,6 +93,7 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
         recipe: recipe(revision, path),
         application: application(revision, path).map(str::to_owned),
         part_of: lock_or_queue(revision, path).or_else(|| part_of(revision, path)),
+        left_out: znode.left_out(path),
     })
 }
 
@@ -142,6 +143,7 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
     let Some(znode) = revision.tree.get(&range.path) else {
         return ChildList {
             readable: true,
+            left_out: revision.tree.left_out_above(&range.path),
             sort: range.sort,
             ..ChildList::default()
         };
@@ -158,6 +160,8 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
         readable: is_readable(revision, &range.path, znode),
         descendants: znode.descendants(),
         subtree_bytes: znode.subtree_bytes(),
+        is_partial: znode.is_partial(),
+        left_out: znode.left_out(&range.path),
         total: saturating_u32(total),
         sort,
         start: saturating_u32(start),
@@ -320,6 +324,8 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
         num_children: stat.num_children,
         descendants: znode.descendants(),
         subtree_bytes: znode.subtree_bytes(),
+        is_partial: znode.is_partial(),
+        left_out: path.as_ref().and_then(|path| znode.left_out(path)),
         value: range.values.then(|| {
             Bytes(
                 znode

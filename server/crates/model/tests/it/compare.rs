@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use zooscope_model::{EqualZnodes, Record, Subtree, Tree, compare_trees};
+use zooscope_model::{Coverage, EqualZnodes, Record, Subtree, Tree, compare_trees};
 use zooscope_protocol::compare::DifferenceKind::{self, Data, OnlyInSource, OnlyInTarget, Unknown};
 use zooscope_protocol::{Stat, ZnodePath, Zxid};
 
@@ -19,6 +19,7 @@ fn record(data: Option<&[u8]>) -> Record {
         data: bytes.into(),
         is_null: data.is_none(),
         readable: true,
+        coverage: Coverage::Full,
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use serde_json::Value;
-use zooscope_model::{Record, Revision, Tree};
+use zooscope_model::{Coverage, Record, Revision, Tree};
 use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
 use crate::support::{self, at, live_revision};
@@ -147,5 +147,6 @@ pub(crate) fn record(node: &Value) -> Record {
         data: Arc::from(data),
         is_null: false,
         readable: true,
+        coverage: Coverage::Full,
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use zooscope_model::{DeclaredRecipe, Record, Tree};
+use zooscope_model::{Coverage, DeclaredRecipe, Record, Tree};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{Content, Declaration, Stat, View, Zxid};
@@ -172,6 +172,7 @@ fn large_declared_lock_is_shown_quickly() {
                 data: data.clone(),
                 is_null: false,
                 readable: true,
+                coverage: Coverage::Full,
             },
         );
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use zooscope_model::views::Query;
 use zooscope_model::{
-    Declarations, DeclaredRecipe, LockWatches, Record, Revision, SessionReport, Tree, plan, views,
+    Coverage, Declarations, DeclaredRecipe, LockWatches, Record, Revision, SessionReport, Tree,
+    plan, views,
 };
 use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::lock::LockSort;
@@ -232,6 +233,7 @@ pub(crate) fn record(czxid: i64, ephemeral_owner: i64, data: &[u8]) -> Record {
         data: data.into(),
         is_null: false,
         readable: true,
+        coverage: Coverage::Full,
     }
 }
 

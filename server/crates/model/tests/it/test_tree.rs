@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{PutResult, Record, Revision, Tree};
+use zooscope_model::{Coverage, PutResult, Record, Revision, Tree};
 use zooscope_protocol::{ClusterStatus, Stat, Timestamp, ZnodePath, Zxid};
 
 use crate::support::{at, info, live_revision};
@@ -70,6 +70,7 @@ impl TestTree {
             data: Arc::from(data),
             is_null: false,
             readable: true,
+            coverage: Coverage::Full,
         };
         assert_eq!(self.tree.put(&path, record), PutResult::Created, "{path}");
 

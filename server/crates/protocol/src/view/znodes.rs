@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::redact::{Reader, Redact, already_restricted};
 use crate::search::SearchPage;
 use crate::znode::{ChildSort, Watchers};
-use crate::{Bytes, Child, Node, Stat, ZnodePath};
+use crate::{Bytes, Child, LeftOut, Node, Stat, ZnodePath};
 
 /// One znode from the mirror: its data may be truncated, and its ACL is not known.
 #[derive(Debug, Clone, Copy)]
@@ -71,7 +71,7 @@ impl ChildRange {
 /// A range of the children of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ChildList {
-    /// The stat of the parent. `None` if it does not exist.
+    /// The stat of the parent. `None` if it does not exist, or is inside a left-out subtree.
     pub stat: Option<Stat>,
     /// Whether the console may read the parent. If not, its children are unknown.
     pub readable: bool,
@@ -79,6 +79,10 @@ pub struct ChildList {
     pub descendants: u64,
     /// The size of the parent's data and of everything below it.
     pub subtree_bytes: u64,
+    /// Whether a part of the subtree is left out. `descendants` and `subtree_bytes` are then lower bounds.
+    pub is_partial: bool,
+    /// The left-out subtree whose top is the parent or above it. The children are then unknown.
+    pub left_out: Option<LeftOut>,
     /// The number of children that match the query.
     pub total: u32,
     pub sort: ChildSort,

@@ -59,6 +59,8 @@ pub enum RefusalCode {
     NoLock,
     /// There is no known queue at the path.
     NoQueue,
+    /// The znode is in a subtree that the console leaves out, or has such a subtree below it.
+    LeftOut,
     /// The ACL does not allow the console to read or write.
     NoAuth,
     /// The mirror may be out of date.

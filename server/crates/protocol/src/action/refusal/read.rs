@@ -15,6 +15,10 @@ reasons! {
         #[refusal(NoNode, "there is no znode at `{path}`")]
         NoSuchZnode { path: Verbatim },
 
+        /// `path` is the top of the subtree: the path in the request, or an ancestor of it.
+        #[refusal(LeftOut, "the znodes below `{path}` are left out, so the console cannot show them; to see them, change `leave_out` for this cluster")]
+        LeftOut { path: Verbatim },
+
         #[refusal(NoLock, "no lock was detected at `{path}`")]
         NoSuchLock { path: Verbatim },
 

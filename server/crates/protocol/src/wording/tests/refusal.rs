@@ -139,6 +139,9 @@ fn read_refusals() {
         NoSuchZnode {
             path: Verbatim::new("/app/config"),
         },
+        LeftOut {
+            path: Verbatim::new("/app/logs"),
+        },
         NoSuchLock {
             path: Verbatim::new("/app/config"),
         },
