@@ -41,7 +41,7 @@ impl Record {
             data: Arc::default(),
             is_null: false,
             readable: false,
-            coverage: earlier.map_or(Coverage::Full, |earlier| earlier.coverage),
+            coverage: Coverage::Full,
         }
     }
 }

@@ -25,7 +25,7 @@ use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
 use crate::state::ClusterState;
 use crate::thresholds::Thresholds;
-use crate::tree::{Difference, Tree, TreeRules, Znode, diff};
+use crate::tree::{Difference, LeaveOut, Tree, TreeRules, Znode, diff};
 use crate::usual_holds::UsualHolds;
 use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 use crate::{saturating_u32, set_entry};
@@ -74,6 +74,11 @@ impl Revision {
 
     pub fn with_thresholds(mut self, thresholds: Thresholds) -> Self {
         self.state.thresholds = Arc::new(thresholds);
+        self
+    }
+
+    pub fn with_leave_out(mut self, leave_out: LeaveOut) -> Self {
+        self.state.leave_out = leave_out;
         self
     }
 

@@ -26,7 +26,7 @@ use crate::recipes::{ApplicationRoots, DetectedLock, DetectedQueue, outer_direct
 use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
 use crate::thresholds::Thresholds;
-use crate::tree::Tree;
+use crate::tree::{LeaveOut, Tree};
 use crate::usual_holds::{UsualHold, UsualHolds};
 use crate::watch_analysis::{WatchAnalysis, WatchedLock};
 
@@ -42,6 +42,8 @@ pub struct ClusterState {
     pub session_report: Arc<SessionReport>,
     pub(crate) watch_analysis: Arc<WatchAnalysis>,
     pub thresholds: Arc<Thresholds>,
+    /// The configured patterns. They can name hidden znodes, so no view shows them.
+    pub leave_out: LeaveOut,
     /// Those whose sessions may still exist, the oldest first. Empty in a recorded revision.
     pub released_holders: Arc<Vec<ReleasedHolder>>,
     /// The queues of a recorded revision, whose items are unknown. Empty in a live one.

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
-use zooscope_model::Znode;
+use zooscope_model::{Place, Znode};
 use zooscope_protocol::{ClusterStatus, ZnodePath};
 
 use super::health::sync_server;
@@ -78,6 +78,7 @@ impl Mirror {
             let received = reader.session.event_count();
             let are_marked = || reader.marked_events.load(Ordering::Acquire) >= received;
             wait_until(&reader, are_marked).await?;
+            reader.mark_changed_tops();
             wait_until(&reader, is_applied(&reader)).await
         };
         timeout(limit, waiting).await.map_err(|_| Error::NoAnswer)?
@@ -190,7 +191,8 @@ impl Mirror {
         let with_leaves = !poller.has_recursive_watch || size < MAX_VERIFIED_ZNODES;
 
         let znodes = tree.subtree(top);
-        let verified = znodes.filter(|(_, znode)| with_leaves || znode.child_count() > 0);
+        let verified = znodes
+            .filter(|(_, znode)| with_leaves || znode.child_count() > 0 || znode.is_left_out());
         verified.map(|(path, _)| path).collect()
     }
 
@@ -214,7 +216,12 @@ impl Mirror {
         reader: &Reader,
         paths: &[ZnodePath],
     ) -> Result<Vec<ZnodePath>, Error> {
-        let without_watches = paths.iter().map(|path| (path.clone(), false));
+        let is_listable = |path: &&ZnodePath| reader.leave_out.place(path) == Place::Mirrored;
+        let (listable, tops): (Vec<_>, Vec<_>) = paths.iter().partition(is_listable);
+        tops.into_iter()
+            .for_each(|top| reader.dirty.mark(top.clone()));
+
+        let without_watches = listable.into_iter().map(|path| (path.clone(), false));
         let listings = reader.list(without_watches.collect()).await?;
         let tree = &self.current().tree;
 

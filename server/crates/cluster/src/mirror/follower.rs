@@ -437,6 +437,7 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
     let dirty = &reader.dirty;
     loop {
         match watch.next().await {
+            WatchEvent::Znode { kind, path, .. } if reader.absorb_left_out(kind, &path) => {}
             WatchEvent::Znode {
                 kind,
                 path,

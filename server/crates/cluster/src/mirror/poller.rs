@@ -104,7 +104,7 @@ impl Poller {
     pub(super) async fn find_outdated(&self, paths: &[ZnodePath]) -> Result<Vec<ZnodePath>, Error> {
         let lacks_children = |znode: &Znode| {
             let count = usize::try_from(znode.stat().num_children);
-            znode.readable() && count != Ok(znode.child_count())
+            znode.shows_children() && count != Ok(znode.child_count())
         };
 
         let mut paths = paths.iter().cloned();
@@ -165,7 +165,7 @@ impl Poller {
 
         let is_large_leaf =
             znode.stat().data_length > MAX_DATA_BYTES && znode.stat().num_children == 0;
-        if is_large_leaf && self.has_recursive_watch {
+        if is_large_leaf && !znode.is_left_out() && self.has_recursive_watch {
             Read::Children(path)
         } else {
             Read::Data(path)

@@ -12,9 +12,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use zooscope_host::clock::Clock;
 use zooscope_model::{
-    Coverage, LeaveOut, OpenDirectory, Record, Tree, TreeBuilder, TreeSlot, Znode,
+    Coverage, LeaveOut, OpenDirectory, Place, Record, Tree, TreeBuilder, TreeSlot, Znode,
 };
-use zooscope_protocol::{AclEntry, Stat, ZnodePath};
+use zooscope_protocol::{AclEntry, EventKind, Stat, ZnodePath};
 
 use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
@@ -34,6 +34,8 @@ const STAT_BYTES: usize = 88;
 pub struct Reader {
     pub(super) session: SessionHandle,
     pub(super) leave_out: LeaveOut,
+    /// The tops of left-out subtrees whose children have changed. They are read once a second, however busy they are.
+    changed_tops: Mutex<HashSet<ZnodePath>>,
     pub(super) dirty: DirtyPaths,
     pub(super) child_events: ChildEvents,
     /// The number of watch events whose paths were marked as dirty.
@@ -76,6 +78,7 @@ impl Reader {
         Self {
             session,
             leave_out,
+            changed_tops: Mutex::default(),
             dirty: DirtyPaths::default(),
             child_events: ChildEvents::default(),
             marked_events: AtomicU64::new(0),
@@ -117,6 +120,23 @@ impl Reader {
     pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
         self.send(1, || self.session.acl_and_stat(path), |_| STAT_BYTES)
             .await
+    }
+
+    /// Returns whether an event is about a left-out znode. At most it changes the number of children of the top.
+    pub(super) fn absorb_left_out(&self, kind: EventKind, path: &ZnodePath) -> bool {
+        match self.leave_out.place(path) {
+            Place::Mirrored | Place::Top => false,
+            Place::Child if kind != EventKind::DataChanged => {
+                self.changed_tops.lock().extend(path.parent());
+                true
+            }
+            Place::Child | Place::Deeper => true,
+        }
+    }
+
+    pub(super) fn mark_changed_tops(&self) {
+        let tops = std::mem::take(&mut *self.changed_tops.lock());
+        tops.into_iter().for_each(|top| self.dirty.mark(top));
     }
 
     pub(super) fn is_throttled(&self) -> bool {
@@ -202,12 +222,14 @@ impl Reader {
         answer
     }
 
-    /// Reads znodes in as many batches as needed, one after the other.
+    /// Reads znodes in as many batches as needed, one after the other. Skips those that are left out.
     pub(super) async fn read_znodes(
         &self,
         paths: Vec<ZnodePath>,
     ) -> Result<Vec<(ZnodePath, Option<Record>)>, Error> {
         let mut pending = VecDeque::from(paths);
+        pending.retain(|path| matches!(self.leave_out.place(path), Place::Mirrored | Place::Top));
+
         let mut znodes = Vec::new();
         while !pending.is_empty() {
             let batch = self
@@ -540,6 +562,7 @@ pub(super) async fn scan(
                                 record.stat.ctime,
                             );
                         }
+                        let record = reader.leave_out.apply(&path, record);
 
                         private_parents.extend(path.parent());
 
@@ -550,6 +573,9 @@ pub(super) async fn scan(
                             .map(|(name, _)| name.to_owned());
                         let open = tree.open(slot, path, record);
                         pending.znodes.extend(tree.list(open, names.collect()));
+                    }
+                    Some(record) if reader.leave_out.place(&path) == Place::Top => {
+                        tree.leaf(slot, reader.leave_out.apply(&path, record));
                     }
                     Some(record) if record.stat.num_children > 0 => {
                         let count = record.stat.num_children as usize;

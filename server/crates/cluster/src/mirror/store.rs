@@ -126,7 +126,9 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         read_only: options.read_only,
         ..ClusterInfo::default()
     };
-    let first = Revision::first(info, now).with_thresholds(options.thresholds);
+    let first = Revision::first(info, now)
+        .with_thresholds(options.thresholds)
+        .with_leave_out(options.leave_out.clone());
     let tree = first.tree.clone();
     let info = first.info.clone();
     let (sender, revisions) = watch::channel(Arc::new(first));

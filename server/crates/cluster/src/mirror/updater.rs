@@ -9,7 +9,7 @@ use futures::{FutureExt as _, TryFutureExt as _};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock;
-use zooscope_model::{PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
+use zooscope_model::{Place, PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
@@ -303,6 +303,10 @@ impl<'a> Updater<'a> {
             self.remove_private_children(&path);
         }
 
+        if self.reader.leave_out.place(&path) == Place::Top {
+            return self.put(path, record);
+        }
+
         // A new sibling of a lock may become one.
         let is_beside_lock = path
             .parent()
@@ -374,6 +378,7 @@ impl<'a> Updater<'a> {
     }
 
     fn put(&mut self, path: ZnodePath, record: Record) -> bool {
+        let record = self.reader.leave_out.apply(&path, record);
         match self.writer.tree.put(&path, record) {
             PutResult::Created | PutResult::Changed => true,
             PutResult::Unchanged => false,
@@ -472,7 +477,12 @@ impl<'a> Updater<'a> {
             paths.extend(parents);
         }
 
-        paths.retain(|path| self.writer.tree.get(path).is_some_and(Znode::readable));
+        paths.retain(|path| {
+            self.writer
+                .tree
+                .get(path)
+                .is_some_and(Znode::shows_children)
+        });
         paths.into_iter().for_each(|path| self.request_watch(path));
     }
 
@@ -515,6 +525,7 @@ impl<'a> Updater<'a> {
                 known.clone()
             };
             record.stat.ephemeral_owner = owner.0;
+            let record = self.reader.leave_out.apply(path, record);
             changed |= self.writer.tree.put(path, record) == PutResult::Changed;
         }
 
@@ -524,6 +535,8 @@ impl<'a> Updater<'a> {
     }
 
     fn tick(&mut self) {
+        self.reader.mark_changed_tops();
+
         let has_private_child =
             |directory: &Znode| directory.children().any(|(_, child)| !child.readable());
         self.private_parents

@@ -172,6 +172,11 @@ impl Znode {
         self.record.coverage != Coverage::Full
     }
 
+    /// Whether the tree has all its children. If not, a missing child is unknown, not absent.
+    pub fn shows_children(&self) -> bool {
+        self.readable() && !self.is_left_out()
+    }
+
     /// Whether it or a znode below it is left out, so that its totals are lower bounds. Constant time.
     pub fn is_partial(&self) -> bool {
         self.left_out_count() > 0
