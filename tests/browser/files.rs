@@ -1,7 +1,7 @@
 //! The console on the files of a data directory.
 
 use harness::browser::Browser;
-use harness::console::{FILES_CLUSTER, binary};
+use harness::console::FILES_CLUSTER;
 use harness::{Console, data_directory, long_data_directory};
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
@@ -125,7 +125,7 @@ async fn old_deletion_appears_and_is_downloaded() {
     )
     .unwrap();
 
-    let console = Console::begin_opening(&binary(), &[&data], "", Some("files-shown")).await;
+    let console = Console::begin_opening(&[&data], "", Some("files-shown")).await;
     let browser = Browser::start().await;
     console.wait_for_failpoint().await;
 

@@ -75,18 +75,13 @@ impl Console {
 
     /// `config` is the whole configuration.
     pub async fn open_files_with_config(folders: &[&Path], config: &str) -> Self {
-        let console = Self::begin_opening(&binary(), folders, config, None).await;
+        let console = Self::begin_opening(folders, config, None).await;
         console.wait_until_opened().await;
         console
     }
 
     /// Returns as soon as it listens, and lets it stop at `failpoint`.
-    pub async fn begin_opening(
-        binary: &Path,
-        folders: &[&Path],
-        config: &str,
-        failpoint: Option<&str>,
-    ) -> Self {
+    pub async fn begin_opening(folders: &[&Path], config: &str, failpoint: Option<&str>) -> Self {
         let mut arguments = vec!["open".to_owned()];
         arguments.extend(folders.iter().map(|folder| folder.display().to_string()));
 
@@ -94,7 +89,7 @@ impl Console {
             if let Some(failpoint) = failpoint {
                 crate::write_private_file(directory, "arm", failpoint);
             }
-            crate::command(binary)
+            crate::command(binary())
         };
         Self::launch(arguments, config, HTTP.clone(), command).await
     }

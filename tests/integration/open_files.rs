@@ -343,7 +343,7 @@ async fn large_multis_shorten_the_lookback() {
 async fn long_logs_are_read_from_their_end() {
     let server = long_data_directory().await;
     let data = server.directory().join("data");
-    let console = Console::begin_opening(&binary(), &[&data], "", Some("files-shown")).await;
+    let console = Console::begin_opening(&[&data], "", Some("files-shown")).await;
     console.wait_for_failpoint().await;
 
     let counter: Node = get(&console, "node?path=/counter").await.json();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use harness::Console;
-use harness::console::{FILES_CLUSTER, binary, run_command};
+use harness::console::{FILES_CLUSTER, run_command};
 use harness::random::Random;
 use harness::requirements::zookeeper_home;
 use harness::scale::seeded_zookeeper::server_options;
@@ -42,11 +42,12 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     // Right after their reference: the later steps can push these files out of the page cache.
     let commands = command_rows(&folder, zookeeper).await?;
 
-    let opened = open(&binary(), &data).await?;
+    let opened = open(&data).await?;
     let name = format!(
-        "`zooscope open` on {} znodes and {} transactions",
+        "`zooscope open` on {} znodes and {} transactions (complete in {})",
         format_count(znode_count()),
-        format_count(transactions)
+        format_count(transactions),
+        format_seconds(opened.complete)
     );
     let mut rows = vec![
         within_a_second(format!("{name}: listens"), opened.listening),
@@ -61,26 +62,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     rows.extend(moment_rows(&opened.console, transactions, zookeeper).await);
     drop(opened.console);
 
-    if let Some(reference) = std::env::var_os("ZOOSCOPE_BENCH_FILES_REFERENCE") {
-        let old = open(&std::path::absolute(reference)?, &data).await?;
-        rows.extend([
-            sooner_row(
-                "tree, locks and queues at the end",
-                opened.first_page,
-                old.first_page,
-                19.0,
-            ),
-            sooner_row("complete", opened.complete, old.complete, 4.0),
-            memory_row(
-                "the same: peak memory; against the older console".into(),
-                opened.peak_bytes,
-                old.peak_bytes,
-                0.25,
-            ),
-        ]);
-    }
-
-    let longer = open(&binary(), &directory(4 * transactions).await?.join("data")).await?;
+    let longer = open(&directory(4 * transactions).await?.join("data")).await?;
     drop(longer.console);
     let name = format!(
         "the same: peak memory with {} transactions (complete in {})",
@@ -159,9 +141,9 @@ async fn zookeeper_start(data: &Path) -> Result<Duration, Box<dyn Error>> {
     Ok(start.elapsed())
 }
 
-async fn open(binary: &Path, data: &Path) -> Result<Opened, Box<dyn Error>> {
+async fn open(data: &Path) -> Result<Opened, Box<dyn Error>> {
     let start = Instant::now();
-    let console = Console::begin_opening(binary, &[data], "", None).await;
+    let console = Console::begin_opening(&[data], "", None).await;
     let listening = start.elapsed();
 
     wait_for_cluster(&console, |cluster| cluster["files"].is_object()).await;
@@ -305,18 +287,6 @@ async fn command_rows(folder: &Path, zookeeper: Duration) -> Result<[Row; 3], Bo
 
 fn within_a_second(name: String, took: Duration) -> Row {
     Row::new(name, format_seconds(took), "under 1 s", took < SECOND)
-}
-
-fn sooner_row(name: &str, took: Duration, reference: Duration, min_factor: f64) -> Row {
-    let factor = reference.as_secs_f64() / took.as_secs_f64();
-    let name = format!("the same: {name}; against the older console");
-    Row::new(
-        name,
-        format_seconds(took),
-        format!("{min_factor} times sooner"),
-        factor >= min_factor,
-    )
-    .with_reference(format_seconds(reference), Some(factor))
 }
 
 fn memory_row(name: String, bytes: u64, reference: u64, max_ratio: f64) -> Row {

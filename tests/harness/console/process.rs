@@ -13,8 +13,6 @@ use crate::wait::wait_for_output;
 
 /// The demo starts a ZooKeeper first.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// The benchmarks' reference, an older console, reads all files before it listens.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Copies the program into the folder, because `nobody` may have no access to the build folder.
 const SANDBOX_SCRIPT: &str = r#"
@@ -85,12 +83,7 @@ pub(super) async fn spawn(
         .stderr(log.expect("a log file"));
 
     let mut child = Child::spawn_in(&mut command, directory).expect("the console starts");
-    let timeout = if opens_files {
-        OPEN_TIMEOUT
-    } else {
-        START_TIMEOUT
-    };
-    let url = wait_for_output(&mut child, timeout, |line| {
+    let url = wait_for_output(&mut child, START_TIMEOUT, |line| {
         line.strip_prefix("listening on ")
             .map(|url| url.trim().to_owned())
     });

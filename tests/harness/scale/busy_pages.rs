@@ -1,5 +1,4 @@
-//! Measures pages of the frontend while 200 locks change hands, with 1,000 changes a second, or one lock 100 times a second. It uses only
-//! the browser, so that other versions of the console can be measured, too.
+//! Measures pages of the frontend while 200 locks change hands, with 1,000 changes a second, or one lock 100 times a second.
 
 use std::time::{Duration, Instant};
 
