@@ -123,7 +123,7 @@ soak:
 # Benchmarks, see tests/bench/README.md. BENCH=scan runs one of them, BENCH=--write updates the table there.
 # Fails if a row misses its target.
 bench:
-	.ci/install browser
+	.ci/install browser bench
 	cargo bundle --release
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo bench --locked --bench scale -- $(BENCH)

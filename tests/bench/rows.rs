@@ -4,6 +4,7 @@ mod busy_pages;
 mod change;
 mod demo;
 mod files;
+mod fleet;
 mod large_files;
 mod screens;
 mod stream;
@@ -18,7 +19,7 @@ use harness::wait;
 use crate::table::Row;
 
 /// In the order in which they are measured.
-pub(crate) const ROWS: [&str; 22] = [
+pub(crate) const ROWS: &[&str] = &[
     "demo",
     "first-screen",
     "screens",
@@ -35,6 +36,9 @@ pub(crate) const ROWS: [&str; 22] = [
     "undo",
     "files",
     "open",
+    "fleet",
+    "fleet-3.8",
+    "fleet-speed",
     "scan",
     "rescan",
     "search",
@@ -108,6 +112,16 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
     }
     if is_selected("open") {
         add(large_files::rows().await?);
+    }
+
+    if is_selected("fleet") {
+        add(fleet::rows().await?);
+    }
+    if is_selected("fleet-3.8") {
+        add(fleet::previous_version().await?);
+    }
+    if is_selected("fleet-speed") {
+        add(fleet::speed().await?);
     }
 
     if ["scan", "rescan", "search", "compare", "impact", "memory"]

@@ -20,6 +20,7 @@ pub(crate) struct Row {
     /// The first target, and why it was lowered.
     lowered: Option<(&'static str, &'static str)>,
     met: bool,
+    is_against_other_build: bool,
 }
 
 impl Row {
@@ -39,6 +40,7 @@ impl Row {
             target,
             lowered: None,
             met,
+            is_against_other_build: false,
         }
     }
 
@@ -57,6 +59,18 @@ impl Row {
         }
     }
 
+    /// Keeps the row out of the README, whose readers do not have that build.
+    pub(crate) fn against_other_build(self) -> Self {
+        Self {
+            is_against_other_build: true,
+            ..self
+        }
+    }
+
+    pub(crate) fn belongs_in_readme(&self) -> bool {
+        !self.is_against_other_build
+    }
+
     /// The row's name, if it missed its target.
     pub(crate) fn missed(&self) -> Option<&str> {
         (!self.met).then_some(&self.name)
@@ -64,7 +78,8 @@ impl Row {
 
     fn cells(&self) -> [String; 6] {
         let ratio = self.ratio.map_or_else(String::new, |ratio| match ratio {
-            ..10.0 => format!("{ratio:.2}"),
+            ..0.1 => format!("{ratio:.3}"),
+            0.1..10.0 => format!("{ratio:.2}"),
             _ => format!("{ratio:.0}"),
         });
         let met = if self.met { "met" } else { "missed" };
@@ -80,7 +95,7 @@ impl Row {
     }
 }
 
-pub(crate) fn markdown(rows: &[Row], machine: &str) -> String {
+pub(crate) fn markdown<'a>(rows: impl IntoIterator<Item = &'a Row>, machine: &str) -> String {
     let mut text = format!(
         "Measured on {machine}.\n\n| {} | first target, and why it was lowered |\n|{}\n",
         COLUMNS.join(" | "),

@@ -16,7 +16,7 @@ use crate::{ApiClient, HTTP, TIMEOUT, eventually};
 
 pub use crate::api::CLUSTER;
 pub use crate::requirements::binary;
-pub use process::{run_command, run_command_with_env, run_with_config};
+pub use process::{cpu_time, run_command, run_command_with_env, run_with_config};
 
 /// The cluster of `zooscope open`.
 pub const FILES_CLUSTER: &str = zooscope::open::CLUSTER;
@@ -400,13 +400,7 @@ impl Console {
 
     /// User and system time. `None` if the operating system does not report it.
     pub fn cpu_time(&self) -> Option<Duration> {
-        /// `USER_HZ`, the same for all programs on Linux.
-        const TICKS_PER_SECOND: f64 = 100.0;
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).ok()?;
-        // The name in parentheses may contain spaces. These are fields 14 and 15 of proc(5).
-        let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-        let ticks = fields.next()?.parse::<f64>().ok()? + fields.next()?.parse::<f64>().ok()?;
-        Some(Duration::from_secs_f64(ticks / TICKS_PER_SECOND))
+        cpu_time(self.pid())
     }
 }
 

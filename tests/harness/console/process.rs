@@ -131,3 +131,15 @@ pub async fn run_with_config(command: &str, config: &str) -> (Option<i32>, Strin
     let file = crate::write_private_file(directory.path(), "zooscope.toml", config);
     run_command(&[command, "--config", file.to_str().expect("a path in UTF-8")]).await
 }
+
+/// The user and system time of any process. `None` if the operating system does not report it.
+pub fn cpu_time(pid: u32) -> Option<Duration> {
+    /// `USER_HZ`, the same for all programs on Linux.
+    const TICKS_PER_SECOND: f64 = 100.0;
+
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    // The name in parentheses may contain spaces. These are fields 14 and 15 of proc(5).
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
+    let ticks = fields.next()?.parse::<f64>().ok()? + fields.next()?.parse::<f64>().ok()?;
+    Some(Duration::from_secs_f64(ticks / TICKS_PER_SECOND))
+}

@@ -1,0 +1,167 @@
+//! The ZooKeeper of the fleet, with its tree and its standing sessions, and the counters of its traffic.
+
+use std::error::Error;
+use std::fs;
+use std::sync::Arc;
+use std::time::Duration;
+
+use harness::random::Random;
+use harness::scale::seeded_zookeeper::{self, server_options};
+use harness::wait::env_count;
+use harness::zookeeper::{self, Options, PERSISTENT, PrivateZooKeeper};
+use rustix::process::{Resource, getrlimit, setrlimit};
+use tokio::task::JoinSet;
+
+use super::session::{Mode, SESSION_TIMEOUT, Session};
+use crate::rows::znode_count;
+
+/// The number of tables, of services and of status znodes.
+pub(super) const DIRECTORIES: usize = 100;
+
+const HEAP_MIB: u32 = 3_072;
+const ZNODES_PER_DIRECTORY: usize = 1_000;
+const DATA_BYTES: usize = 200;
+const PING_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(super) struct Server {
+    _pings: JoinSet<()>,
+    pub(super) sessions: Arc<[Session]>,
+    pub(super) pid: u32,
+    zookeeper: PrivateZooKeeper,
+}
+
+pub(super) fn session_count() -> usize {
+    env_count("ZOOSCOPE_BENCH_SESSIONS", 3_000) as usize
+}
+
+impl Server {
+    pub(super) async fn start(version: &str) -> Result<Self, Box<dyn Error>> {
+        let mut open_files = getrlimit(Resource::Nofile);
+        open_files.current = open_files.maximum;
+        setrlimit(Resource::Nofile, open_files)?;
+
+        let mut options = Options {
+            home: zookeeper::version(version).home,
+            ..server_options(HEAP_MIB)
+        };
+        let timeout_ms = SESSION_TIMEOUT.as_millis();
+        options
+            .extra
+            .push(format!("maxSessionTimeout={timeout_ms}"));
+        let mut zookeeper = PrivateZooKeeper::start(options).await?;
+        let connect = zookeeper.connect();
+
+        let mut random = Random::seeded("fleet");
+        fill(&connect, &mut random).await?;
+
+        let mut sessions = Vec::new();
+        for number in 0..session_count() {
+            let session = Session::open(&connect).await?;
+            let (path, data) = service_member(number, &mut random);
+            session.create(&path, &data, Mode::Ephemeral).await?;
+            sessions.push(session);
+        }
+
+        let sessions: Arc<[Session]> = sessions.into();
+        let mut pings = JoinSet::new();
+        pings.spawn(ping_in_turn(sessions.clone()));
+
+        Ok(Self {
+            _pings: pings,
+            sessions,
+            pid: zookeeper.pid().ok_or("ZooKeeper has exited")?,
+            zookeeper,
+        })
+    }
+
+    pub(super) fn connect(&self) -> String {
+        self.zookeeper.connect()
+    }
+
+    /// ZooKeeper's own counter. It has neither events nor the answers to four-letter words.
+    pub(super) async fn reply_bytes(&self) -> Result<u64, Box<dyn Error>> {
+        number_after(
+            &self.zookeeper.four_letter_word("mntr").await?,
+            "zk_response_bytes",
+        )
+    }
+
+    /// All that the process has written, without its transaction log. Java's wake-ups add about 20 bytes for each request.
+    pub(super) fn sent_bytes(&self) -> Result<u64, Box<dyn Error>> {
+        let read = |file: &str| fs::read_to_string(format!("/proc/{}/{file}", self.pid));
+
+        for descriptor in fs::read_dir(format!("/proc/{}/fd", self.pid))? {
+            let descriptor = descriptor?;
+            let file = fs::read_link(descriptor.path()).unwrap_or_default();
+            if file.to_string_lossy().contains("version-2/log.") {
+                let info = read(&format!("fdinfo/{}", descriptor.file_name().display()))?;
+                let logged = number_after(&info, "pos:")?;
+                return Ok(number_after(&read("io")?, "wchar:")? - logged);
+            }
+        }
+        Err("ZooKeeper has no open transaction log".into())
+    }
+}
+
+/// The path and the data of a client's registration.
+pub(super) fn service_member(number: usize, random: &mut Random) -> (String, String) {
+    let path = format!("/services/{}/{}", number % DIRECTORIES, uuid(random));
+    let address = format!("10.0.{}.{}", number / 250 % 250, number % 250);
+    (path, format!(r#"{{"address": "{address}", "port": 8080}}"#))
+}
+
+/// Of version 4, as Java makes them.
+pub(super) fn uuid(random: &mut Random) -> String {
+    let variant = random.pick(8..12);
+    let [first, second, third, fourth, fifth] = [8, 4, 3, 3, 12].map(|digits| hex(digits, random));
+    format!("{first}-{second}-4{third}-{variant:x}{fourth}-{fifth}")
+}
+
+pub(super) fn hex(digits: usize, random: &mut Random) -> String {
+    let mut text = String::new();
+    while text.len() < digits {
+        text += &hex::encode(random.pick(0..usize::MAX).to_be_bytes());
+    }
+    text.truncate(digits);
+    text
+}
+
+async fn fill(connect: &str, random: &mut Random) -> Result<(), Box<dyn Error>> {
+    let client = seeded_zookeeper::client(connect).await;
+    client.mkdir("/locks", &PERSISTENT).await?;
+    for top in ["tables", "status", "services"] {
+        for number in 0..DIRECTORIES {
+            let path = format!("/{top}/{number}");
+            client.mkdir(&path, &PERSISTENT).await?;
+        }
+    }
+
+    for part in 0..znode_count() / ZNODES_PER_DIRECTORY {
+        let directory = format!("/tables/{}/parts_{part}", part % DIRECTORIES);
+        let first = part * ZNODES_PER_DIRECTORY;
+        let children = (first + 1..first + ZNODES_PER_DIRECTORY)
+            .map(|number| format!("{directory}/all_{number}_0"));
+
+        let mut writer = client.new_multi_writer();
+        for path in std::iter::once(directory.clone()).chain(children) {
+            writer.add_create(&path, hex(DATA_BYTES, random).as_bytes(), &PERSISTENT)?;
+        }
+        writer.commit().await?;
+    }
+    Ok(())
+}
+
+/// A session that fails here also fails its share of the load, which ends the measurement.
+async fn ping_in_turn(sessions: Arc<[Session]>) {
+    let mut ticks = tokio::time::interval(PING_INTERVAL / sessions.len() as u32);
+    for session in sessions.iter().cycle() {
+        ticks.tick().await;
+        session.ping().await.ok();
+    }
+}
+
+fn number_after(text: &str, key: &str) -> Result<u64, Box<dyn Error>> {
+    let value = text.lines().find_map(|line| line.strip_prefix(key));
+    let value = value.ok_or_else(|| format!("there is no `{key}` in: {text}"))?;
+    Ok(value.trim().parse()?)
+}
