@@ -9,11 +9,14 @@ mod health;
 mod identity;
 mod journal;
 mod listings;
+mod pass;
 mod poller;
 mod reader;
 mod rollback;
 mod store;
 mod throttle;
+mod transactions;
+mod tree_poller;
 mod updater;
 mod values;
 

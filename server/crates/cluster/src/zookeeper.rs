@@ -23,5 +23,7 @@ pub use session::{CommitError, SessionHandle};
 pub use write::Write;
 
 pub(crate) use dialer::{DialError, Dialer, Endpoint, Stream, tls_error};
-pub(crate) use session::{ChildWatch, ConnectionState, Read, ReadResult, Watch, WatchEvent};
+pub(crate) use session::{
+    ChildWatch, ConnectionState, Progress, Read, ReadResult, Watch, WatchEvent,
+};
 pub(crate) use srvr::{ServerKind, ServerSoftware, SrvrAnswer, short_version};

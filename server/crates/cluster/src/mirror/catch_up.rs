@@ -1,10 +1,9 @@
 //! Waits until the mirror shows the writes that ZooKeeper has confirmed to any client, so that a script can act on what it wrote.
 
 use std::collections::{BTreeSet, HashSet};
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use zooscope_model::{Place, Znode};
 use zooscope_protocol::{ClusterStatus, ZnodePath};
 
@@ -17,7 +16,6 @@ use crate::zookeeper::Error;
 
 /// How long [`Mirror::refresh`] waits for changes to be applied. By then the mirror no longer counts as live.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// In a larger subtree, the leaves are left to the recursive watch. It only misses their ACLs and their first private children.
 const MAX_VERIFIED_ZNODES: u64 = 10_000;
 const MAX_LISTINGS_AT_ONCE: usize = 16;
@@ -75,11 +73,8 @@ impl Mirror {
             // The server sends the events of earlier writes before this answer.
             retry_throttled(|| sync_server(&reader.session)).await?;
 
-            let received = reader.session.event_count();
-            let are_marked = || reader.marked_events.load(Ordering::Acquire) >= received;
-            wait_until(&reader, are_marked).await?;
-            reader.mark_changed_tops();
-            wait_until(&reader, is_applied(&reader)).await
+            reader.wait_for_events().await?;
+            reader.wait_until(is_applied(&reader)).await
         };
         timeout(limit, waiting).await.map_err(|_| Error::NoAnswer)?
     }
@@ -242,7 +237,7 @@ impl Mirror {
 }
 
 async fn wait_until_applied(reader: &Reader) -> Result<(), Error> {
-    let waiting = timeout(APPLY_TIMEOUT, wait_until(reader, is_applied(reader)));
+    let waiting = timeout(APPLY_TIMEOUT, reader.wait_until(is_applied(reader)));
     waiting.await.map_err(|_| Error::NoAnswer)?
 }
 
@@ -250,19 +245,4 @@ async fn wait_until_applied(reader: &Reader) -> Result<(), Error> {
 fn is_applied(reader: &Reader) -> impl Fn() -> bool {
     let now = Instant::now();
     move || reader.dirty.unapplied_since().is_none_or(|at| at > now)
-}
-
-/// Polls, so that events and reads cost nothing extra while nobody waits.
-async fn wait_until(reader: &Reader, condition: impl Fn() -> bool) -> Result<(), Error> {
-    let polling = async {
-        while !condition() {
-            sleep(POLL_INTERVAL).await;
-        }
-    };
-
-    tokio::select! {
-        biased;
-        error = reader.dirty.incomplete() => Err(error),
-        () = polling => Ok(()),
-    }
 }

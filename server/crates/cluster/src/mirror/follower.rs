@@ -275,6 +275,9 @@ impl Follower {
             self.writer.set_status(ClusterStatus::Scanning, None);
         }
 
+        let progress = active.reader.session.progress();
+        active.reader.transactions.start_scan(progress);
+
         let started = Instant::now();
         let scanned_at = self.writer.mirror.clock().now();
         let writer = &mut self.writer;
@@ -436,7 +439,18 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<(
 async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
     let dirty = &reader.dirty;
     loop {
-        match watch.next().await {
+        let event = watch.next().await;
+        if let WatchEvent::Znode {
+            kind,
+            zxid,
+            previous_zxid,
+            ..
+        } = event
+        {
+            reader.transactions.record_event(kind, zxid, previous_zxid);
+        }
+
+        match event {
             WatchEvent::Znode { kind, path, .. } if reader.absorb_left_out(kind, &path) => {}
             WatchEvent::Znode {
                 kind,

@@ -6,38 +6,41 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::watch;
 use tokio::time::sleep_until;
 use zooscope_host::clock;
 use zooscope_model::{Tree, Znode};
-use zooscope_protocol::{Timestamp, ZnodePath};
+use zooscope_protocol::ZnodePath;
 
 use super::{Mirror, Reader};
 use crate::zookeeper::{Error, Read, ReadResult};
 
-/// How often the directories of locks and queues are checked, and the whole tree, unless the rates below take longer.
+/// How often the directories of locks and queues are checked, unless the rate below takes longer.
 const LOCKS_INTERVAL: Duration = Duration::from_millis(400);
-const TREE_INTERVAL: Duration = Duration::from_secs(4);
 /// In znodes per second.
 const LOCKS_RATE: f64 = 10_000.0;
-const TREE_RATE: f64 = 5_000.0;
 /// A batch of reads has no operation that returns only the stat. For a znode with more data, the listing of its children is cheaper.
 const MAX_DATA_BYTES: i32 = 256;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Poller {
     pub(super) reader: Arc<Reader>,
     pub(super) mirror: Mirror,
     pub(super) has_recursive_watch: bool,
 }
 
+/// What a check of a leaf must notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// Its first child, and whether it may be read. The listing of a leaf has 13 bytes.
+    Children,
+    /// Also a new version of its ACL, unless its data is large.
+    Stat,
+}
+
 impl Poller {
-    /// Polls until a request fails. `scans` gets the start of each complete pass over the tree.
-    pub(super) async fn run(self, scans: watch::Sender<Timestamp>) {
-        let Err(error) = tokio::select! {
-            result = self.poll_locks() => result,
-            result = self.poll_tree(&scans) => result,
-        };
+    /// Polls until a request fails.
+    pub(super) async fn run(self) {
+        let Err(error) = self.poll_locks().await;
         self.reader.dirty.set_incomplete(error);
     }
 
@@ -51,31 +54,6 @@ impl Poller {
         }
     }
 
-    async fn poll_tree(
-        &self,
-        scans: &watch::Sender<Timestamp>,
-    ) -> Result<std::convert::Infallible, Error> {
-        let mut passes = clock::ticks(TREE_INTERVAL);
-        passes.reset();
-
-        loop {
-            passes.tick().await;
-
-            // A cursor instead of an iterator, so that a long pass keeps no old tree in memory.
-            let started = self.mirror.clock().now();
-            let root = ZnodePath::root();
-            let mut cursor = Some(root.clone());
-
-            let next = |tree: &Tree| {
-                let path = cursor.take()?;
-                cursor = tree.next_path(&root, &path);
-                Some(path)
-            };
-            self.check_all(TREE_RATE, next).await?;
-            scans.send_replace(started);
-        }
-    }
-
     /// Checks the paths in batches, within `znodes_per_second` and a share of the read budget.
     async fn check_all(
         &self,
@@ -85,7 +63,7 @@ impl Poller {
         let mut left_over = None;
         loop {
             let started = Instant::now();
-            let reads = self.next_batch(&mut left_over, &mut next_path);
+            let reads = self.next_batch(Detail::Stat, &mut left_over, &mut next_path);
             if reads.is_empty() {
                 return Ok(());
             }
@@ -111,7 +89,7 @@ impl Poller {
         let mut left_over = None;
         let mut outdated = Vec::new();
         loop {
-            let reads = self.next_batch(&mut left_over, &mut |_| paths.next());
+            let reads = self.next_batch(Detail::Stat, &mut left_over, &mut |_| paths.next());
             if reads.is_empty() {
                 return Ok(outdated);
             }
@@ -128,8 +106,9 @@ impl Poller {
     }
 
     /// `left_over` is the path that did not fit into the previous batch.
-    fn next_batch(
+    pub(super) fn next_batch(
         &self,
+        detail: Detail,
         left_over: &mut Option<ZnodePath>,
         next_path: &mut impl FnMut(&Tree) -> Option<ZnodePath>,
     ) -> Vec<Read> {
@@ -141,7 +120,7 @@ impl Poller {
                 continue;
             };
 
-            let read = self.cheapest_read(path, znode);
+            let read = self.cheapest_read(detail, path, znode);
             let data_bytes = if matches!(read, Read::Data(_)) {
                 znode.stat().data_length
             } else {
@@ -158,30 +137,39 @@ impl Poller {
         reads
     }
 
-    fn cheapest_read(&self, path: ZnodePath, znode: &Znode) -> Read {
+    fn cheapest_read(&self, detail: Detail, path: ZnodePath, znode: &Znode) -> Read {
         if !self.reader.session.has_multi_read() {
             return Read::Stat(path);
         }
 
-        let is_large_leaf =
-            znode.stat().data_length > MAX_DATA_BYTES && znode.stat().num_children == 0;
-        if is_large_leaf && !znode.is_left_out() && self.has_recursive_watch {
+        let is_leaf = znode.stat().num_children == 0 && !znode.is_left_out();
+        let needs_stat = detail == Detail::Stat && znode.stat().data_length <= MAX_DATA_BYTES;
+        if is_leaf && !needs_stat && self.has_recursive_watch {
             Read::Children(path)
         } else {
             Read::Data(path)
         }
     }
 
-    fn mark_differences(&self, reads: &[Read], results: &[ReadResult]) {
+    /// Marks the znodes that differ from the mirror, and returns them.
+    pub(super) fn mark_differences(
+        &self,
+        reads: &[Read],
+        results: &[ReadResult],
+    ) -> Vec<ZnodePath> {
         let tree = &self.mirror.current().tree;
+        let mut different = Vec::new();
         for (read, result) in reads.iter().zip(results) {
             if tree
                 .get(read.path())
                 .is_some_and(|znode| !matches_mirror(znode, result))
             {
                 self.reader.dirty.mark(read.path().clone());
+                different.push(read.path().clone());
             }
         }
+
+        different
     }
 }
 

@@ -18,6 +18,7 @@ use zooscope_protocol::{AclEntry, EventKind, Stat, ZnodePath};
 
 use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
+use super::transactions::Transactions;
 use crate::zookeeper::{ChildWatch, Error, Reaction, Read, ReadResult, SessionHandle};
 
 /// The maximum number of reads in one batch.
@@ -28,6 +29,7 @@ const MAX_REQUEST_BYTES: usize = 256 * 1024;
 const NAME_BYTES: usize = 56;
 /// The size of a stat and the framing around it.
 const STAT_BYTES: usize = 88;
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Reads over the mirror's session, within its rate limits.
 #[derive(Debug)]
@@ -38,6 +40,7 @@ pub struct Reader {
     changed_tops: Mutex<HashSet<ZnodePath>>,
     pub(super) dirty: DirtyPaths,
     pub(super) child_events: ChildEvents,
+    pub(super) transactions: Transactions,
     /// The number of watch events whose paths were marked as dirty.
     pub(super) marked_events: AtomicU64,
     limits: ReadLimits,
@@ -81,6 +84,7 @@ impl Reader {
             changed_tops: Mutex::default(),
             dirty: DirtyPaths::default(),
             child_events: ChildEvents::default(),
+            transactions: Transactions::default(),
             marked_events: AtomicU64::new(0),
             limits,
             clock,
@@ -137,6 +141,40 @@ impl Reader {
     pub(super) fn mark_changed_tops(&self) {
         let tops = std::mem::take(&mut *self.changed_tops.lock());
         tops.into_iter().for_each(|top| self.dirty.mark(top));
+    }
+
+    /// Rises as soon as a reply names a transaction that has sent no event with its zxid, or a step back. Before 3.9 and without a
+    /// recursive watch, that is each transaction.
+    pub(super) fn zxids_without_event(&self) -> u64 {
+        let progress = self.session.progress();
+        let is_drained = self.has_marked(self.session.event_count());
+        self.transactions
+            .count_without_event(is_drained.then_some(progress))
+    }
+
+    /// Waits until the events that have arrived so far are recorded and marked. These include all up to the last reply.
+    pub(super) async fn wait_for_events(&self) -> Result<(), Error> {
+        let received = self.session.event_count();
+        self.wait_until(|| self.has_marked(received)).await
+    }
+
+    fn has_marked(&self, events: u64) -> bool {
+        self.marked_events.load(Ordering::Acquire) >= events
+    }
+
+    /// Polls, so that events and reads cost nothing extra while nobody waits. Fails when the session can no longer be followed.
+    pub(super) async fn wait_until(&self, condition: impl Fn() -> bool) -> Result<(), Error> {
+        let polling = async {
+            while !condition() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+
+        tokio::select! {
+            biased;
+            error = self.dirty.incomplete() => Err(error),
+            () = polling => Ok(()),
+        }
     }
 
     pub(super) fn is_throttled(&self) -> bool {

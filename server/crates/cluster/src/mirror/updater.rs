@@ -19,6 +19,7 @@ use super::listings::{EVENT_DELAY, Listings, Reason, different_children};
 use super::poller::Poller;
 use super::reader::{Listing, Reader};
 use super::rollback::went_back;
+use super::tree_poller::TreePoller;
 use crate::demand::Demand;
 use crate::zookeeper::{ChildWatch, ConnectionState, Error};
 
@@ -99,7 +100,7 @@ impl<'a> Updater<'a> {
         session_reports: &mut watch::Receiver<Arc<SessionReport>>,
     ) -> Interruption {
         let dirty = &self.reader.dirty;
-        let (_poller, mut scans) = self.start();
+        let (_pollers, mut scans) = self.start();
 
         // There is at most one read at a time, so that answers are applied in the server's order.
         let mut reading: Option<BoxFuture<'a, Result<Answer, Error>>> = None;
@@ -145,8 +146,8 @@ impl<'a> Updater<'a> {
         }
     }
 
-    /// Starts the poller. Returns its task, and the start times of its complete passes.
-    fn start(&mut self) -> (AbortOnDropHandle<()>, watch::Receiver<Timestamp>) {
+    /// Starts the pollers. Returns their tasks, and the times before which they have found all changes.
+    fn start(&mut self) -> ([AbortOnDropHandle<()>; 2], watch::Receiver<Timestamp>) {
         // During a long scan, locks may have changed without an event.
         if self.lag() > MAX_LAG {
             let paths = self.writer.mirror.current().coordination_paths();
@@ -166,10 +167,11 @@ impl<'a> Updater<'a> {
         };
         let (sender, scans) = watch::channel(Timestamp::default());
 
-        (
-            AbortOnDropHandle::new(tokio::spawn(poller.run(sender))),
-            scans,
-        )
+        let tasks = [
+            tokio::spawn(TreePoller::new(poller.clone()).run(sender)),
+            tokio::spawn(poller.run()),
+        ];
+        (tasks.map(AbortOnDropHandle::new), scans)
     }
 
     /// Starts to read the znodes or the listings, whichever have waited longer.
@@ -297,6 +299,8 @@ impl<'a> Updater<'a> {
         let known = self.writer.tree.get(&path).filter(|znode| znode.readable());
         let before = known.map(|znode| *znode.stat());
         let after = record.stat;
+        self.reader.transactions.record_stat(&after);
+
         let is_recreated = before.is_some_and(|before| before.czxid != after.czxid);
         if is_recreated {
             self.mark_children(&path);

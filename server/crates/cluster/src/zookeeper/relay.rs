@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -84,6 +84,10 @@ pub(super) struct RelayState {
     pub(super) replies: AtomicI64,
     /// The newest transaction that a reply has named.
     pub(super) last_zxid: AtomicI64,
+    /// The transaction that the last reply to an ordinary request has named.
+    reply_zxid: AtomicI64,
+    /// How often that has gone back.
+    pub(super) setbacks: AtomicU64,
     /// Whether the session has a recursive watch. Only its events are counted: a child watch gets one at most.
     pub(super) has_recursive_watch: AtomicBool,
 }
@@ -178,6 +182,16 @@ async fn accept(listener: TcpListener, upstream: Arc<Upstream>) {
 }
 
 impl RelayState {
+    fn record_reply(&self, xid: i32, zxid: i64) {
+        self.last_zxid.fetch_max(zxid, Ordering::Relaxed);
+        self.replies.fetch_add(1, Ordering::Relaxed);
+
+        // Some replies with a reserved xid, such as that to a login, have the zxid 0.
+        if xid > 0 && zxid < self.reply_zxid.swap(zxid, Ordering::Relaxed) {
+            self.setbacks.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
     /// Why servers have not opened a session, as `ADDRESS, ADDRESS: cause; ADDRESS: cause`. `None` if no attempt has failed.
     pub(super) fn connect_error(&self) -> Option<Error> {
         let failures = self.connect_failures.lock();
@@ -337,9 +351,7 @@ impl Upstream {
                 }
             } else {
                 self.state
-                    .last_zxid
-                    .fetch_max(i64::from_be_bytes(zxid), Ordering::Relaxed);
-                self.state.replies.fetch_add(1, Ordering::Relaxed);
+                    .record_reply(i32::from_be_bytes(xid), i64::from_be_bytes(zxid));
             }
 
             client.write_all(&length_prefix).await?;

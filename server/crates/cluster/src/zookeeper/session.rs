@@ -16,7 +16,7 @@ use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePa
 use super::connect::{ConnectOptions, Credentials};
 use super::limit::request_limit;
 use super::relay::{NULL_DATA, Relay, RelayState};
-use super::srvr::{ask, count_requests, identify};
+use super::srvr::{ask, count_requests, count_znodes, identify};
 use super::{Error, Reaction, Server, ServerKind, ServerSoftware, Write};
 
 /// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
@@ -75,6 +75,15 @@ pub(crate) enum ConnectionState {
     /// The server has lost its quorum.
     ReadOnly,
     Disconnected,
+}
+
+/// How far a session's server has come, by its replies. While this stays the same, no znode changes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The newest transaction that a reply has named.
+    pub(crate) zxid: Zxid,
+    /// How often a reply has named an earlier transaction than the one before it, as after the AdminServer's `restore`.
+    pub(crate) setbacks: u64,
 }
 
 /// A recursive watch on everything below the chroot. The connection is closed if its events are not received fast enough.
@@ -312,6 +321,11 @@ impl SessionHandle {
         Some(requests.wrapping_sub(self.relay.state.replies.load(Ordering::Relaxed)))
     }
 
+    /// The server's last transaction and its number of znodes, also outside the chroot. `None` if it does not answer `srvr`.
+    pub(crate) async fn count_znodes(&self) -> Option<(Zxid, i64)> {
+        count_znodes(&self.relay.endpoint()?).await
+    }
+
     /// The number of replies that this session has received.
     pub(crate) fn reply_count(&self) -> u64 {
         self.relay
@@ -349,6 +363,13 @@ impl SessionHandle {
     /// The newest transaction that the server has named in a reply.
     pub(crate) fn last_zxid(&self) -> Zxid {
         Zxid(self.relay.state.last_zxid.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn progress(&self) -> Progress {
+        Progress {
+            zxid: self.last_zxid(),
+            setbacks: self.relay.state.setbacks.load(Ordering::Relaxed),
+        }
     }
 
     /// Waits until the session's first connection has ended. The client then reconnects by itself, but events are lost.

@@ -132,6 +132,11 @@ pub(super) async fn count_requests(server: &Endpoint) -> Option<i64> {
     SrvrAnswer::parse(&text).requests()
 }
 
+pub(super) async fn count_znodes(server: &Endpoint) -> Option<(Zxid, i64)> {
+    let answer = SrvrAnswer::parse(&query(server, "srvr", COUNT_TIMEOUT).await?);
+    Some((answer.zxid()?, answer.value("Node count")?.parse().ok()?))
+}
+
 pub(super) async fn ask(server: &Endpoint, word: &str) -> Option<String> {
     query(server, word, IDENTIFY_TIMEOUT).await
 }
