@@ -251,6 +251,19 @@ pub fn search_progress(found: &SearchPage) -> String {
     }
 }
 
+/// `None` if no left-out subtree could have a match.
+pub fn not_searched(found: &SearchPage) -> Option<String> {
+    let first = found.first_left_out.as_ref()?;
+    let others = match found.left_out.saturating_sub(1) {
+        0 => String::new(),
+        more => format!(" and {}", many(more, "other path", "other paths")),
+    };
+
+    Some(format!(
+        "The znodes below `{first}`{others} are left out, and were not searched."
+    ))
+}
+
 pub fn partly_searched(count: u64) -> String {
     let large = many(
         count,

@@ -191,8 +191,10 @@ impl Compared {
     }
 }
 
-/// Fails if the mirror lacks znodes of a subtree because of their depth.
+/// Fails if the mirror lacks znodes of a subtree without showing it: because they are too deep, or because even its top is left out.
 pub fn check_complete(tree: &Tree, top: &ZnodePath) -> Result<(), Refusal> {
+    check_not_left_out(tree, top)?;
+
     let Some(path) = tree.cut_off(top) else {
         return Ok(());
     };
@@ -200,6 +202,15 @@ pub fn check_complete(tree: &Tree, top: &ZnodePath) -> Result<(), Refusal> {
     let path = path.into();
     let max_depth = Tree::MAX_DEPTH as u32;
     Err(TreeRefusal::TooDeepToRead { path, max_depth }.into())
+}
+
+fn check_not_left_out(tree: &Tree, path: &ZnodePath) -> Result<(), ReadRefusal> {
+    let Some(top) = tree.left_out_above(path) else {
+        return Ok(());
+    };
+
+    let path = Verbatim::new(top.path.as_str());
+    Err(ReadRefusal::LeftOut { path })
 }
 
 async fn open_source(context: &ClusterContext, source: &TreeSource) -> Result<Side, Refusal> {
@@ -371,6 +382,7 @@ fn counter(counts: &mut ComparisonCounts, kind: Option<DifferenceKind>) -> &mut 
         }
         Some(DifferenceKind::Counter) => &mut counts.lower_counter,
         Some(DifferenceKind::Unknown) => &mut counts.unknown,
+        Some(DifferenceKind::LeftOut) => &mut counts.left_out,
     }
 }
 
@@ -457,6 +469,8 @@ impl Side {
     }
 
     async fn content(&self, path: &ZnodePath, role: Role) -> Result<Option<ZnodeContent>, Refusal> {
+        check_not_left_out(&self.tree, path)?;
+
         let is_persistent = |znode: &Znode| znode.stat().owner().is_none();
         if !self.tree.get(path).is_some_and(is_persistent) {
             return Ok(None);

@@ -14,7 +14,7 @@ use zooscope_model::{Tree, Znode};
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{AclEntry, Timestamp, ZnodePath, Zxid};
 
-pub use format::{FileWriter, Header, LeftOut, Omission, Trailer, ZnodeLine};
+pub use format::{CountedPaths, FileWriter, Header, Omission, Trailer, ZnodeLine};
 pub use reader::{MAX_FILE_BYTES, read};
 
 /// A file that was read completely and has no errors.

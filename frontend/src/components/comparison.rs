@@ -40,6 +40,7 @@ pub(crate) fn comparison_totals(comparison: &Comparison) -> AnyView {
                 {total("Same", counts.same)}
                 {if_any("Lower counter", counts.lower_counter)}
                 {if_any("Not comparable", counts.unknown)}
+                {if_any("Subtrees left out", counts.left_out)}
             </dl>
             {(!comparison.acls_compared).then(|| footnote("ACLs were not compared."))}
         </div>
@@ -56,6 +57,7 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
         DifferenceKind::DataAndAcl => "different data and ACL",
         DifferenceKind::Counter => "lower sequence counter",
         DifferenceKind::Unknown => "masked or unreadable",
+        DifferenceKind::LeftOut => "children left out",
     };
 
     let class = match difference.kind {
@@ -66,12 +68,19 @@ fn difference_row(trees: StoredValue<ComparedTrees>, difference: &ZnodeDifferenc
 
     let path = difference.path.clone();
     let shown_path = existing_path(&trees.read_value(), difference);
-    let is_counter = difference.kind == DifferenceKind::Counter;
+    let explanation = match difference.kind {
+        DifferenceKind::Counter => Some(
+            "New sequential children get lower numbers in the target. A copy raises the counter.",
+        ),
+        DifferenceKind::LeftOut => Some(
+            "The znodes below it are left out on at least one side. They were not compared, and may differ.",
+        ),
+        _ => None,
+    };
+
     let row = znode_row(&shown_path, label.to_owned(), move || {
-        if is_counter {
-            return footnote(
-                "New sequential children get lower numbers in the target. A copy raises the counter.",
-            );
+        if let Some(explanation) = explanation {
+            return footnote(explanation);
         }
 
         let cluster = trees.read_value().cluster.clone();

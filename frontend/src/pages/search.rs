@@ -144,6 +144,14 @@ pub(crate) fn Search() -> impl IntoView {
         )
     };
 
+    let not_searched = Memo::new(move |_| found.with(text::not_searched));
+    let left_out_note = move || {
+        let note = prose(&not_searched.get()?);
+        Some(
+            view! { <p class="footnote warn" role="status" data-testid="search-left-out">{note}</p> },
+        )
+    };
+
     let continue_button =
         move || button("search-on", "Search the rest", move || search.load_more());
 
@@ -167,6 +175,7 @@ pub(crate) fn Search() -> impl IntoView {
                 {when(has_large_znodes, move || all_data_button(search, truncated))}
             </header>
             {dynamic(error)}
+            {dynamic(left_out_note)}
             {found_deletions(search.deleted)}
             {dynamic(list)}
             {selection.bar()}

@@ -243,6 +243,8 @@ fn append(found: &mut SearchPage, page: SearchPage) {
     found.items.extend(page.items);
     found.searched += page.searched;
     found.truncated += page.truncated;
+    found.left_out += page.left_out;
+    found.first_left_out = found.first_left_out.take().or(page.first_left_out);
     found.read += page.read;
     found.read_bytes += page.read_bytes;
     found.total = page.total;

@@ -142,6 +142,7 @@ pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
         | WarningCode::HolderWaits
         | WarningCode::InFlightInvisible
         | WarningCode::LockPathUnknown
+        | WarningCode::LocksLeftOut
         | WarningCode::LocksSkipped
         | WarningCode::MoveBetweenClusters
         | WarningCode::NoUndo
@@ -150,9 +151,11 @@ pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
         | WarningCode::OldHolderNotNotified
         | WarningCode::OldHolderReactionUnknown
         | WarningCode::OriginalsGone
+        | WarningCode::OriginalsLeftOut
         | WarningCode::PersistentHolder
         | WarningCode::ProcessedTwice
         | WarningCode::StatWithheld
+        | WarningCode::SubtreesLeftOut
         | WarningCode::ZnodesLeftOut => Some(first_sentence(warning)),
         _ => Some(warning),
     }
@@ -299,6 +302,9 @@ pub const PUT_BODY: &str =
 // Editing an ACL.
 pub const ACL_UNKNOWN: &str = "The console is not allowed to read this ACL.";
 pub const ACL_WITHOUT_ADMIN: &str = "At least one entry needs the ADMIN permission.";
+
+pub const ACL_SUBTREE_LEFT_OUT: &str =
+    "Only the ACL of this znode can be replaced, because a part of its subtree is left out.";
 
 pub fn znode_and_below(below: u64) -> String {
     format!("This znode and the {} below it", format_number(below))

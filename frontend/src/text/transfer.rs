@@ -43,3 +43,5 @@ pub fn data_size(data: &ShownData) -> String {
         (Some(_), size) => format_size(size.into()),
     }
 }
+
+pub const EXPORT_LEFT_OUT: &str = "This is not a complete backup. A part of the subtree is left out, and the file only marks its place.";

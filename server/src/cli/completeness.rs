@@ -1,7 +1,7 @@
 //! The last line and the exit code of a command that may leave znodes out. `copy … && delete …` must not lose them.
 
 use clap::Args;
-use zooscope_protocol::action::{Effect, OperationPlan};
+use zooscope_protocol::action::{Effect, OperationPlan, Warning};
 
 use super::Failure;
 use super::terminal::Tone;
@@ -16,16 +16,28 @@ pub(crate) struct CompletenessFlag {
 /// The numbers of znodes that a result lacks.
 #[derive(Debug, Default)]
 pub(super) struct Omissions {
-    /// Only these make the result incomplete.
+    /// Only these and `subtrees` make the result incomplete.
     pub(super) missing: u64,
+    /// The number of left-out subtrees. That of their znodes is unknown.
+    pub(super) subtrees: u64,
     pub(super) ephemerals: u64,
     pub(super) lock_members: u64,
 }
 
 impl Omissions {
     pub(super) fn of_plan(plan: &OperationPlan) -> Self {
+        let subtrees = plan
+            .warnings
+            .iter()
+            .find_map(|warning| match warning.fact()? {
+                Warning::SubtreesLeftOut { more, .. } => Some(u64::from(*more) + 1),
+                _ => None,
+            });
+        let subtrees = subtrees.unwrap_or(0);
+
         let mut omissions = Self {
-            missing: plan.excluded_count().into(),
+            missing: u64::from(plan.excluded_count()).saturating_sub(subtrees),
+            subtrees,
             ..Self::default()
         };
 
@@ -42,7 +54,7 @@ impl Omissions {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.missing + self.ephemerals + self.lock_members == 0
+        self.missing + self.subtrees + self.ephemerals + self.lock_members == 0
     }
 
     /// Such as `Done: 5 of 5, 1 ephemeral znode stays behind`. Fails with this line if znodes are missing, unless the flag allows that.
@@ -53,6 +65,11 @@ impl Omissions {
     ) -> Result<String, Failure> {
         let counts = [
             (self.missing, "znode is left out", "znodes are left out"),
+            (
+                self.subtrees,
+                "subtree is left out",
+                "subtrees are left out",
+            ),
             (
                 self.ephemerals,
                 "ephemeral znode stays behind",
@@ -70,7 +87,7 @@ impl Omissions {
             line += &format!(", {count} {}", if count == 1 { one } else { many });
         }
 
-        match self.missing {
+        match self.missing + self.subtrees {
             0 => Ok(format!("{}: {line}.", Tone::Good.paint("Done"))),
             _ if flag.allow_incomplete => {
                 Ok(format!("{}: {line}.", Tone::Warning.paint("Incomplete")))

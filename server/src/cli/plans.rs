@@ -231,6 +231,7 @@ pub(super) fn difference_line(difference: &ZnodeDifference) -> String {
         DifferenceKind::DataAndAcl => "data and ACL",
         DifferenceKind::Counter => "lower counter",
         DifferenceKind::Unknown => "unknown",
+        DifferenceKind::LeftOut => "left out below",
     };
     let path = Tone::Name.paint(one_line(difference.path.as_str()));
     format!("{label:14}  {path}")
@@ -243,6 +244,7 @@ pub(super) fn summary(comparison: &Comparison) -> String {
         different,
         unknown,
         lower_counter,
+        left_out,
         same,
     } = comparison.counts;
     let acls = if comparison.acls_compared {
@@ -255,8 +257,14 @@ pub(super) fn summary(comparison: &Comparison) -> String {
         count => format!("{count} with a lower sequence counter, "),
     };
 
+    let subtrees = match left_out {
+        0 => String::new(),
+        1 => " 1 subtree is left out, and was not compared.".to_owned(),
+        count => format!(" {count} subtrees are left out, and were not compared."),
+    };
+
     format!(
         "{only_in_source} only in source, {only_in_target} only in target, {different} different, {counters}\
-         {unknown} masked or unreadable, {same} the same.{acls}"
+         {unknown} masked or unreadable, {same} the same.{subtrees}{acls}"
     )
 }

@@ -149,8 +149,16 @@ pub(super) async fn export(flags: &ExportFlags) -> Result<(), Failure> {
             one_line(path.as_str())
         );
     }
+    for path in &trailer.children_left_out.paths {
+        note!(
+            "  {}: the znodes below it are left out",
+            one_line(path.as_str())
+        );
+    }
+
     let omissions = Omissions {
         missing: trailer.left_out.count,
+        subtrees: trailer.children_left_out.count,
         ephemerals: trailer.ephemerals,
         lock_members: 0,
     };

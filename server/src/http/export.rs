@@ -12,8 +12,8 @@ use axum::response::{IntoResponse, Response};
 use futures::{Stream, TryStreamExt as _, stream};
 use zooscope_cluster::zookeeper::Error;
 use zooscope_host::error_chain;
-use zooscope_model::Znode;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
+use zooscope_model::{Coverage, Znode};
 use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::job::SelectedTrees;
@@ -86,9 +86,9 @@ async fn export_trees(
 
     let mut pending = VecDeque::new();
     for path in tops {
+        check_complete(&tree, path)?;
         let top = revision.get(&StoredQuery(path));
         pending.push_back(top.ok_or_else(|| missing_znode(path))?);
-        check_complete(&tree, path)?;
     }
 
     let znodes = pending.iter().map(|top| top.descendants + 1).sum();
@@ -102,7 +102,8 @@ async fn export_trees(
         zxid: cluster.shown_zxid(),
         certainty: cluster.certainty(),
     };
-    let lacks_data = tops.iter().any(|top| tree.get(top).is_some_and(lacks_data));
+    let mut subtrees = tops.iter().filter_map(|top| tree.get(top));
+    let is_incomplete = subtrees.any(|top| top.is_partial() || lacks_data(top));
     let file = start_file(context, &header, znodes).await?;
 
     let export = Export {
@@ -118,7 +119,7 @@ async fn export_trees(
     };
 
     let body = Body::from_stream(chunks(export));
-    Ok(download(&header, lacks_data, body))
+    Ok(download(&header, is_incomplete, body))
 }
 
 /// The znodes between `ancestor` and the selected subtrees. In the order of paths, parents come first.
@@ -237,6 +238,7 @@ impl Export {
         let mut line = ZnodeLine::new(path);
         line.session = stat.owner();
         line.children_created = stat.children_created();
+        line.children_left_out = record.coverage != Coverage::Full;
 
         let is_complete =
             usize::try_from(stat.data_length).is_ok_and(|length| length == record.data.len());

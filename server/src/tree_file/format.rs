@@ -61,6 +61,9 @@ pub struct ZnodeLine {
     pub session: Option<SessionId>,
     /// ZooKeeper's counter for sequential children.
     pub children_created: u32,
+    /// Whether it is the top of a left-out subtree. The file then has none of its children.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub children_left_out: bool,
 }
 
 /// Why a line has no data.
@@ -84,15 +87,18 @@ pub struct Trailer {
     /// They are listed, but never imported.
     #[serde(default)]
     pub ephemerals: u64,
+    /// The persistent znodes that cannot be imported, because the file lacks their data or the password hashes of their ACLs. Their
+    /// descendants cannot be imported either, and may be missing.
     #[serde(default)]
-    pub left_out: LeftOut,
+    pub left_out: CountedPaths,
+    /// The tops of the subtrees that the console leaves out.
+    #[serde(default, skip_serializing_if = "CountedPaths::is_empty")]
+    pub children_left_out: CountedPaths,
 }
 
-/// The persistent znodes that cannot be imported from a file, because it lacks their data or the password hashes of their ACLs.
-/// Their descendants cannot be imported either, and may be missing.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LeftOut {
+pub struct CountedPaths {
     pub count: u64,
     /// The first twenty.
     pub paths: Vec<ZnodePath>,
@@ -104,7 +110,8 @@ pub struct FileWriter {
     file: GzEncoder<Vec<u8>>,
     znodes: u64,
     ephemerals: u64,
-    left_out: LeftOut,
+    left_out: CountedPaths,
+    children_left_out: CountedPaths,
     hash: Sha256,
 }
 
@@ -148,6 +155,19 @@ impl ZnodeLine {
     }
 }
 
+impl CountedPaths {
+    fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    fn add(&mut self, path: &ZnodePath) {
+        self.count += 1;
+        if self.paths.len() < MAX_NAMED_PATHS {
+            self.paths.push(path.clone());
+        }
+    }
+}
+
 impl Trailer {
     /// Reads the last line of a compressed file. Fails if the file is not complete.
     pub fn of_file(file: &[u8]) -> io::Result<Self> {
@@ -181,7 +201,8 @@ impl FileWriter {
             file,
             znodes: 0,
             ephemerals: 0,
-            left_out: LeftOut::default(),
+            left_out: CountedPaths::default(),
+            children_left_out: CountedPaths::default(),
             hash: Sha256::new(),
         })
     }
@@ -196,9 +217,10 @@ impl FileWriter {
         if znode.session.is_some() {
             self.ephemerals += 1;
         } else if znode.is_incomplete() {
-            let LeftOut { count, paths } = &mut self.left_out;
-            *count += 1;
-            paths.extend((paths.len() < MAX_NAMED_PATHS).then(|| znode.path.clone()));
+            self.left_out.add(&znode.path);
+        }
+        if znode.children_left_out {
+            self.children_left_out.add(&znode.path);
         }
 
         Ok(line.len())
@@ -216,6 +238,7 @@ impl FileWriter {
             sha256: hex::encode(self.hash.finalize()),
             ephemerals: self.ephemerals,
             left_out: self.left_out,
+            children_left_out: self.children_left_out,
         };
         self.file.write_all(&json_line(&trailer)?)?;
         self.file.finish()

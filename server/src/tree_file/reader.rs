@@ -316,6 +316,7 @@ impl FileBuilder<'_> {
         }
 
         let parent = path.parent().and_then(|parent| self.file.tree.get(&parent));
+        let parent = parent.filter(|parent| !parent.is_left_out());
         let parent = parent.ok_or(FileDefect::ParentMissing)?;
         if parent.stat().owner().is_some() {
             return Err(FileDefect::ParentEphemeral);
@@ -386,7 +387,10 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
         data: Arc::default(),
         is_null: false,
         readable: true,
-        coverage: Coverage::Full,
+        coverage: match line.children_left_out {
+            true => Coverage::LeftOutUncounted,
+            false => Coverage::Full,
+        },
     };
 
     Ok(match data {

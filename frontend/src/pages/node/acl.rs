@@ -287,10 +287,11 @@ fn entry_list(rows: RwSignal<Vec<EntryFields>>) -> impl IntoView {
     }
 }
 
-/// Selects the znode alone or its whole subtree. Hidden if it has no children.
+/// Selects the znode alone or its whole subtree. Hidden if it has no children, or if some are left out.
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
     let view = use_view(move || View::Children(ChildRange::first(path.clone(), 1)));
     let below = view.select(|list: &ChildList| list.descendants);
+    let is_partial = view.select(|list: &ChildList| list.is_partial);
 
     let option = move |value: bool, testid: &'static str, label: AnyView| {
         view! {
@@ -315,7 +316,11 @@ fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView
             </div>
         }
     };
-    when(move || below.get() > 0, choices)
+
+    view! {
+        {when(move || below.get() > 0 && !is_partial.get(), choices)}
+        {when(move || is_partial.get(), || view! { <p class="soft">{text::ACL_SUBTREE_LEFT_OUT}</p> })}
+    }
 }
 
 #[derive(Clone, Copy)]

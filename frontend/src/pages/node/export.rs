@@ -5,7 +5,7 @@ use zooscope_protocol::request::ExportRequest;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AuthMode, ChildRange, View, ZnodePath};
 
-use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, shell_quote};
+use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, shell_quote, when};
 use crate::format::format_size;
 use crate::router::Router;
 use crate::state::{CurrentUser, Stream, use_view};
@@ -37,6 +37,10 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
 
     let size = move || view.read(export_size);
 
+    let is_partial = view.select(|list: &ChildList| list.is_partial);
+    let left_out_note =
+        || view! { <p class="warn" data-testid="export-left-out">{text::EXPORT_LEFT_OUT}</p> };
+
     let at = expect_context::<Stream>().clock.tree_moment.get_untracked();
     let request = ExportRequest {
         path: path.clone(),
@@ -50,6 +54,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let download = view! { <a class="button solid" href=url download="" data-testid="export-download">"Download"</a> };
     let content = view! {
         <p>{dynamic(size)}</p>
+        {when(move || is_partial.get(), left_out_note)}
         <p class="soft">"The file is compressed with gzip and has a line of JSON for each znode."</p>
         <p class="soft">"Run this command for regular backups:"</p>
         <p><code>{command.clone()}</code> <CopyButton value=command what="command"/></p>

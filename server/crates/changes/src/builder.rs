@@ -4,7 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
 
 use zooscope_model::{
-    NewChildren, Revision, check_change, check_reserved, enclosing_lock, new_children,
+    NewChildren, Place, Revision, check_change, check_mirrored, check_reserved, enclosing_lock,
+    new_children,
 };
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal, ZnodeRefusal};
@@ -66,7 +67,10 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
     /// `false` if the warning protects an application whose znodes were only imported, and never used.
     pub(crate) fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
         let Warning::Protection {
-            protection: Protection::OtherApplication { .. } | Protection::ProtectedRecipe { .. },
+            protection:
+                Protection::OtherApplication { .. }
+                | Protection::PossibleApplication { .. }
+                | Protection::ProtectedRecipe { .. },
         } = warning
         else {
             return true;
@@ -124,6 +128,11 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         data: Data,
         acl: Acl,
     ) -> Result<Decision, Refusal> {
+        if let Err(refusal) = check_mirrored(self.side.revision, path) {
+            self.leave_out_descendants(path);
+            return Ok(Decision::LeaveOut(refusal));
+        }
+
         let parent = path.parent().unwrap_or_default();
         let claim = match self.parent_obstacle(&parent).await? {
             Some(refusal) => Err(refusal),
@@ -243,7 +252,10 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
 
     /// The next sequential child of a directory must get at least this number.
     pub(crate) fn want_counter(&mut self, path: &ZnodePath, children_created: u32) {
-        if children_created > 0 && !path.is_root() {
+        // Raising a counter creates children.
+        let has_mirrored_children = || self.side.revision.leave_out.place(path) == Place::Mirrored;
+
+        if children_created > 0 && !path.is_root() && has_mirrored_children() {
             let wanted = self.wanted_counters.entry(path.clone()).or_default();
             *wanted = children_created.max(*wanted);
         }

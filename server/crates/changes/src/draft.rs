@@ -17,6 +17,8 @@ pub struct TreeDraft {
     pub scope: ZnodePath,
     pub job: TreeJob,
     pub excluded: Vec<ExcludedZnode>,
+    /// The entries of `excluded` that stand for all znodes below them, which the mirror or the file lacks.
+    pub(crate) left_out_subtrees: Vec<ZnodePath>,
     /// For each znode that is left out because it would be in a lock, that lock. The result is complete without them.
     pub(crate) lock_members: Vec<(ZnodePath, Refusal)>,
     pub warnings: Vec<Warning>,
@@ -48,6 +50,7 @@ impl TreeDraft {
             scope,
             job: TreeJob::default(),
             excluded: Vec::new(),
+            left_out_subtrees: Vec::new(),
             lock_members: Vec::new(),
             warnings: Vec::new(),
             effects: Vec::new(),
@@ -74,8 +77,16 @@ impl TreeDraft {
 
     /// Adds the statements about znodes that are left out, and about large ones. Call it after all parts are planned.
     pub(crate) fn describe_exceptions(&mut self) {
-        if !self.excluded.is_empty() {
-            let count = to_u32(self.excluded.len());
+        if let Some((first, others)) = self.left_out_subtrees.split_first() {
+            self.warn([Warning::SubtreesLeftOut {
+                first: first.into(),
+                more: to_u32(others.len()),
+            }]);
+        }
+
+        let subtrees = self.left_out_subtrees.len();
+        let count = to_u32(self.excluded.len().saturating_sub(subtrees));
+        if count > 0 {
             self.warn([Warning::ZnodesLeftOut { count }]);
         }
 

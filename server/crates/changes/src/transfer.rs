@@ -18,7 +18,7 @@ use zooscope_protocol::action::{
 use zooscope_protocol::compare::{DifferenceKind, ZnodeDifference};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::files::Certainty;
-use zooscope_protocol::{ClusterInfo, Permission, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterInfo, Permission, Refusal, RefusalCode, Timestamp, ZnodePath};
 
 pub use self::input::{
     ComparedTrees, FileContent, ImportedFile, LockMembers, Masks, TransferInput, TransferKind,
@@ -147,9 +147,10 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         let is_written = |difference: &&ZnodeDifference| match difference.kind {
             DifferenceKind::OnlyInSource => true,
             DifferenceKind::Data | DifferenceKind::Acl | DifferenceKind::DataAndAcl => replaces,
-            DifferenceKind::OnlyInTarget | DifferenceKind::Counter | DifferenceKind::Unknown => {
-                false
-            }
+            DifferenceKind::OnlyInTarget
+            | DifferenceKind::Counter
+            | DifferenceKind::Unknown
+            | DifferenceKind::LeftOut => false,
         };
 
         let (to, top) = (&self.request.to, self.compared.source.top);
@@ -199,6 +200,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
                 DifferenceKind::Unknown => {
                     self.leave_out(path, TreeRefusal::NotCompared { path: path.into() });
                 }
+                DifferenceKind::LeftOut => self.leave_out_subtree(path),
                 _ if !replaces => {
                     self.leave_out(path, TreeRefusal::TargetDiffers { path: path.into() });
                 }
@@ -215,6 +217,15 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
     fn leave_out(&mut self, path: &'a ZnodePath, reason: impl Into<Refusal>) {
         self.unequal.insert(path);
         self.draft.leave_out(path, reason.into());
+    }
+
+    /// Lists a subtree that was not compared. One whose top is only in the target is surplus, and is kept or listed as that.
+    fn leave_out_subtree(&mut self, top: &ZnodePath) {
+        if self.source_znode(top).is_some() {
+            let refusal = TreeRefusal::SubtreeLeftOut { path: top.into() };
+            self.draft.leave_out(top, refusal.into());
+            self.draft.left_out_subtrees.push(top.clone());
+        }
     }
 
     /// Also leaves out its descendants. The members of a lock are only counted, not listed.
@@ -457,7 +468,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             let stat = znode.stat();
             ephemerals += u32::from(stat.owner().is_some());
 
-            if znode.readable()
+            if znode.shows_children()
                 && stat.children_created() > 0
                 && let Some(path) = self.target_path(&path)
                 && check_reserved(&path).is_ok()
@@ -528,7 +539,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             // Expect the stat of the data that is copied, which may be older than the revision.
             let copied = self.compared.source.tree.get(path)?;
             let copy = path.rebased(top, &self.request.to)?;
-            if self.unequal.contains(&copy) {
+            if self.unequal.contains(&copy) || self.compared.target.left_out_above(&copy).is_some()
+            {
                 return None;
             }
 
@@ -763,7 +775,10 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
                     .is_some_and(|znode| znode.stat().owner().is_none());
                 is_persistent && self.unequal.contains(path) && check_reserved(path).is_ok()
             };
-            self.draft.excluded.retain(|znode| !is_kept(&znode.path));
+            let excluded = &mut self.draft.excluded;
+            excluded.retain(|znode| {
+                znode.refusal.code == RefusalCode::LeftOut || !is_kept(&znode.path)
+            });
         }
 
         self.draft.into_first_refusal().unwrap_or(nothing.into())

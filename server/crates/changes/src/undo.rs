@@ -17,7 +17,7 @@ use zooscope_protocol::{Permission, Refusal, ZnodePath};
 pub use self::last_copies::{LiveTree, UndoneTransfer};
 
 use self::cluster::ClusterUndo;
-use self::last_copies::{keep_last_copies, last_copies_warning};
+use self::last_copies::{keep_last_copies, last_copies_warnings};
 use crate::draft::TreeDraft;
 use crate::probe::Probe;
 use crate::saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
@@ -94,7 +94,7 @@ pub async fn plan_undo<P: Probe>(
 
     match input.transfer {
         Some(moved) if is_move => keep_last_copies(moved, &mut draft),
-        Some(copied) => draft.warn(last_copies_warning(copied, &draft)),
+        Some(copied) => draft.warn(last_copies_warnings(copied, &draft)),
         None => {}
     }
 
@@ -121,7 +121,8 @@ fn saved_in<'a>(
     own.flat_map(|saved| &saved.znodes)
 }
 
-/// Once clients use an imported or copied subtree, its removal has the rules of any deletion. Returns the warnings.
+/// Once clients use an imported or copied subtree, its removal has the rules of any deletion. Children that are left out are
+/// not from the console either. Returns the warnings.
 fn check_created_trees(
     revision: &Revision,
     transactions: &[SavedTransaction],
@@ -142,7 +143,10 @@ fn check_created_trees(
         };
 
         let mut znodes = revision.tree.subtree(top);
-        if znodes.any(|(_, znode)| znode.stat().owner().is_some()) {
+        let mut left_out = revision.tree.left_out_in(top);
+        if znodes.any(|(_, znode)| znode.stat().owner().is_some())
+            || left_out.any(|top| top.may_have_children())
+        {
             let tree = deletable_tree(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
             warnings.extend(tree.warnings);
         }

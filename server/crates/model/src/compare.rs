@@ -38,7 +38,7 @@ pub struct ListedZnode {
 enum Presence<'a> {
     Present(&'a Znode),
     Absent,
-    /// The children of an ancestor cannot be listed.
+    /// The children of an ancestor cannot be listed, or are left out.
     Unknown,
 }
 
@@ -54,8 +54,8 @@ struct Walk<'a> {
 /// not listed.
 ///
 /// An ephemeral znode counts as missing. The result never depends on the size or the data of a znode that is not readable, and a
-/// znode that may exist below an unreadable one is `Unknown`. A side whose top is the root lacks the subtrees of ZooKeeper and of the
-/// console.
+/// znode that may exist below an unreadable one is `Unknown`. Below a znode that is left out on one side, neither side is listed. A side
+/// whose top is the root lacks the subtrees of ZooKeeper and of the console.
 ///
 /// # Errors
 /// If a path of the source would be too long in the target.
@@ -107,6 +107,10 @@ impl<'a> Presence<'a> {
         children.filter(move |(name, child)| !is_root || !is_reserved(name, child))
     }
 
+    fn is_left_out(self) -> bool {
+        self.znode().is_some_and(Znode::is_left_out)
+    }
+
     fn has_children(self) -> bool {
         self.znode().is_some_and(|znode| znode.child_count() > 0)
     }
@@ -127,7 +131,7 @@ fn may_lack_children(znode: &Znode) -> bool {
     let stat = znode.stat();
     let has_more = usize::try_from(stat.num_children).is_ok_and(|all| all > znode.child_count());
 
-    !znode.readable() && (has_more || !stat.is_known())
+    znode.is_left_out() || !znode.readable() && (has_more || !stat.is_known())
 }
 
 impl Walk<'_> {
@@ -138,10 +142,11 @@ impl Walk<'_> {
         path: impl FnOnce() -> Result<ZnodePath, PathError>,
         are_roots: (bool, bool),
     ) -> Result<(), PathError> {
+        let is_left_out = source.is_left_out() || target.is_left_out();
         let kind = match (source, target) {
             (Presence::Present(source), Presence::Present(target)) => {
                 // The counter of a root also counts reserved znodes.
-                let has_counter = are_roots == (false, false);
+                let has_counter = are_roots == (false, false) && !is_left_out;
                 let counter = || has_counter && has_lower_counter(source, target);
                 difference(source, target).or_else(|| counter().then_some(DifferenceKind::Counter))
             }
@@ -155,7 +160,7 @@ impl Walk<'_> {
             || self.equal == EqualZnodes::All
             || source.znode().is_some_and(|znode| !znode.has_whole_data());
         self.same += u64::from(!is_listed);
-        if !is_listed && !source.has_children() && !target.has_children() {
+        if !is_listed && !is_left_out && !source.has_children() && !target.has_children() {
             return Ok(());
         }
 
@@ -164,7 +169,15 @@ impl Walk<'_> {
             let path = path.clone();
             self.is_stopped = (self.list)(ListedZnode { path, kind }).is_break();
         }
-        self.visit_children((source, target), &path, are_roots)
+        if !is_left_out {
+            return self.visit_children((source, target), &path, are_roots);
+        }
+
+        if !self.is_stopped {
+            let kind = Some(DifferenceKind::LeftOut);
+            self.is_stopped = (self.list)(ListedZnode { path, kind }).is_break();
+        }
+        Ok(())
     }
 
     fn visit_children(

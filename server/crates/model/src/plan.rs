@@ -21,6 +21,7 @@ mod handover;
 mod holder;
 mod item_name;
 mod items;
+mod left_out;
 mod new_children;
 mod protection;
 mod put;
@@ -37,6 +38,7 @@ mod znodes;
 pub use checks::target;
 pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
+pub use left_out::check_mirrored;
 pub use new_children::{NewChildren, item_claim, new_children};
 pub use protection::{
     application_warning, check_change, check_reserved, enclosing_lock, lock_of_member,
@@ -91,7 +93,7 @@ pub fn plan_unreadable_deletion(
     salt: &str,
     target: &Target,
 ) -> Result<Plan, Refusal> {
-    let draft = with_notes(state, unreadable::delete(state, target)?);
+    let draft = complete(state, unreadable::delete(state, target)?)?;
     Ok(draft.finish(salt, &Action::Delete(target.clone())))
 }
 
@@ -101,19 +103,19 @@ pub(crate) fn assess(state: &ClusterState, action: &Action) -> Result<Vec<Warnin
 }
 
 fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
-    Ok(with_notes(
-        state,
-        draft_without_notes(state, action, taken)?,
-    ))
+    complete(state, draft_without_notes(state, action, taken)?)
 }
 
-fn with_notes(state: &ClusterState, mut draft: Draft) -> Draft {
+/// Applies the checks of all plans, and adds the notes.
+fn complete(state: &ClusterState, mut draft: Draft) -> Result<Draft, Refusal> {
+    left_out::check_steps(state, &draft.steps)?;
+
     let znodes = draft.identities.iter().map(|znode| &znode.path);
     let created = draft.steps.iter().filter_map(Step::creates);
     draft.notes = state
         .declarations()
         .notes(znodes.chain(created).chain([&draft.scope]));
-    draft
+    Ok(draft)
 }
 
 fn draft_without_notes(
@@ -121,6 +123,11 @@ fn draft_without_notes(
     action: &Action,
     taken: TakenPolicy,
 ) -> Result<Draft, Refusal> {
+    if let Some(path) = action.path() {
+        check_mirrored(state, path)?;
+        left_out::check_parts(state, path)?;
+    }
+
     match action {
         Action::Release(target) => release::release(state, target),
         Action::Revoke(target) => revoke::revoke(state, target),

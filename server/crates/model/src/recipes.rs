@@ -470,6 +470,24 @@ pub(crate) fn outer_directory(part: &ZnodePath) -> Option<ZnodePath> {
     }
 }
 
+/// The siblings that may form one lock or queue with a directory, judging by their names.
+pub(crate) fn counterparts(directory: &ZnodePath) -> Vec<ZnodePath> {
+    let Some(parent) = directory.parent() else {
+        return Vec::new();
+    };
+
+    let name = directory.name();
+    let parts = PARTS.iter().filter(|(part, _)| *part == name);
+    let mut names: Vec<String> = parts.map(|(_, other)| (*other).to_owned()).collect();
+    for suffix in LOCK_PATH_SUFFIXES.into_iter().chain([INNER_LOCK_SUFFIX]) {
+        names.push([name, suffix].concat());
+        names.extend(name.strip_suffix(suffix).map(str::to_owned));
+    }
+
+    let paths = names.iter().filter_map(|name| parent.child(name).ok());
+    paths.collect()
+}
+
 /// The names of the subdirectories of semaphores and locking queues, each with its counterpart.
 const PARTS: [(&str, &str); 4] = [
     ("leases", "locks"),

@@ -12,7 +12,7 @@ use zooscope_protocol::search::{Excerpt, SearchMatch, SearchPage};
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath};
 
 use crate::members::invalid_regex;
-use crate::tree::{Tree, Znode};
+use crate::tree::{Coverage, Tree, Znode};
 
 const MAX_EXCERPT_CHARS: usize = 200;
 
@@ -38,6 +38,8 @@ struct Condition {
     number: fn(&Znode, Timestamp) -> u64,
     expected: Ordering,
     limit: u64,
+    /// Whether `number` is only a lower bound.
+    is_lower_bound: fn(&Znode) -> bool,
 }
 
 #[derive(Debug, Clone)]
@@ -162,12 +164,27 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         {
             self.search_texts(znode);
         }
+        if znode.is_left_out() {
+            self.count_left_out(progress);
+        }
 
         if self.page.items.len() >= self.limit || (self.is_time_up)() {
             ControlFlow::Break(())
         } else {
             ControlFlow::Continue(())
         }
+    }
+
+    fn count_left_out(&mut self, progress: &[PatternProgress]) {
+        let mut patterns = self.query.paths.iter().zip(progress);
+        if !patterns.all(|(pattern, progress)| pattern.accepts_below(*progress)) {
+            return;
+        }
+
+        if self.page.left_out == 0 {
+            self.page.first_left_out = self.path();
+        }
+        self.page.left_out += 1;
     }
 
     fn search_texts(&mut self, znode: &Znode) {
@@ -243,11 +260,8 @@ impl SearchQuery {
             self.paths
                 .push(PathPattern::parse_filter(word).map_err(|error| error.to_string())?);
         } else if is_bare && word == "ephemeral" {
-            self.conditions.push(Condition {
-                number: owner,
-                expected: Ordering::Greater,
-                limit: 0,
-            });
+            let is_ephemeral = Condition::exact(owner, Ordering::Greater, 0);
+            self.conditions.push(is_ephemeral);
         } else if is_text {
             self.add_text(
                 key,
@@ -336,8 +350,17 @@ impl TextTerm {
 }
 
 impl Condition {
+    fn exact(number: fn(&Znode, Timestamp) -> u64, expected: Ordering, limit: u64) -> Self {
+        Self {
+            number,
+            expected,
+            limit,
+            is_lower_bound: |_| false,
+        }
+    }
+
     fn parse(key: &str, value: &str) -> Result<Self, String> {
-        let count = |number: fn(&Znode, Timestamp) -> u64| {
+        let count = |number: fn(&Znode, Timestamp) -> u64, is_lower_bound: fn(&Znode) -> bool| {
             let (expected, limit) = parse_comparison(value).ok_or_else(|| {
                 format!("write a number, for example `{key}:>1000` or `{key}:<10k`")
             })?;
@@ -345,6 +368,7 @@ impl Condition {
                 number,
                 expected,
                 limit,
+                is_lower_bound,
             })
         };
 
@@ -352,33 +376,36 @@ impl Condition {
             let age = humantime::parse_duration(value)
                 .map_err(|_| format!("write an age, for example `{key}:30d` or `{key}:1h`"))?;
             let limit = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-            Ok(Self {
-                number: |znode, now| znode.stat().mtime.millis_until(now),
+            Ok(Self::exact(
+                |znode, now| znode.stat().mtime.millis_until(now),
                 expected,
                 limit,
-            })
+            ))
         };
 
         match key {
-            "size" => count(|znode, _| u64::try_from(znode.stat().data_length).unwrap_or_default()),
-            "children" => count(|znode, _| znode.child_count() as u64),
-            "below" => count(|znode, _| znode.descendants()),
+            "size" => count(
+                |znode, _| u64::try_from(znode.stat().data_length).unwrap_or_default(),
+                |_| false,
+            ),
+            "children" => count(|znode, _| children(znode), has_uncounted_children),
+            "below" => count(
+                |znode, _| znode.descendants().max(children(znode)),
+                Znode::is_partial,
+            ),
             "older" => age(Ordering::Greater),
             "newer" => age(Ordering::Less),
             _ => {
                 let session = SessionId::from_any_base(value)
                     .ok_or_else(|| ParseIdError::SessionId.to_string())?;
-                Ok(Self {
-                    number: owner,
-                    expected: Ordering::Equal,
-                    limit: session.0 as u64,
-                })
+                Ok(Self::exact(owner, Ordering::Equal, session.0 as u64))
             }
         }
     }
 
     fn holds(&self, znode: &Znode, now: Timestamp) -> bool {
-        (self.number)(znode, now).cmp(&self.limit) == self.expected
+        let is_decidable = self.expected == Ordering::Greater || !(self.is_lower_bound)(znode);
+        is_decidable && (self.number)(znode, now).cmp(&self.limit) == self.expected
     }
 }
 
@@ -391,6 +418,19 @@ fn word_pattern(word: &str) -> String {
         Some(SessionId(id)) if word.len() >= MIN_SESSION_CHARS => format!("{literal}|{id}|{id:x}"),
         _ => literal,
     }
+}
+
+/// Includes the children that are left out, as far as their number is known.
+fn children(znode: &Znode) -> u64 {
+    match znode.record().coverage {
+        Coverage::LeftOut => u64::try_from(znode.stat().num_children).unwrap_or_default(),
+        Coverage::Full | Coverage::LeftOutUncounted => znode.child_count() as u64,
+    }
+}
+
+fn has_uncounted_children(znode: &Znode) -> bool {
+    let is_counted = znode.record().coverage == Coverage::LeftOut && znode.stat().is_known();
+    znode.is_left_out() && !is_counted
 }
 
 /// 0 if the znode is not ephemeral.

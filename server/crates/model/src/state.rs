@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, LockKind, Member, MemberState, PathPattern, Queue, RevisionId,
     SessionId, Timestamp, ZnodePath, Zxid,
@@ -121,17 +122,29 @@ impl ClusterState {
         self.observations.acquisitions.rate(meter, self.at)
     }
 
-    /// The znodes in which the recognised applications keep keys or passwords.
+    /// The znodes in which applications keep keys or passwords: the recognised ones, and those that left-out subtrees may conceal.
     pub fn application_secrets(&self) -> impl Iterator<Item = PathPattern> {
-        self.catalog.applications.secrets()
+        let recognised = self.catalog.applications.secrets();
+        recognised.chain(ApplicationRoots::left_out_secrets(&self.leave_out))
     }
 
-    /// The root of the known application that owns a path. At `/`, it is the child of `/` that leads to the path.
+    /// The root of the known application that owns or may own a path. At `/`, it is the child of `/` that leads to the path.
     pub fn application_top(&self, path: &ZnodePath) -> Option<ZnodePath> {
-        self.catalog
-            .applications
-            .owner_with_top(path)
-            .map(|(_, top)| top)
+        let applications = &self.catalog.applications;
+        match applications.owner_with_top(path) {
+            Some((_, top)) => Some(top),
+            None => Some(applications.possible_owner(&self.tree, path)?.top),
+        }
+    }
+
+    /// The protection of a path that has no known owner, but may belong to an application whose marks are left out.
+    pub(crate) fn possible_protection(&self, path: &ZnodePath) -> Option<Protection> {
+        let applications = &self.catalog.applications;
+        let possible = applications.possible_owner(&self.tree, path)?;
+        applications
+            .owner(path)
+            .is_none()
+            .then(|| possible.protection())
     }
 
     /// Those that any known application would have at any root, for the time before the tree is known.

@@ -152,6 +152,8 @@ fn protection(
     recipe: &DetectedRecipe,
 ) -> Option<Box<Statement<Protection>>> {
     let actions_off = revision.declarations().actions_off(path);
-    let protection = actions_off.or_else(|| recipe.protection())?;
+    let protection = actions_off
+        .or_else(|| recipe.protection())
+        .or_else(|| revision.possible_protection(path))?;
     Some(Box::new(protection.into()))
 }

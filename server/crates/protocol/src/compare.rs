@@ -84,6 +84,8 @@ pub struct ComparisonCounts {
     pub unknown: u64,
     /// Otherwise the same, but with a lower sequence counter in the target.
     pub lower_counter: u64,
+    /// The number of subtrees that are left out on at least one side. The znodes below their tops are in no count.
+    pub left_out: u64,
     pub same: u64,
 }
 
@@ -111,6 +113,8 @@ pub enum DifferenceKind {
     Counter,
     /// It is masked or unreadable on at least one side.
     Unknown,
+    /// The znodes below it are left out on at least one side, and are not compared. If the znode itself differs, it is listed twice.
+    LeftOut,
 }
 
 /// Both sides of one znode. A side is `None` if it has no such persistent znode.

@@ -125,6 +125,11 @@ impl PathPattern {
         progress.0 & (1 << self.segments.len()) != 0
     }
 
+    /// Whether a path below the segments so far can match.
+    pub fn accepts_below(&self, progress: PatternProgress) -> bool {
+        progress.0 & !(1 << self.segments.len()) != 0
+    }
+
     /// The number of bytes that are not stars. A larger number means a more specific pattern.
     pub fn literal_length(&self) -> usize {
         self.text

@@ -11,6 +11,12 @@ fact!(
             application: Verbatim,
             fix: RecipeText,
         },
+        /// The znodes that would show whether an application owns the znode are left out below `top`. `application` is `None` if it can
+        /// be any.
+        PossibleApplication {
+            application: Option<Verbatim>,
+            top: FactPath,
+        },
         /// The recipe forbids actions, and no known application owns the znode.
         ProtectedRecipe {
             description: RecipeText,

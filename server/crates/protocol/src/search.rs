@@ -18,7 +18,11 @@ pub struct SearchPage {
     pub read: u64,
     /// The size of the data that was read, in bytes.
     pub read_bytes: u64,
-    /// The number of all znodes.
+    /// How many left-out subtrees of this page could have a match. The znodes below their tops were not searched.
+    pub left_out: u64,
+    /// The top of the first of them.
+    pub first_left_out: Option<ZnodePath>,
+    /// The number of all znodes that are not left out.
     pub total: u64,
     /// The value of `after` for the next page, which may be empty. `None` if all znodes were searched.
     pub next: Option<ZnodePath>,

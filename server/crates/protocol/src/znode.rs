@@ -196,6 +196,13 @@ pub struct Target {
     pub session: Option<SessionId>,
 }
 
+impl LeftOut {
+    /// False if the top had no children when it was last read.
+    pub fn may_have_children(&self) -> bool {
+        self.children != Some(0)
+    }
+}
+
 impl AclEntry {
     /// Its permissions as `zkCli` writes them, such as `cdrwa`.
     pub fn permission_letters(&self) -> String {

@@ -21,6 +21,7 @@ use super::effects::marker_directory_effect;
 use super::job::{JobItem, JobWork, MAX_SELECTED_LISTED, PlannedJob};
 use super::permissions::{check_action, check_plan};
 use super::region::Region;
+use super::revision::check_children_mirrored;
 use super::tree::promise::promise_steps;
 use crate::access::policy::Requirements;
 use crate::access::{Need, Permission, Visibility, permission};
@@ -210,6 +211,8 @@ fn select_targets(
             targets.clone()
         }
         Selection::Queue(filter) => {
+            check_children_mirrored(&revision.tree, &filter.queue)?;
+
             let items = views::items(revision, &filter.queue, 0, usize::MAX).ok_or_else(|| {
                 let path = Verbatim::new(filter.queue.as_str());
                 ReadRefusal::NoSuchQueue { path }

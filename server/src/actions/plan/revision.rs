@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zooscope_cluster::{Reread, WATCHES_INTERVAL};
-use zooscope_model::{Revision, is_item_away, unchecked_locks, views};
+use zooscope_model::{Revision, Tree, is_item_away, unchecked_locks, views};
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal, ReadRefusal};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Action, Refusal, Timestamp, ZnodePath};
 
 use crate::actions::caller::Caller;
@@ -134,6 +135,19 @@ pub(super) async fn check_acl_version(
         // A failed read does no harm, because the execution checks the version again.
         _ => Ok(()),
     }
+}
+
+/// Refuses to select among the children of a directory that is left out.
+pub(in crate::actions) fn check_children_mirrored(
+    tree: &Tree,
+    directory: &ZnodePath,
+) -> Result<(), Refusal> {
+    let Some(top) = tree.left_out_at(directory) else {
+        return Ok(());
+    };
+
+    let path = Verbatim::new(top.path.as_str());
+    Err(ReadRefusal::LeftOut { path }.into())
 }
 
 pub(in crate::actions) fn check_live(revision: &Revision) -> Result<(), Refusal> {

@@ -92,7 +92,10 @@ pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
         // One item can be moved again by hand. The order of many is lost.
         ActionKind::Requeue | ActionKind::Replay => !outline.is_single,
         ActionKind::DeadLetter => !is_allowed_instead(caller, plan, Permission::Replay),
-        ActionKind::Restore => outline.warns(WarningCode::OriginalsGone),
+        ActionKind::Restore => {
+            outline.warns(WarningCode::OriginalsGone)
+                || outline.warns(WarningCode::OriginalsLeftOut)
+        }
         // An undo does not bring ephemeral znodes back.
         _ => outline.warns(WarningCode::ContainsEphemerals) || !can_undo(caller, plan),
     }

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use zooscope_model::enclosing_lock;
+use zooscope_model::{check_mirrored, enclosing_lock};
 use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{Restore, Warning};
 use zooscope_protocol::{Action, Refusal, Stat, ZnodePath};
@@ -137,6 +137,9 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         znode: ZnodeSnapshot,
         draft: &mut TreeDraft,
     ) -> Result<Option<Decision>, Refusal> {
+        if let Err(refusal) = check_mirrored(self.builder.side.revision, &znode.path) {
+            return Ok(Some(Decision::LeaveOut(refusal)));
+        }
         if replaces_acl(&znode) {
             return self.restore_acl(znode).await;
         }

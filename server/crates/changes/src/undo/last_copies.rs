@@ -30,23 +30,26 @@ pub struct UndoneTransfer<'a> {
     pub source_access: &'a dyn Access,
 }
 
-/// The warning if the undo of a copy deletes or replaces znodes whose sources are gone.
-pub(super) fn last_copies_warning(
-    copied: UndoneTransfer<'_>,
-    draft: &TreeDraft,
-) -> Option<Warning> {
+/// The warnings if the undo of a copy deletes or replaces znodes whose sources are gone or left out.
+pub(super) fn last_copies_warnings(copied: UndoneTransfer<'_>, draft: &TreeDraft) -> Vec<Warning> {
     let source_tree = copied.source_tree.newest();
-    let is_gone = |source: &ZnodePath| {
+    let is_missing = |source: &ZnodePath| {
         copied.source_access.can_see(source) && source_tree.get(source).is_none()
     };
 
     let destroying = draft.job.changes().filter(|change| destroys_data(change));
     let sources = destroying.filter_map(|change| change.path.rebased(copied.to, copied.from));
-    let count = to_u32(sources.filter(is_gone).count());
-    (count > 0).then_some(Warning::OriginalsGone { count })
+    let (left_out, gone): (Vec<_>, Vec<_>) = sources
+        .filter(is_missing)
+        .partition(|source| source_tree.left_out_above(source).is_some());
+
+    let count = |paths: Vec<ZnodePath>| Some(to_u32(paths.len())).filter(|count| *count > 0);
+    let gone = count(gone).map(|count| Warning::OriginalsGone { count });
+    let left_out = count(left_out).map(|count| Warning::OriginalsLeftOut { count });
+    gone.into_iter().chain(left_out).collect()
 }
 
-/// The undo of a move removes a copy only if its source is still there or comes back.
+/// The undo of a move removes a copy only if its source is still there or comes back. A source that is left out may be gone.
 pub(super) fn keep_last_copies(moved: UndoneTransfer<'_>, draft: &mut TreeDraft) {
     let parts = draft.job.parts.iter();
     let in_source = parts.filter(|part| part.cluster == moved.source_cluster);

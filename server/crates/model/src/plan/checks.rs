@@ -7,6 +7,7 @@ use zooscope_protocol::action::{Effect, ExpectedZnode, Guard};
 use zooscope_protocol::fact::{FactPath, NameSources};
 use zooscope_protocol::{Refusal, SessionId, Stat, Target, ZnodePath};
 
+use super::left_out::check_mirrored;
 use crate::recipes::DetectedRecipe;
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -27,6 +28,8 @@ pub(super) fn existing_znode<'a>(
     state: &'a ClusterState,
     path: &ZnodePath,
 ) -> Result<&'a Znode, Refusal> {
+    check_mirrored(state, path)?;
+
     let znode = state.tree.get(path);
     znode.ok_or_else(|| ZnodeRefusal::TargetDeleted { path: path.into() }.into())
 }
@@ -67,10 +70,14 @@ pub(super) fn check_unprotected(recipe: &DetectedRecipe) -> Result<(), Refusal> 
     }
 }
 
-/// Refuses a lock or queue for which a declaration switches actions off.
+/// Refuses a lock or queue for which a declaration switches actions off, or that may belong to an application whose marks are left out.
 pub(super) fn check_actions_on(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
-    match state.declarations().actions_off(path) {
-        Some(protection) => Err(ZnodeRefusal::ActionsOff { protection }.into()),
+    if let Some(protection) = state.declarations().actions_off(path) {
+        return Err(ZnodeRefusal::ActionsOff { protection }.into());
+    }
+
+    match state.possible_protection(path) {
+        Some(protection) => Err(ZnodeRefusal::ProtectedRecipe { protection }.into()),
         None => Ok(()),
     }
 }

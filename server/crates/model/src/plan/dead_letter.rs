@@ -9,6 +9,7 @@ use zooscope_protocol::{DeadLetterOrigin, QueueKind, Refusal, Step, Target, Znod
 use super::checks::{check_actions_on, expected_znode};
 use super::draft::Draft;
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
+use super::left_out::check_mirrored;
 use super::protection::check_reserved;
 use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
 use crate::state::ClusterState;
@@ -184,6 +185,8 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
     let Some(directory) = directory else {
         return Err(DeadLetterRefusal::OriginInconsistent.into());
     };
+    check_mirrored(state, origin)?;
+
     let Some(znode) = state.tree.get(&directory) else {
         return Err(DeadLetterRefusal::OriginDeleted {
             directory: directory.into(),

@@ -129,6 +129,9 @@ impl SessionHoldings<'_> {
             let count = saturating_u32(self.excluded.len());
             all.push(Warning::LocksSkipped { count });
         }
+        if state.tree.root().is_partial() {
+            all.push(Warning::LocksLeftOut);
+        }
         all
     }
 

@@ -6,6 +6,7 @@ use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Confidence, QueueKind, Refusal, ZnodePath};
 
 use super::items::queue_with_items;
+use super::left_out::check_parts;
 use super::protection::{LockOrQueue, enclosing_lock, other_application};
 use crate::state::ClusterState;
 
@@ -22,6 +23,8 @@ pub struct NewChildren {
     claims: Option<ZnodePath>,
     lock: Option<ZnodePath>,
     is_lock_in_use: bool,
+    /// Set if it may belong to a lock or queue of which a part is left out.
+    part_left_out: Option<Refusal>,
 }
 
 /// Takes a few lookups. A directory that `state` lacks has no risks.
@@ -33,6 +36,7 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
         protection: other_application(state, directory),
         is_lock_in_use: recipe.is_some_and(LockOrQueue::is_in_use),
         lock,
+        part_left_out: check_parts(state, directory).err(),
         ..NewChildren::default()
     };
 
@@ -63,8 +67,12 @@ impl NewChildren {
     /// Returns the znode with which a consumer would claim a child of this name.
     ///
     /// # Errors
-    /// In a lock, if it is in use or the name ends with a sequence number.
+    /// In a lock, if it is in use or the name ends with a sequence number. Also if a part of the lock or queue is left out.
     pub fn check(&self, name: &str) -> Result<Option<ZnodePath>, Refusal> {
+        if let Some(refusal) = &self.part_left_out {
+            return Err(refusal.clone());
+        }
+
         let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
         if let Some(lock) = &self.lock
             && (self.is_lock_in_use || digits >= 10)
@@ -80,6 +88,6 @@ impl NewChildren {
 
     /// Whether its counter may be raised although it gets no children.
     pub fn is_idle(&self) -> bool {
-        !self.is_lock_in_use && self.protection.is_none()
+        !self.is_lock_in_use && self.protection.is_none() && self.part_left_out.is_none()
     }
 }

@@ -11,6 +11,7 @@ use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 
 use super::checks::check_actions_on;
 use super::holder::is_in_inner_lock;
+use super::left_out::{check_mirrored, check_parts};
 use crate::members::LOCK_PATH_SUFFIXES;
 use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
 use crate::state::ClusterState;
@@ -32,9 +33,12 @@ struct Owner<'a> {
 /// Checks that the data of a znode may be replaced, or that it may be deleted. Returns warnings for the operator.
 ///
 /// # Errors
-/// If the znode is reserved, or a member of a lock or queue that has actions of its own.
+/// If the znode is reserved, or a member of a lock or queue that has actions of its own. Also if it is left out, or may belong to a
+/// lock or queue of which a part is.
 pub fn check_change(state: &ClusterState, znode: &ZnodePath) -> Result<Vec<Warning>, Refusal> {
     check_reserved(znode)?;
+    check_mirrored(state, znode)?;
+    check_parts(state, znode)?;
 
     // No rule of the policy allows this while actions are on, so switching them off must not either.
     let owner = owner(state, znode);

@@ -10,6 +10,7 @@ use zooscope_protocol::{AclEntry, Refusal, Step, Target};
 
 use super::checks::{current_znode, expected_znode, identity_guards};
 use super::draft::Draft;
+use super::left_out::check_whole;
 use super::protection::check_change;
 use super::subtree::{CheckedTree, recipe_warnings};
 use crate::saturating_u32;
@@ -81,7 +82,7 @@ fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal>
 ///
 /// # Errors
 /// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the ACL is invalid or too large, or the
-/// subtree has more than [`SetAcl::MAX_ZNODES`] znodes.
+/// subtree has more than [`SetAcl::MAX_ZNODES`] znodes or a left-out part.
 pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedTree<'a>, Refusal> {
     let SetAcl {
         target,
@@ -102,6 +103,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     }
 
     let root = current_znode(state, target)?;
+    check_whole(state, path)?;
     let mut warnings = check_change(state, path)?;
     if root.descendants() >= SetAcl::MAX_ZNODES as u64 {
         return Err(AclRefusal::TooManyAcls { path: path.into() }.into());

@@ -14,6 +14,7 @@ use super::protection::{LockOrQueue, check_change, enclosing_lock};
 
 use super::checks::{current_znode, expected_znode, identity_guards, watchers_effect};
 use super::draft::Draft;
+use super::left_out::check_whole;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
@@ -133,7 +134,7 @@ pub(super) fn delete_tree(state: &ClusterState, target: &Target) -> Result<Draft
 ///
 /// # Errors
 /// If the top znode is missing, changed, reserved or a member of a lock or queue. Also if the subtree exceeds `limit`, has an
-/// unreadable znode or is in use.
+/// unreadable znode or a left-out part, or is in use.
 pub fn deletable_tree<'a>(
     state: &'a ClusterState,
     target: &Target,
@@ -198,6 +199,7 @@ fn readable_tree<'a>(
     limit: TreeLimit,
 ) -> Result<CheckedTree<'a>, Refusal> {
     let root = current_znode(state, target)?;
+    check_whole(state, &target.path)?;
     let mut warnings = check_change(state, &target.path)?;
 
     if root.descendants() >= limit.znodes as u64 {

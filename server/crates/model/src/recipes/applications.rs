@@ -217,9 +217,17 @@ impl KnownApplication {
             .any(|marks| Mark::are_all_in(marks, znode))
     }
 
-    fn keeps_secrets_in(&self, znode: &Znode) -> bool {
-        self.signatures_of_secrets()
-            .any(|marks| Mark::are_all_in(marks, znode))
+    /// The left-out subtree that may have the missing marks of a root. `path` is that of `znode`.
+    fn left_out_marks(&self, path: &ZnodePath, znode: &Znode) -> Option<ZnodePath> {
+        let mut signatures = self.signatures.iter();
+        signatures.find_map(|marks| Mark::left_out(marks, path, znode))
+    }
+
+    /// Marks that may be left out count as present.
+    fn keeps_secrets_in(&self, path: &ZnodePath, znode: &Znode) -> bool {
+        self.signatures_of_secrets().any(|marks| {
+            Mark::are_all_in(marks, znode) || Mark::left_out(marks, path, znode).is_some()
+        })
     }
 
     /// Without those of a directory that is a root only because of its contenders, such as the lock of each server of Accumulo.
@@ -301,6 +309,9 @@ impl KnownApplication {
 }
 
 impl Mark {
+    /// A wildcard in a mark tries only the first children, so that the cost of a change is bounded.
+    const MAX_SAMPLED: usize = 16;
+
     const fn at(pattern: &'static str) -> Self {
         Self::with(pattern, |_, _| true)
     }
@@ -309,13 +320,24 @@ impl Mark {
         Self { pattern, test }
     }
 
-    fn are_all_in(marks: &[Self], znode: &Znode) -> bool {
-        /// A wildcard in a mark tries only the first children, so that the cost of a change is bounded.
-        const MAX_SAMPLED: usize = 16;
+    fn is_in(&self, znode: &Znode) -> bool {
+        pattern::any(znode, self.pattern, Self::MAX_SAMPLED, self.test)
+    }
 
-        marks
-            .iter()
-            .all(|mark| pattern::any(znode, mark.pattern, MAX_SAMPLED, mark.test))
+    fn are_all_in(marks: &[Self], znode: &Znode) -> bool {
+        marks.iter().all(|mark| mark.is_in(znode))
+    }
+
+    /// The left-out subtree that may have the first missing mark. `None` if no mark is missing, or if one is known to be absent.
+    fn left_out(marks: &[Self], path: &ZnodePath, znode: &Znode) -> Option<ZnodePath> {
+        if !znode.is_partial() {
+            return None;
+        }
+
+        let missing = marks.iter().filter(|mark| !mark.is_in(znode));
+        let tops =
+            missing.map(|mark| pattern::left_out(path, znode, mark.pattern, Self::MAX_SAMPLED));
+        tops.collect::<Option<Vec<_>>>()?.into_iter().next()
     }
 }
 

@@ -101,6 +101,16 @@ impl LeaveOut {
         std::iter::successors(Some(path.clone()), ZnodePath::parent).nth(levels)
     }
 
+    /// Like [`Self::top_of`], but `None` for a top itself.
+    pub fn top_above(&self, path: &ZnodePath) -> Option<ZnodePath> {
+        self.top_of(path).filter(|top| top != path)
+    }
+
+    /// The patterns that match the tops. One that ends with `**` also matches the paths below them.
+    pub(crate) fn tops(&self) -> &[PathPattern] {
+        &self.tops
+    }
+
     /// Sets the coverage of a record that was read at `path`. An ephemeral znode has no children to leave out.
     pub fn apply(&self, path: &ZnodePath, mut record: Record) -> Record {
         let is_top = self.place(path) == Place::Top && record.stat.owner().is_none();

@@ -54,6 +54,8 @@ fact!(
         LocksSkipped {
             count: u32,
         },
+        /// An eviction cannot find the locks in left-out subtrees.
+        LocksLeftOut,
         ReleaseAlreadyRequested {
             at: Timestamp,
         },
@@ -138,6 +140,11 @@ fact!(
         ZnodesLeftOut {
             count: u32,
         },
+        /// The source or the target lacks the znodes below `first`, and below `more` other paths. These are paths in the target.
+        SubtreesLeftOut {
+            first: FactPath,
+            more: u32,
+        },
         /// New znodes become items of an existing queue.
         ItemsConsumed,
         /// The undo of a move restores `count` znodes whose copies are gone.
@@ -146,6 +153,10 @@ fact!(
         },
         /// The undo of a copy deletes or replaces `count` znodes whose sources are gone.
         OriginalsGone {
+            count: u32,
+        },
+        /// The undo of a copy deletes or replaces `count` znodes whose sources are in a left-out subtree.
+        OriginalsLeftOut {
             count: u32,
         },
         /// A move deletes `count` sequential znodes without copying them, because the target has equal ones.

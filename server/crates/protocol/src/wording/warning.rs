@@ -32,6 +32,7 @@ impl Wording for Warning {
             ),
             Self::LocksSkipped { count: 1 } => "1 lock of this session is not released. The plan lists the reason.".into(),
             Self::LocksSkipped { count } => format!("{count} locks of this session are not released. The plan lists the reasons."),
+            Self::LocksLeftOut => "The session may keep other locks. The console cannot see or release those in subtrees that are left out.".into(),
             Self::ReleaseAlreadyRequested { at } => format!("The holder was already asked to release at {at}, and still holds the lock."),
             Self::ListenerUnknown { missing } => listener_unknown(*missing),
             Self::ProcessedTwice { disconnected } => processed_twice(*disconnected).into(),
@@ -65,6 +66,7 @@ impl Wording for Warning {
             Self::CountersRestart { recipes, others, more, max } => counters_restart(recipes, others, *more, *max),
             Self::ZnodesLeftOut { count: 1 } => "1 znode is left out. The plan lists the reason.".into(),
             Self::ZnodesLeftOut { count } => format!("{count} znodes are left out. The plan lists the reasons."),
+            Self::SubtreesLeftOut { first, more } => subtrees_left_out(first, *more),
             Self::ItemsConsumed => "New znodes become items of an existing queue. Its consumers process them, and their numbers decide their position.".into(),
             Self::CopiesGone { count } => format!(
                 "Items may be processed twice. The target no longer has {}, for example because a consumer took them. The undo restores them at the source anyway.",
@@ -72,6 +74,10 @@ impl Wording for Warning {
             ),
             Self::OriginalsGone { count } => format!(
                 "The undo removes the last copy of {}. The source of the copy has been deleted or moved since.",
+                counted(*count, "znode")
+            ),
+            Self::OriginalsLeftOut { count } => format!(
+                "The undo may remove the last copy of {}. The source of the copy is left out, so the console cannot see whether it still exists.",
                 counted(*count, "znode")
             ),
             Self::EqualItemsMerge { count } => format!(
@@ -135,6 +141,13 @@ impl Wording for Protection {
     fn sentence(&self) -> String {
         match self {
             Self::OtherApplication { fix, .. } => fix.text().to_owned(),
+            Self::PossibleApplication { application, top } => format!(
+                "It may belong to {}. The console cannot tell, because the znodes below `{}` are left out.",
+                application
+                    .as_ref()
+                    .map_or("an application such as Kafka", |name| name.text()),
+                top.text()
+            ),
             Self::ProtectedRecipe { description } => description.text().to_owned(),
             Self::ContainsProtected { path, protection } => {
                 format!(
@@ -181,6 +194,19 @@ fn no_waiters(lock: &FactPath, more: u32) -> String {
         "The application may start its cleanup while the holder still works. The console sees no client waiting for `{}`{others}, \
          and a lock like this often signals that its owner is alive.",
         lock.text()
+    )
+}
+
+fn subtrees_left_out(first: &FactPath, more: u32) -> String {
+    let others = match more {
+        0 => String::new(),
+        _ => format!(" and {}", counted(more, "other path")),
+    };
+
+    format!(
+        "The target may still differ from the source. The znodes below `{}`{others} are left out on at least one side, so the console \
+         neither compares nor writes them.",
+        first.text()
     )
 }
 

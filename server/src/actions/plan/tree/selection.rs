@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use zooscope_changes::{Access as _, Selection, TreeDraft, plan_selection, require_unused, to_u32};
 use zooscope_cluster::Reread;
-use zooscope_model::{CheckedTree, TreeLimit, deletable_tree, left_over_locks, target};
+use zooscope_model::{
+    CheckedTree, TreeLimit, check_mirrored, deletable_tree, left_over_locks, target,
+};
 use zooscope_protocol::action::ExcludedZnode;
 use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::job::SelectedTrees;
@@ -15,7 +17,7 @@ use super::side::PlannedCluster;
 use crate::actions::caller::Caller;
 use crate::actions::plan::job::PlannedJob;
 use crate::actions::plan::region::Region;
-use crate::actions::plan::revision::catch_up;
+use crate::actions::plan::revision::{catch_up, check_children_mirrored};
 
 pub(in crate::actions) async fn plan_selected_trees(
     caller: &Caller,
@@ -50,6 +52,8 @@ pub(in crate::actions) async fn plan_left_over(
     catch_up(caller, Reread::subtree(parent)).await?;
 
     let cluster = PlannedCluster::current(caller);
+    check_children_mirrored(&cluster.revision.tree, parent)?;
+
     let tops = left_over_locks(&cluster.revision, parent);
     let mut draft = draft_deletions(caller, &cluster, parent.clone(), &tops).await?;
     require_unused(&mut draft);
@@ -109,6 +113,8 @@ fn checked_tree<'a>(
     check_deletion(caller, top)?;
 
     let revision = &cluster.revision;
+    check_mirrored(revision, top)?;
+
     let Some(znode) = revision.tree.get(top) else {
         return Err(ZnodeRefusal::TargetDeleted { path: top.into() }.into());
     };

@@ -47,6 +47,27 @@ pub(super) fn any(
         })
 }
 
+/// The top of a left-out subtree below `znode` in which a znode may match. Each wildcard tries at most `limit` children.
+pub(super) fn left_out(
+    path: &ZnodePath,
+    znode: &Znode,
+    pattern: &str,
+    limit: usize,
+) -> Option<ZnodePath> {
+    let (segment, rest) = pattern.split_once('/')?;
+    let tried = children(znode, segment).take(limit);
+
+    tried
+        .filter(|(_, child)| child.is_partial())
+        .find_map(|(name, child)| {
+            let path = path.child(name).ok()?;
+            match child.left_out(&path) {
+                Some(top) => top.may_have_children().then_some(path),
+                None => left_out(&path, child, rest, limit),
+            }
+        })
+}
+
 /// Whether no znode matches, and none can be hidden in a directory that the console may not read.
 pub(super) fn is_absent(znode: &Znode, pattern: &str) -> bool {
     let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));

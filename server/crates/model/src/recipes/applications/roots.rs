@@ -1,17 +1,18 @@
 //! The index of the roots of applications. A znode that is no mark of an application costs only a test of the names in its path.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use imbl::{OrdMap, OrdSet};
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::protection::Protection;
-use zooscope_protocol::{LockKind, PathPattern, Timestamp, ZnodePath};
+use zooscope_protocol::{LeftOut, LockKind, PathPattern, Timestamp, ZnodePath};
 
 use super::{APPLICATIONS, KnownApplication, Mark, pattern};
 use crate::holders::HolderRule;
 use crate::recipes::{Recipe, Structure};
 use crate::set_entry;
-use crate::tree::{Difference, Tree, Znode};
+use crate::tree::{Difference, LeaveOut, Tree, Znode};
 
 /// The start of a mark.
 struct Anchor {
@@ -86,6 +87,27 @@ pub(crate) struct ApplicationRoots {
     all: OrdMap<ZnodePath, BTreeSet<usize>>,
     /// The roots of the applications that keep secrets. Each request asks for them.
     with_secrets: OrdSet<(ZnodePath, usize)>,
+    /// The znodes that may be roots, each with its applications and the left-out subtrees that may have their marks.
+    possible: OrdMap<ZnodePath, BTreeMap<usize, ZnodePath>>,
+}
+
+/// An application that may own a path. It is protected like a recognised one, but no verdict rests on it.
+pub(crate) struct PossibleOwner {
+    /// `None` if the root itself is left out, so that it can be any application.
+    application: Option<&'static KnownApplication>,
+    /// The top of the subtree that it would own.
+    pub(crate) top: ZnodePath,
+    /// The top of the left-out subtree that may have its marks.
+    left_out: ZnodePath,
+}
+
+impl PossibleOwner {
+    pub(crate) fn protection(&self) -> Protection {
+        Protection::PossibleApplication {
+            application: self.application.map(|known| Verbatim::new(known.name)),
+            top: (&self.left_out).into(),
+        }
+    }
 }
 
 impl ApplicationRoots {
@@ -137,13 +159,18 @@ impl ApplicationRoots {
     /// Returns whether the index has changed.
     fn examine(&mut self, path: &ZnodePath, znode: Option<&Znode>, application: usize) -> bool {
         let entry = (path.clone(), application);
-        if !znode.is_some_and(|znode| APPLICATIONS[application].keeps_secrets_in(znode)) {
+        if !znode.is_some_and(|znode| APPLICATIONS[application].keeps_secrets_in(path, znode)) {
             self.with_secrets.remove(&entry);
         } else if !self.with_secrets.contains(&entry) {
             self.with_secrets.insert(entry);
         }
 
         let is_root = znode.is_some_and(|znode| APPLICATIONS[application].is_root(znode));
+        let left_out = znode
+            .filter(|_| !is_root)
+            .and_then(|znode| APPLICATIONS[application].left_out_marks(path, znode));
+        self.set_possible(path, application, left_out);
+
         let known = self.all.get(path);
         if is_root == known.is_some_and(|applications| applications.contains(&application)) {
             return false;
@@ -162,6 +189,22 @@ impl ApplicationRoots {
             (!applications.is_empty()).then_some(applications),
         );
         true
+    }
+
+    fn set_possible(&mut self, root: &ZnodePath, application: usize, left_out: Option<ZnodePath>) {
+        let known = self.possible.get(root);
+        if known.and_then(|applications| applications.get(&application)) == left_out.as_ref() {
+            return;
+        }
+
+        let mut applications = known.cloned().unwrap_or_default();
+        match left_out {
+            Some(top) => applications.insert(application, top),
+            None => applications.remove(&application),
+        };
+
+        let applications = (!applications.is_empty()).then_some(applications);
+        set_entry(&mut self.possible, root, applications);
     }
 
     /// The roots at or below a path.
@@ -201,6 +244,22 @@ impl ApplicationRoots {
         roots.flat_map(|(root, application)| secrets_at(root, APPLICATIONS[*application]))
     }
 
+    /// The secrets of the applications whose roots may be at or below the tops of left-out subtrees. The audit log and the recording can
+    /// have data from the time when these were mirrored.
+    pub(crate) fn left_out_secrets(leave_out: &LeaveOut) -> impl Iterator<Item = PathPattern> {
+        leave_out.tops().iter().flat_map(|top| {
+            let top = top.to_string();
+            let top = top.trim_end_matches("/**");
+            let (parent, _) = top.rsplit_once('/').unwrap_or_default();
+
+            let secrets = APPLICATIONS.iter().flat_map(|known| known.secrets);
+            let beside = secrets.filter_map(|secret| secret.strip_prefix("../"));
+            let patterns = beside.map(|secret| format!("{parent}/{secret}"));
+            let patterns = patterns.chain([format!("{top}/*/**")]);
+            Vec::from_iter(patterns.filter_map(|pattern| PathPattern::parse(&pattern).ok()))
+        })
+    }
+
     /// Like [`Self::secrets`], for all applications at any root.
     pub(crate) fn possible_secrets() -> impl Iterator<Item = PathPattern> {
         APPLICATIONS
@@ -236,14 +295,17 @@ impl ApplicationRoots {
             .map(|(application, _)| application)
     }
 
-    /// Why the [owner](Self::owner) of a path protects it, in its present mode.
+    /// Why the [owner](Self::owner) of a path protects it, in its present mode, or else its [possible one](Self::possible_owner).
     pub(crate) fn protection(
         &self,
         tree: &Tree,
         path: &ZnodePath,
         at: Timestamp,
     ) -> Option<Protection> {
-        let application = self.owner(path)?;
+        let Some(application) = self.owner(path) else {
+            return Some(self.possible_owner(tree, path)?.protection());
+        };
+
         let mut roots = self.around(path);
         let root = roots.find(|(root, below, other)| other.owns(root, below));
         let mode = root.and_then(|(root, ..)| application.mode(tree, &root, at));
@@ -278,13 +340,66 @@ impl ApplicationRoots {
             return self.owner_beside(path);
         };
 
-        if !root.is_root() {
-            return Some((application, root));
+        Some((application, owned_top(root, below)))
+    }
+
+    /// The application that would own a path if its marks were in a left-out subtree. The path need not exist.
+    pub(crate) fn possible_owner(&self, tree: &Tree, path: &ZnodePath) -> Option<PossibleOwner> {
+        if !tree.root().is_partial() {
+            return None;
         }
 
-        let first = pattern::segments(below).next();
-        let top = first.and_then(|name| root.child(name).ok());
-        Some((application, top.unwrap_or(root)))
+        let mut ancestors = std::iter::successors(Some(path.clone()), ZnodePath::parent);
+        let around = ancestors.find_map(|root| {
+            let below = path.as_str()[root.as_str().len()..].trim_start_matches('/');
+            let mut applications = self.possible.get(&root)?.iter();
+            let (application, left_out) = applications
+                .find(|(application, _)| APPLICATIONS[**application].owns(&root, below))?;
+
+            Some(PossibleOwner {
+                application: Some(APPLICATIONS[*application]),
+                left_out: left_out.clone(),
+                top: owned_top(root, below),
+            })
+        });
+
+        let any_application = || {
+            let top = tree.left_out_at(path).filter(LeftOut::may_have_children)?;
+            Some(PossibleOwner {
+                application: None,
+                top: top.path.clone(),
+                left_out: top.path,
+            })
+        };
+        around
+            .or_else(any_application)
+            .or_else(|| self.possible_owner_beside(tree, path))
+    }
+
+    fn possible_owner_beside(&self, tree: &Tree, path: &ZnodePath) -> Option<PossibleOwner> {
+        splits(path).find_map(|(parent, below)| {
+            let name = pattern::segments(below).next();
+            let name = name.filter(|name| NAMES_BESIDE.contains(name))?;
+            let mut applications = APPLICATIONS.iter();
+            let index = applications.position(|known| known.beside.contains(&name))?;
+
+            let parent = ZnodePath::parse(parent).ok()?;
+            let siblings = tree.get(&parent)?.children();
+            let mut partial = siblings.filter(|(_, sibling)| sibling.is_partial());
+            let left_out = partial.find_map(|(name, sibling)| {
+                let root = parent.child(name).ok()?;
+                match sibling.left_out(&root) {
+                    Some(top) => top.may_have_children().then_some(root),
+                    None => self.possible.get(&root)?.get(&index).cloned(),
+                }
+            })?;
+
+            Some(PossibleOwner {
+                application: Some(APPLICATIONS[index]),
+                top: parent.child(name).ok()?,
+                left_out,
+            })
+        })
     }
 
     fn owner_beside(&self, path: &ZnodePath) -> Option<(&'static KnownApplication, ZnodePath)> {
@@ -337,6 +452,12 @@ impl ApplicationRoots {
     }
 }
 
+/// The root, or for `/` its child that leads to the path `below` it.
+fn owned_top(root: ZnodePath, below: &str) -> ZnodePath {
+    let first = pattern::segments(below).next().filter(|_| root.is_root());
+    first.and_then(|name| root.child(name).ok()).unwrap_or(root)
+}
+
 /// Whether an application with secrets could be recognised by this znode. It only compares names.
 pub fn may_mark_secrets(path: &ZnodePath) -> bool {
     marked_roots(path).next().is_some()
@@ -347,7 +468,7 @@ pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
     let secrets = marked_roots(path).filter_map(|(root, application)| {
         let root = ZnodePath::parse(root).ok()?;
         application
-            .keeps_secrets_in(tree.get(&root)?)
+            .keeps_secrets_in(&root, tree.get(&root)?)
             .then(|| secrets_at(&root, application))
     });
     secrets.flatten().collect()

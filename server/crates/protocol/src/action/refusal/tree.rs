@@ -57,6 +57,9 @@ reasons! {
         #[refusal(NoAuth, "`{path}` cannot be compared, because its data or its ACL is masked or unreadable on one side")]
         NotCompared { path: FactPath },
 
+        #[refusal(LeftOut, "the znodes below `{path}` are left out in the source or the target, so none of them is written or deleted")]
+        SubtreeLeftOut { path: FactPath },
+
         #[refusal(Exists, "`{path}` is different in the target, and is kept unless you choose to replace it")]
         TargetDiffers { path: FactPath },
 

@@ -6,6 +6,8 @@ use crate::action::{CreateMode, SetData};
 use crate::fact::{FactPath, fact};
 use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
 
+const CHANGE_LEAVE_OUT: &str = "change `leave_out` for this cluster first";
+
 reasons! {
     #[code(ZnodeRefusalKind)]
     /// Why a znode cannot be created, changed, deleted or restored. Sizes are in bytes.
@@ -72,6 +74,24 @@ reasons! {
              children. Otherwise {GET_ACCESS}"
         )]
         DescendantUnreadable { path: FactPath },
+
+        #[refusal(LeftOut, "the console cannot act on `{path}`, because the znodes below `{top}` are left out; {CHANGE_LEAVE_OUT}")]
+        InsideLeftOut { path: FactPath, top: FactPath },
+
+        #[refusal(
+            LeftOut,
+            "the znodes below `{top}` are left out, so the console cannot delete, move or change a subtree that contains them; \
+             {CHANGE_LEAVE_OUT}"
+        )]
+        ContainsLeftOut { top: FactPath },
+
+        /// `top` has the name of a part of a recipe, such as the directory of a queue's claims.
+        #[refusal(
+            LeftOut,
+            "`{path}` may belong to a lock or queue that the console sees only in part, because the znodes below `{top}` are left out; \
+             {CHANGE_LEAVE_OUT}"
+        )]
+        PartLeftOut { path: FactPath, top: FactPath },
 
         #[refusal(SameData, "`{path}` already has this data")]
         DataUnchanged { path: FactPath },

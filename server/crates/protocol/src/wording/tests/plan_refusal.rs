@@ -250,6 +250,15 @@ fn znode_refusals() {
         ZnodeRefusal::DescendantUnreadable {
             path: path("config/db"),
         },
+        ZnodeRefusal::InsideLeftOut {
+            path: path("logs/today"),
+            top: path("logs"),
+        },
+        ZnodeRefusal::ContainsLeftOut { top: path("logs") },
+        ZnodeRefusal::PartLeftOut {
+            path: path("jobs/entries"),
+            top: path("jobs/taken"),
+        },
         ZnodeRefusal::DataUnchanged {
             path: path("config"),
         },
@@ -344,6 +353,7 @@ fn tree_refusals() {
         SourceUnreadable { path: config() },
         SourceAclUnknown { path: config() },
         NotCompared { path: config() },
+        SubtreeLeftOut { path: config() },
         CopyUnmasksData { path: config() },
         TargetTooDeep { path: config() },
         PasswordHashesMissing { path: config() },

@@ -12,6 +12,14 @@ fn protections() {
 
     let examples = vec![
         kafka.clone(),
+        Protection::PossibleApplication {
+            application: Some(Verbatim::new("Kafka")),
+            top: path("brokers"),
+        },
+        Protection::PossibleApplication {
+            application: None,
+            top: path("logs"),
+        },
         Protection::ProtectedRecipe {
             description: from_recipe(),
         },

@@ -204,9 +204,19 @@ fn znode_warnings() -> Vec<Warning> {
         },
         Warning::ZnodesLeftOut { count: 1 },
         Warning::ZnodesLeftOut { count: 4 },
+        Warning::SubtreesLeftOut {
+            first: path("logs"),
+            more: 0,
+        },
+        Warning::SubtreesLeftOut {
+            first: path("logs"),
+            more: 2,
+        },
+        Warning::LocksLeftOut,
         Warning::ItemsConsumed,
         Warning::CopiesGone { count: 2 },
         Warning::OriginalsGone { count: 2 },
+        Warning::OriginalsLeftOut { count: 2 },
         Warning::EqualItemsMerge { count: 2 },
         Warning::MovesRecipes {
             named: vec![RecipeDirectory {

@@ -1,0 +1,97 @@
+//! Refuses the actions that would rest on znodes that the mirror leaves out.
+
+use std::iter::successors;
+
+use zooscope_protocol::action::refusal::ZnodeRefusal;
+use zooscope_protocol::{Refusal, Step, ZnodePath};
+
+use crate::members::sequence;
+use crate::recipes::counterparts;
+use crate::state::ClusterState;
+use crate::tree::Znode;
+
+/// The number of children that show whether a directory may have members.
+const MAX_SAMPLED: usize = 16;
+
+/// Refuses a path below the top of a left-out subtree, also if that top does not exist yet.
+///
+/// # Errors
+/// For such a path. The mirror cannot tell whether its znode exists, or what it belongs to.
+pub fn check_mirrored(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
+    let Some(top) = state.leave_out.top_above(path) else {
+        return Ok(());
+    };
+
+    let refusal = ZnodeRefusal::InsideLeftOut {
+        path: path.into(),
+        top: top.into(),
+    };
+    Err(refusal.into())
+}
+
+/// Refuses a subtree of which a part is left out. That includes a top without children, because its count can lag.
+pub(super) fn check_whole(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
+    match state.tree.left_out_in(path).next() {
+        Some(first) => {
+            let top = first.path.into();
+            Err(ZnodeRefusal::ContainsLeftOut { top }.into())
+        }
+        None => Ok(()),
+    }
+}
+
+/// Refuses a znode that may belong to a lock or queue of which a part is left out. The console may not recognise that recipe, or may
+/// miss the claims on its items.
+pub(super) fn check_parts(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
+    if !state.tree.root().is_partial() {
+        return Ok(());
+    }
+
+    let is_left_out = |path: &ZnodePath| state.tree.get(path).is_some_and(Znode::is_left_out);
+    let left_out_part = |directory: ZnodePath| {
+        if !may_hold_members(state.tree.get(&directory)?) {
+            return None;
+        }
+
+        counterparts(&directory).into_iter().find(is_left_out)
+    };
+
+    let is_member = is_numbered(path.name()) && is_left_out(path);
+    let mut directories = successors(Some(path.clone()), ZnodePath::parent);
+    let own = is_member.then(|| path.clone());
+    let Some(top) = own.or_else(|| directories.find_map(left_out_part)) else {
+        return Ok(());
+    };
+
+    let refusal = ZnodeRefusal::PartLeftOut {
+        path: path.into(),
+        top: top.into(),
+    };
+    Err(refusal.into())
+}
+
+/// The last check of each plan, for the znodes that its action does not name.
+pub(super) fn check_steps(state: &ClusterState, steps: &[Step]) -> Result<(), Refusal> {
+    for step in steps {
+        if let Some(created) = step.creates() {
+            check_mirrored(state, created)?;
+        }
+        if let Some(deleted) = step.deletes() {
+            check_whole(state, deleted)?;
+            check_parts(state, deleted)?;
+        }
+    }
+
+    Ok(())
+}
+
+/// The directory of an idle recipe is empty.
+fn may_hold_members(directory: &Znode) -> bool {
+    let mut sampled = directory.children().take(MAX_SAMPLED);
+    directory.child_count() == 0
+        || sampled.any(|(name, child)| child.is_ephemeral() || is_numbered(name))
+}
+
+fn is_numbered(name: &str) -> bool {
+    sequence::split(name).is_some()
+}
