@@ -52,7 +52,7 @@ async fn bad_pages_leave_gaps_and_new_files() {
     eventually("the incident is saved", TIMEOUT, &is_saved).await;
 
     console.kill();
-    damage_table(&folder.join("000001.db"), "znode");
+    damage_table(&folder.join("000001.db"), "journal");
     damage_table(&folder.join("summary.db"), "wait");
     console.restart().await;
     console.wait_until_live(TIMEOUT).await;

@@ -3,12 +3,14 @@
 //! One thread for each cluster writes the differences between successive revisions to SQLite files in `history/CLUSTER`. Each file
 //! describes its whole period, because it begins with a copy of everything that existed. So the oldest files can be deleted.
 
+mod block;
 pub(crate) mod blocked_time;
 mod changes;
 pub(crate) mod contention;
 mod durations;
 mod ends;
 mod file;
+mod lock_filter;
 pub(crate) mod marks;
 mod periods;
 mod queues;
@@ -18,6 +20,7 @@ pub(crate) mod servers;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
+mod thinned_copy;
 mod timeline;
 pub(crate) mod usual_holds;
 mod writer;

@@ -23,6 +23,8 @@ fact!(
         },
         FileDamaged,
         ContentionMapDamaged,
+        /// An upgrade of the console has discarded the recording of this time.
+        OlderFormat,
         /// ZooKeeper went back to an earlier state.
         Rollback,
         /// `drift_ms` is negative if the console's clock was set back.

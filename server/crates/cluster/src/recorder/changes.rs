@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
-use rusqlite::{Connection, params};
+use rusqlite::Connection;
 use zooscope_host::storage::open_read_only;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::event::ContenderStep;
 use zooscope_protocol::history::{Direction, LockChange};
 use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
 
-use super::reader::{ZnodeRecord, change_times, read_common, read_znodes};
+use super::block::Row;
+use super::reader::{Scope, ZnodeRecord, change_times, read_common, read_znodes};
 use super::{Recorder, unless_damaged};
 
 /// The changes on one side of a moment.
@@ -107,12 +108,23 @@ fn read_nearest(
         return Ok((Vec::new(), false));
     };
 
-    let has_changed =
-        "lock IS NOT NULL AND (?3 IS NULL OR lock = (SELECT id FROM value WHERE value = ?3))
-        AND (since BETWEEN ?1 AND ?2 OR acquired BETWEEN ?1 AND ?2 OR until BETWEEN ?1 AND ?2)";
-    let lock = lock.map(|lock| lock.as_str().as_bytes());
-    let mut contenders = read_znodes(file, has_changed, params![first.0, last.0, lock])?;
-    contenders.retain(|contender| is_visible(&contender.path));
+    let scope = Scope {
+        from: *first,
+        to: *last,
+        lock,
+    };
+    let has_changed = |row: &Row| {
+        let times = [Some(row.since), row.acquired, row.until];
+        let is_wanted = |own: &ZnodePath| lock.is_none_or(|lock| lock == own);
+
+        row.lock.as_ref().is_some_and(is_wanted)
+            && times
+                .iter()
+                .flatten()
+                .any(|at| (first..=last).contains(&at))
+            && is_visible(&row.path)
+    };
+    let contenders = read_znodes(file, &scope, has_changed)?;
 
     let mut steps = client_steps(&contenders);
     steps.retain(|(at, ..)| (first..=last).contains(&at));
@@ -120,8 +132,9 @@ fn read_nearest(
         steps.reverse();
     }
 
-    let is_lock = "recipe IS NOT NULL AND since <= ?2 AND (until IS NULL OR until >= ?1)";
-    let locks = read_znodes(file, is_lock, params![first.0, last.0])?;
+    let is_lock =
+        |row: &Row| row.recipe.is_some() && row.since <= *last && row.last_time() >= *first;
+    let locks = read_znodes(file, &scope, is_lock)?;
     let locks: BTreeMap<_, _> = locks
         .into_iter()
         .map(|lock| (lock.path, lock.znode))

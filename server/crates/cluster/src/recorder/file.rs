@@ -1,13 +1,16 @@
 //! A file of the recording: its tables, and how they are written.
 //!
-//! A row of `znode` describes a znode from `since` until `until`. If its data changes, a new row begins. Indexes would double the writes,
-//! so there are none.
+//! Once a second, the rows that have changed are appended to the table `journal`. When that has grown, the rows that have ended move to
+//! `block` for good, and the journal starts again with the others. So each row is in one block, or its last entry in the journal counts.
+
+#[cfg(test)]
+mod tests;
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
-use rusqlite::{Connection, OptionalExtension as _, params};
+use rusqlite::{Connection, params};
 use serde::Serialize;
 use zooscope_host::schema::DatabaseSchema;
 use zooscope_host::storage::{FileError, private_file};
@@ -18,19 +21,25 @@ use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
-/// The values of `cause` in `znode`, from 0. A negative one is the id in `value` of the session that deleted the znode.
-pub(super) const ENDS: [ContenderEnd; 6] = [
-    ContenderEnd::Released,
-    ContenderEnd::SessionEnded,
-    ContenderEnd::ConsoleAction,
-    ContenderEnd::Expired,
-    ContenderEnd::SessionClosed,
-    ContenderEnd::ReleasedOrClosed,
-];
+use super::block::{self, MAX_ROWS, Row};
+use super::lock_filter;
+
+/// Blocks fill small pages better.
+const PAGE_BYTES: u32 = 1_024;
+/// The length of SQLite's write-ahead log, which counts towards the size of the recording.
+const MAX_LOG_PAGES: u32 = 128;
+/// The journal grows by at least this many rows before it starts again, because small blocks compress badly.
+const MIN_JOURNAL_ROWS: usize = 2_048;
+/// An entry of the journal takes as much room as this many rows, apart from its own.
+const ROWS_PER_ENTRY: usize = 4;
+/// How long an ended row stays in the journal. By then, the cause of most ends is known.
+const CAUSE_DELAY_MS: u64 = 3_000;
+/// Longer rows get blocks of their own. Otherwise most blocks would overlap any moment.
+const MAX_SHORT_ROW_MS: u64 = 180_000;
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES, CLIENT_NAMES, LOCATIONS],
+    steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS],
 };
 
 /// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
@@ -57,25 +66,60 @@ const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 const LOCATIONS: &str =
     "CREATE TABLE location (session INTEGER PRIMARY KEY, location TEXT NOT NULL) STRICT;";
 
+/// Replaces `znode`. A file that had its rows there keeps only its period, as a gap.
+///
+/// `znodes` is a compressed block of rows. `block` also has the range of their times, whether they are the znodes of locks, and a filter
+/// of their locks. `cause` has the ends that became known after their row had moved to a block. A value may have several ids.
+/// `period.thinned` is `NULL` while the file has all its rows.
+const BLOCKS: &str = r#"
+DROP TABLE znode;
+DROP TABLE value;
+DELETE FROM queue_sample;
+DELETE FROM missed;
+DELETE FROM client;
+DELETE FROM location;
+DELETE FROM gap;
+INSERT INTO gap (since, until, cause) SELECT since, until, '"older_format"' FROM period;
+ALTER TABLE period ADD COLUMN thinned TEXT;
+CREATE TABLE value (id INTEGER PRIMARY KEY, value BLOB NOT NULL) STRICT;
+CREATE TABLE journal (id INTEGER PRIMARY KEY, znodes BLOB NOT NULL) STRICT;
+CREATE TABLE block (
+    id INTEGER PRIMARY KEY, since INTEGER NOT NULL, until INTEGER NOT NULL, has_recipes INTEGER NOT NULL, locks BLOB NOT NULL,
+    znodes BLOB NOT NULL
+) STRICT;
+CREATE TABLE cause (znode INTEGER PRIMARY KEY, code INTEGER NOT NULL, deleter INTEGER NOT NULL) STRICT;
+"#;
+
 /// A file that is being written. All writes since the last commit are one transaction.
 #[derive(Debug)]
 pub(super) struct RecordingFile {
     connection: Connection,
-    /// The rows of the znodes that exist now.
-    rows: HashMap<ZnodePath, ZnodeRow>,
-    /// The ids of values that were used more than once.
-    frequent_values: RefCell<HashMap<Box<[u8]>, i64>>,
+    /// The rows that are in no block yet, by id.
+    rows: BTreeMap<i64, Row>,
+    /// The ids of the rows that have not ended.
+    open: HashMap<ZnodePath, i64>,
+    /// The ids of the rows that have changed since the last commit.
+    changed: BTreeSet<i64>,
+    last_id: i64,
+    /// By how many rows the journal has grown since it started again.
+    journal_rows: usize,
+    values: RefCell<KnownValues>,
     /// When the period was last written.
     written_until: Timestamp,
 }
 
-/// The newest row of a znode.
+/// The ids in `value` of the values that were written last.
+#[derive(Debug, Default)]
+struct KnownValues {
+    ids: HashMap<Box<[u8]>, i64>,
+    bytes: usize,
+}
+
+/// What a row passes on to the next row of its znode.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ZnodeRow {
-    id: i64,
     since: Timestamp,
     acquired: Option<Timestamp>,
-    /// Whether the console saw the znode's creation and its acquisition of the lock.
     is_observed: bool,
 }
 
@@ -83,10 +127,17 @@ impl ZnodeRow {
     /// The row of a znode that exists already.
     pub(super) fn existing(at: Timestamp, holds: bool) -> Self {
         Self {
-            id: 0,
             since: at,
             acquired: holds.then_some(at),
             is_observed: false,
+        }
+    }
+
+    fn of(row: &Row) -> Self {
+        Self {
+            since: row.since,
+            acquired: row.acquired,
+            is_observed: row.is_observed,
         }
     }
 }
@@ -99,6 +150,8 @@ pub(crate) enum Error {
     Database(#[from] rusqlite::Error),
     #[error("less than 512 MiB of the disk are free")]
     DiskFull,
+    #[error("the file is still being read")]
+    InUse,
 }
 
 impl RecordingFile {
@@ -108,19 +161,17 @@ impl RecordingFile {
         since: Timestamp,
         cause: Option<&GapCause>,
     ) -> Result<Self, Error> {
-        private_file()
-            .append(true)
-            .open(path)
-            .map_err(|source| FileError::new("create", path, source))?;
-
-        // A power failure may lose the last seconds, but never damages the file.
-        let connection = SCHEMA.open(path, "normal")?;
-        connection.set_prepared_statement_cache_capacity(32);
+        let connection = create_database(path, PAGE_BYTES)?;
+        connection.pragma_update(None, "wal_autocheckpoint", MAX_LOG_PAGES)?;
 
         let file = Self {
             connection,
-            rows: HashMap::new(),
-            frequent_values: RefCell::default(),
+            rows: BTreeMap::new(),
+            open: HashMap::new(),
+            changed: BTreeSet::new(),
+            last_id: 0,
+            journal_rows: 0,
+            values: RefCell::default(),
             written_until: since,
         };
         let sql = "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)";
@@ -130,7 +181,9 @@ impl RecordingFile {
 
     /// Returns the rows of the znodes that exist now, for the file that continues this one.
     pub(super) fn take_rows(&mut self) -> HashMap<ZnodePath, ZnodeRow> {
-        std::mem::take(&mut self.rows)
+        let open = self.open.drain();
+        open.filter_map(|(path, id)| Some((path, ZnodeRow::of(self.rows.get(&id)?))))
+            .collect()
     }
 
     /// The size in bytes.
@@ -146,6 +199,7 @@ impl RecordingFile {
     pub(super) fn commit(&mut self, until: Timestamp) -> rusqlite::Result<()> {
         const IDLE_COMMIT_MS: u64 = 5_000;
 
+        self.write_rows(until)?;
         if self.connection.is_autocommit()
             && self.written_until.millis_until(until) < IDLE_COMMIT_MS
         {
@@ -157,52 +211,67 @@ impl RecordingFile {
         self.connection.execute_batch("COMMIT")
     }
 
-    /// Records a change of a znode. Returns its row if the znode ended.
+    fn write_rows(&mut self, now: Timestamp) -> rusqlite::Result<()> {
+        let changed = std::mem::take(&mut self.changed);
+        if changed.is_empty() {
+            return Ok(());
+        }
+
+        // Starting again writes all rows, so it waits for a number of changes in proportion to them.
+        self.journal_rows += changed.len() + ROWS_PER_ENTRY;
+        if self.journal_rows < MIN_JOURNAL_ROWS.max(self.rows.len() / 2) {
+            return self.append_to_journal(changed.iter().filter_map(|id| self.rows.get(id)));
+        }
+
+        self.journal_rows = 0;
+        self.execute("DELETE FROM journal", [])?;
+        let is_final = |_: &i64, row: &mut Row| {
+            row.until
+                .is_some_and(|until| until.millis_until(now) >= CAUSE_DELAY_MS)
+        };
+        let ended = self.rows.extract_if(.., is_final).map(|(_, row)| row);
+        insert_blocks(&self.connection, ended.collect())?;
+        self.append_to_journal(self.rows.values())
+    }
+
+    fn append_to_journal<'a>(&self, rows: impl Iterator<Item = &'a Row>) -> rusqlite::Result<()> {
+        for rows in Vec::from_iter(rows).chunks(MAX_ROWS) {
+            self.execute("INSERT INTO journal (znodes) VALUES (?)", [encode(rows)?])?;
+        }
+        Ok(())
+    }
+
+    /// Records a change of a znode. Returns the id of its row if the znode ended.
     pub(super) fn change(
         &mut self,
         change: &ZnodeChange,
         at: Timestamp,
         is_observed: bool,
     ) -> rusqlite::Result<Option<i64>> {
-        self.begin()?;
         let ZnodeChange {
             path,
             before,
             after,
         } = change;
-        let row = self.rows.get(path).copied();
         let Some(znode) = after else {
-            let ended = self.rows.remove(path).map(|row| row.id);
-            return ended.map(|id| self.end(id, at).map(|()| id)).transpose();
+            return Ok(self.end(path, at).map(|row| row.id));
         };
 
-        let new = ZnodeRow {
-            id: 0,
-            since: at,
-            acquired: None,
-            is_observed,
-        };
-
-        match row.zip(before.as_ref()) {
-            None => self.insert(path, znode, new)?,
-            Some((row, before)) if is_same_version(before, znode) => {
-                self.update(row.id, before, znode)?;
-            }
-            Some((row, before)) => {
-                self.end(row.id, at)?;
-                let is_same = before.record.stat.creation() == znode.record.stat.creation();
-                self.insert(
-                    path,
-                    znode,
-                    if is_same {
-                        ZnodeRow { since: at, ..row }
-                    } else {
-                        new
-                    },
-                )?;
-            }
+        let known = self.open.get(path).copied().zip(before.as_ref());
+        if let Some((id, before)) = known.filter(|(_, before)| is_same_version(before, znode)) {
+            self.update(id, before, znode)?;
+            return Ok(None);
         }
 
+        let creation = znode.record.stat.creation();
+        let ended = self.end(path, at);
+        let earlier = ended.filter(|row| row.record.stat.creation() == creation);
+        let row = ZnodeRow {
+            since: at,
+            acquired: earlier.and_then(|row| row.acquired),
+            is_observed: earlier.map_or(is_observed, |row| row.is_observed),
+        };
+        self.insert(path, znode, row)?;
         Ok(None)
     }
 
@@ -212,61 +281,32 @@ impl RecordingFile {
         znode: &RecordedZnode,
         row: ZnodeRow,
     ) -> rusqlite::Result<()> {
-        let stat = &znode.record.stat;
-        let directory = self.intern(path.parent().as_ref().unwrap_or(path).as_str().as_bytes())?;
-        let lock = znode
-            .lock
-            .as_ref()
-            .map(|lock| self.intern(lock.as_str().as_bytes()))
-            .transpose()?;
+        self.last_id += 1;
+        let row = Row {
+            id: self.last_id,
+            path: path.clone(),
+            record: znode.record.clone(),
+            lock: znode.lock.clone(),
+            recipe: self.intern_json(znode.recipe.as_ref())?,
+            name: self.intern_json(znode.name.as_ref())?,
+            since: row.since,
+            until: None,
+            acquired: row.acquired,
+            held_since: znode.held_since,
+            stalled_since: znode.stalled_since,
+            is_observed: row.is_observed,
+            end: None,
+        };
 
-        let recipe = znode
-            .recipe
-            .as_ref()
-            .map(|recipe| self.intern(to_json(recipe).as_bytes()))
-            .transpose()?;
-        let data = Some(&znode.record.data).filter(|data| !data.is_empty());
-        let content = data.map(|data| self.intern(data)).transpose()?;
-        self.execute(
-            "INSERT INTO znode (directory, name, lock, recipe, content, readable, session, czxid, ctime, mtime, version, cversion, children, since,
-             acquired, held_since, stalled_since, observed, client_name) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-            params![
-                directory,
-                path.name(),
-                lock,
-                recipe,
-                content,
-                znode.record.readable,
-                stat.ephemeral_owner,
-                stat.czxid.0,
-                stat.ctime.0,
-                stat.mtime.0.wrapping_sub(stat.ctime.0),
-                stat.version,
-                stat.cversion,
-                stat.num_children,
-                row.since.0,
-                row.acquired.map(|at| at.0),
-                znode.held_since.map(|at| at.0),
-                znode.stalled_since.map(|at| at.0),
-                row.is_observed,
-                self.intern_name(znode)?,
-            ],
-        )?;
-
-        self.rows.insert(
-            path.clone(),
-            ZnodeRow {
-                id: self.connection.last_insert_rowid(),
-                ..row
-            },
-        );
-
+        self.open.insert(path.clone(), row.id);
+        self.changed.insert(row.id);
+        self.rows.insert(row.id, row);
         Ok(())
     }
 
     /// Updates a row in place. Times are never cleared, because earlier moments need them.
     fn update(
-        &self,
+        &mut self,
         id: i64,
         before: &RecordedZnode,
         after: &RecordedZnode,
@@ -287,69 +327,52 @@ impl RecordingFile {
             return Ok(());
         }
 
-        let lock = after
-            .lock
-            .as_ref()
-            .map(|lock| self.intern(lock.as_str().as_bytes()))
-            .transpose()?;
-
-        self.execute(
-            "UPDATE znode SET lock = coalesce(?, lock), held_since = coalesce(?, held_since), stalled_since = coalesce(?, stalled_since),
-             client_name = coalesce(?, client_name), cversion = ?, children = ? WHERE id = ?",
-            params![
-                lock,
-                after.held_since.map(|at| at.0),
-                after.stalled_since.map(|at| at.0),
-                self.intern_name(after)?,
-                after.record.stat.cversion,
-                after.record.stat.num_children,
-                id,
-            ],
-        )
-    }
-
-    fn intern_name(&self, znode: &RecordedZnode) -> rusqlite::Result<Option<i64>> {
-        let name = znode.name.as_ref();
-        name.map(|name| self.intern(to_json(name).as_bytes()))
-            .transpose()
+        let name = self.intern_json(after.name.as_ref())?;
+        if let Some(row) = self.edit(id) {
+            row.lock = after.lock.clone().or(row.lock.take());
+            row.name = name.or(row.name);
+            row.held_since = after.held_since.or(row.held_since);
+            row.stalled_since = after.stalled_since.or(row.stalled_since);
+            row.record.stat.cversion = after.record.stat.cversion;
+            row.record.stat.num_children = after.record.stat.num_children;
+        }
+        Ok(())
     }
 
     /// Marks a contender as a holder.
-    pub(super) fn acquire(
-        &mut self,
-        path: &ZnodePath,
-        at: Timestamp,
-        is_observed: bool,
-    ) -> rusqlite::Result<()> {
-        let Some(row) = self.rows.get_mut(path).filter(|row| row.acquired.is_none()) else {
+    pub(super) fn acquire(&mut self, path: &ZnodePath, at: Timestamp, is_observed: bool) {
+        let id = self.open.get(path).copied();
+        if let Some(row) = id.and_then(|id| self.edit(id))
+            && row.acquired.is_none()
+        {
+            row.acquired = Some(at);
+            row.is_observed &= is_observed;
+        }
+    }
+
+    fn end(&mut self, path: &ZnodePath, at: Timestamp) -> Option<&Row> {
+        let id = self.open.remove(path)?;
+        let row = self.edit(id)?;
+        row.until = Some(at);
+        Some(row)
+    }
+
+    pub(super) fn set_cause(&mut self, id: i64, cause: ContenderEnd) -> rusqlite::Result<()> {
+        if let Some(row) = self.edit(id) {
+            row.end = Some(cause);
             return Ok(());
-        };
+        }
 
-        row.acquired = Some(at);
-        row.is_observed &= is_observed;
-        let ZnodeRow {
-            id, is_observed, ..
-        } = *row;
-        let sql = "UPDATE znode SET acquired = ?, observed = ? WHERE id = ?";
-        self.execute(sql, params![at.0, is_observed, id])
+        let (code, deleter) = block::end_numbers(cause);
+        let sql = "INSERT OR REPLACE INTO cause (znode, code, deleter) VALUES (?, ?, ?)";
+        self.execute(sql, [id, code, deleter])
     }
 
-    fn end(&self, id: i64, at: Timestamp) -> rusqlite::Result<()> {
-        self.execute("UPDATE znode SET until = ? WHERE id = ?", params![at.0, id])
-    }
-
-    pub(super) fn set_cause(&self, id: i64, cause: ContenderEnd) -> rusqlite::Result<()> {
-        let cause = match cause {
-            ContenderEnd::DeletedBy(session) => Some(-self.intern(&session.0.to_be_bytes())?),
-            _ => ENDS
-                .iter()
-                .position(|end| *end == cause)
-                .map(|index| index as i64),
-        };
-        self.execute(
-            "UPDATE znode SET cause = ? WHERE id = ?",
-            params![cause, id],
-        )
+    /// A row that the next commit will write. `None` if it is in a block.
+    fn edit(&mut self, id: i64) -> Option<&mut Row> {
+        let row = self.rows.get_mut(&id)?;
+        self.changed.insert(id);
+        Some(row)
     }
 
     pub(super) fn add_gap(&self, gap: &RecordingGap) -> rusqlite::Result<()> {
@@ -405,27 +428,29 @@ impl RecordingFile {
         self.execute(sql, params![queue, at.0, sample.map(to_json)])
     }
 
-    /// The id of a value, which is stored once.
-    fn intern(&self, value: &[u8]) -> rusqlite::Result<i64> {
-        const MAX_FREQUENT_VALUES: usize = 2_000;
+    fn intern_json(&self, value: Option<&impl Serialize>) -> rusqlite::Result<Option<i64>> {
+        value
+            .map(|value| self.intern(to_json(value).as_bytes()))
+            .transpose()
+    }
 
-        let mut frequent = self.frequent_values.borrow_mut();
-        if let Some(id) = frequent.get(value) {
+    /// The id of a value. It is written again only after many others.
+    fn intern(&self, value: &[u8]) -> rusqlite::Result<i64> {
+        const MAX_KNOWN_BYTES: usize = 4 * 1024 * 1024;
+
+        let mut known = self.values.borrow_mut();
+        if let Some(id) = known.ids.get(value) {
             return Ok(*id);
         }
-
-        let mut find = self
-            .connection
-            .prepare_cached("SELECT id FROM value WHERE value = ?")?;
-        if let Some(id) = find.query_row([value], |row| row.get(0)).optional()? {
-            if frequent.len() >= MAX_FREQUENT_VALUES {
-                frequent.clear();
-            }
-            frequent.insert(value.into(), id);
-            return Ok(id);
+        if known.bytes >= MAX_KNOWN_BYTES {
+            *known = KnownValues::default();
         }
-        self.execute("INSERT INTO value (value) VALUES (?)", params![value])?;
-        Ok(self.connection.last_insert_rowid())
+
+        self.execute("INSERT INTO value (value) VALUES (?)", [value])?;
+        let id = self.connection.last_insert_rowid();
+        known.ids.insert(value.into(), id);
+        known.bytes += value.len();
+        Ok(id)
     }
 
     fn begin(&self) -> rusqlite::Result<()> {
@@ -443,6 +468,51 @@ impl RecordingFile {
             .execute(parameters)
             .map(drop)
     }
+}
+
+/// Creates a file with empty tables.
+pub(super) fn create_database(path: &Path, page_bytes: u32) -> Result<Connection, Error> {
+    private_file()
+        .append(true)
+        .open(path)
+        .map_err(|source| FileError::new("create", path, source))?;
+
+    // The first write fixes the size of the pages.
+    let empty = Connection::open(path)?;
+    empty.pragma_update(None, "page_size", page_bytes)?;
+    empty.pragma_update(None, "journal_mode", "wal")?;
+    drop(empty);
+
+    // A power failure may lose the last seconds, but never damages the file.
+    Ok(SCHEMA.open(path, "normal")?)
+}
+
+/// Writes rows that will not change any more. Rows of one kind share their blocks.
+pub(super) fn insert_blocks(connection: &Connection, mut rows: Vec<Row>) -> rusqlite::Result<()> {
+    let kind = |row: &Row| {
+        let is_long = row.since.millis_until(row.last_time()) > MAX_SHORT_ROW_MS;
+        (row.recipe.is_some(), is_long)
+    };
+    rows.sort_unstable_by_key(|row| (kind(row), row.id));
+
+    let sql = "INSERT INTO block (since, until, has_recipes, locks, znodes) VALUES (?, ?, ?, ?, ?)";
+    let mut insert = connection.prepare_cached(sql)?;
+    let rows = Vec::from_iter(&rows);
+    let kinds = rows.chunk_by(|a, b| kind(a) == kind(b));
+    for rows in kinds.flat_map(|rows| rows.chunks(MAX_ROWS)) {
+        insert.execute(params![
+            rows.iter().map(|row| row.since.0).min(),
+            rows.iter().map(|row| row.last_time().0).max(),
+            rows.iter().any(|row| row.recipe.is_some()),
+            lock_filter::of_rows(rows),
+            encode(rows)?,
+        ])?;
+    }
+    Ok(())
+}
+
+fn encode(rows: &[&Row]) -> rusqlite::Result<Vec<u8>> {
+    block::encode(rows).map_err(|error| rusqlite::Error::ToSqlConversionFailure(error.into()))
 }
 
 /// Whether one row can describe both. Members of groups write their data again and again, so only the first value is kept.

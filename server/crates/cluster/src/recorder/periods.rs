@@ -14,6 +14,7 @@ use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 
 use super::file::SCHEMA;
+use super::thinned_copy;
 use crate::options::HistoryLimits;
 
 /// Left free for the audit log, because actions fail if it cannot be written.
@@ -237,7 +238,13 @@ pub(super) fn remove_files(folder: &Path) {
 
 /// Deletes a file with its journal, even if it is damaged.
 pub(super) fn remove_file(path: &Path) {
-    for extension in ["db", "db-wal", "db-shm", DAMAGED_EXTENSION] {
+    for extension in [
+        "db",
+        "db-wal",
+        "db-shm",
+        DAMAGED_EXTENSION,
+        thinned_copy::EXTENSION,
+    ] {
         std::fs::remove_file(path.with_extension(extension)).ok();
     }
 }
@@ -247,7 +254,11 @@ fn open_upgraded(path: &Path) -> rusqlite::Result<Connection> {
     let version = database_version(&file)?;
 
     if version != 0 && version != i64::from(SCHEMA.version()) {
-        return SCHEMA.open(path, "normal");
+        drop(file);
+        let file = SCHEMA.open(path, "normal")?;
+        // A step may have deleted most rows. Their room is also freed when the file is thinned.
+        file.execute_batch("VACUUM").ok();
+        return Ok(file);
     }
     Ok(file)
 }

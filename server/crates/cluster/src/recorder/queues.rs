@@ -111,7 +111,7 @@ impl QueueColumns {
         until: Timestamp,
     ) -> rusqlite::Result<()> {
         let file = open_read_only(file)?;
-        let sql = "SELECT at, sample FROM queue_sample WHERE queue = (SELECT id FROM value WHERE value = ?) ORDER BY rowid";
+        let sql = "SELECT at, sample FROM queue_sample WHERE queue IN (SELECT id FROM value WHERE value = ?) ORDER BY rowid";
         let mut statement = file.prepare(sql)?;
         let mut rows = statement.query([queue.as_str().as_bytes()])?;
 

@@ -1,20 +1,26 @@
 //! Reads the files of a recording. Each function reads into memory and closes the file, because an open one cannot be compacted.
 
-use std::collections::BTreeMap;
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
-use rusqlite::{Connection, OptionalExtension as _, Row, params};
+use rusqlite::types::Type;
+use rusqlite::{Connection, OptionalExtension as _, params};
+use serde::de::DeserializeOwned;
 use zooscope_host::storage::open_read_only;
-use zooscope_model::{Declarations, DeclaredRecipe, Record, RecordedMoment, RecordedZnode};
+use zooscope_model::{
+    Declarations, DeclaredRecipe, LockRecipe, RecordedMoment, RecordedName, RecordedZnode,
+};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::Direction;
 use zooscope_protocol::location::Location;
-use zooscope_protocol::{Declaration, Queue, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
-use super::file::ENDS;
+use super::block::{self, Row};
+use super::lock_filter;
 
-/// A row of `znode`.
+/// A row with the values that it refers to.
 #[derive(Debug, Clone)]
 pub(super) struct ZnodeRecord {
     pub(super) path: ZnodePath,
@@ -28,15 +34,52 @@ pub(super) struct ZnodeRecord {
     pub(super) is_end_observed: bool,
 }
 
+/// Decides which blocks are read. They may have other rows too.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Scope<'a> {
+    /// Rows that exist at some time from `from` up to and including `to`.
+    pub(super) from: Timestamp,
+    pub(super) to: Timestamp,
+    /// Only the rows of this lock and its contenders. Those of the lock itself may have ended before `from`.
+    pub(super) lock: Option<&'a ZnodePath>,
+}
+
+impl Scope<'_> {
+    pub(super) const ALL: Self = Self {
+        from: Timestamp(i64::MIN),
+        to: Timestamp(i64::MAX),
+        lock: None,
+    };
+}
+
+/// A block, with the range of the times of its rows.
+#[derive(Debug)]
+struct BlockRange {
+    id: i64,
+    since: Timestamp,
+    until: Timestamp,
+}
+
+/// Turns the rows of a file into records.
+#[derive(Debug)]
+pub(super) struct RecordBuilder<'a> {
+    file: &'a Connection,
+    recipes: HashMap<i64, Option<LockRecipe>>,
+    names: HashMap<i64, Option<RecordedName>>,
+}
+
 pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<RecordedMoment> {
     let mut file = open_read_only(file)?;
     let file = file.transaction()?;
     let mut moment = read_common(&file, at)?;
-    for record in read_znodes(
-        &file,
-        "since <= ?1 AND (until IS NULL OR until > ?1)",
-        params![at.0],
-    )? {
+
+    let scope = Scope {
+        from: at,
+        to: at,
+        lock: None,
+    };
+    let exists = |row: &Row| row.since <= at && row.until.is_none_or(|until| until > at);
+    for record in read_znodes(&file, &scope, exists)? {
         let mut znode = record.znode;
         // These may describe a later state of the same znode.
         znode.held_since = znode.held_since.filter(|since| *since <= at);
@@ -45,7 +88,7 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
     }
 
     // SQLite takes `sample` from the row with the greatest `at`.
-    let sql = "SELECT sample, max(at) FROM queue_sample WHERE at <= ? GROUP BY queue";
+    let sql = "SELECT sample, max(at) FROM queue_sample JOIN value ON id = queue WHERE at <= ? GROUP BY value";
     let mut samples = file.prepare(sql)?;
     let samples = samples.query_map([at.0], |row| row.get::<_, Option<String>>(0))?;
     for sample in samples {
@@ -75,17 +118,29 @@ pub(super) fn read_lock(
     let mut file = open_read_only(file)?;
     let file = file.transaction()?;
     let mut moment = read_common(&file, to)?;
-    let parent = lock.parent().unwrap_or_else(|| lock.clone());
-    let parent = parent.as_str().as_bytes();
-    let path = lock.as_str().as_bytes();
-    let directory = "recipe IS NOT NULL AND directory = (SELECT id FROM value WHERE value = ?1) AND name = ?2 AND since < ?3";
-    for record in read_znodes(&file, directory, params![parent, lock.name(), to.0])? {
+
+    let is_lock = |row: &Row| row.recipe.is_some() && row.path == *lock;
+    let is_contender = |row: &Row| row.lock.as_ref() == Some(lock) && row.last_time() > from;
+    let scope = Scope {
+        from,
+        to,
+        lock: Some(lock),
+    };
+    let rows = read_rows(&file, &scope, |row| {
+        row.since < to && (is_lock(row) || is_contender(row))
+    })?;
+
+    let mut builder = RecordBuilder::new(&file);
+    if let Some(row) = rows.iter().rfind(|row| is_lock(row)) {
+        let record = builder.record(row.clone())?;
         moment.znodes.insert(record.path, record.znode);
     }
 
-    let contenders = "lock = (SELECT id FROM value WHERE value = ?1) AND since < ?3 AND (until IS NULL OR until > ?2)";
+    let contenders = rows.into_iter().filter(is_contender);
     Ok(LockFile {
-        contenders: read_znodes(&file, contenders, params![path, from.0, to.0])?,
+        contenders: contenders
+            .map(|row| builder.record(row))
+            .collect::<rusqlite::Result<_>>()?,
         moment,
         missed: read_missed(&file, lock, (from, to))?,
     })
@@ -96,7 +151,7 @@ fn read_missed(
     lock: &ZnodePath,
     (from, to): (Timestamp, Timestamp),
 ) -> rusqlite::Result<Vec<(Timestamp, u64)>> {
-    let sql = "SELECT at, count FROM missed WHERE lock = (SELECT id FROM value WHERE value = ?) AND at >= ? AND at < ?";
+    let sql = "SELECT at, count FROM missed WHERE lock IN (SELECT id FROM value WHERE value = ?) AND at >= ? AND at < ?";
     let mut rows = file.prepare(sql)?;
 
     let parameters = params![lock.as_str().as_bytes(), from.0, to.0];
@@ -115,59 +170,73 @@ pub(super) fn nearest_change(
     lock: Option<&ZnodePath>,
     is_visible: &impl Fn(&ZnodePath) -> bool,
 ) -> rusqlite::Result<Option<Timestamp>> {
-    let file = open_read_only(file)?;
+    let mut file = open_read_only(file)?;
+    let file = file.transaction()?;
     Ok(change_times(&file, from, direction, lock, is_visible, 1)?.pop())
 }
 
 /// The times of up to `count` such changes, the nearest first.
 pub(super) fn change_times(
     file: &Connection,
-    mut from: Timestamp,
+    from: Timestamp,
     direction: Direction,
     lock: Option<&ZnodePath>,
     is_visible: &impl Fn(&ZnodePath) -> bool,
     count: usize,
 ) -> rusqlite::Result<Vec<Timestamp>> {
-    const PAGE_ROWS: usize = 1_000;
-
-    let (operator, order) = match direction {
-        Direction::Next => (">", "ASC"),
-        Direction::Previous => ("<", "DESC"),
+    let start: i64 = file.query_row("SELECT since FROM period", [], |row| row.get(0))?;
+    let distance = |at: Timestamp| {
+        let is_ahead = match direction {
+            Direction::Next => at > from,
+            Direction::Previous => at < from,
+        };
+        is_ahead.then(|| at.0.abs_diff(from.0))
     };
 
-    // Contenders that were copied from the previous file joined earlier.
-    let is_contender =
-        "lock IS NOT NULL AND (?2 IS NULL OR lock = (SELECT id FROM value WHERE value = ?2))";
-    let sql = format!(
-        "SELECT value, name, at FROM (
-             SELECT directory, name, since AS at FROM znode
-             WHERE since {operator} ?1 AND since > (SELECT since FROM period) AND {is_contender}
-             UNION ALL SELECT directory, name, until FROM znode WHERE until {operator} ?1 AND {is_contender}
-         ) LEFT JOIN value ON id = directory ORDER BY at {order} LIMIT {PAGE_ROWS}"
-    );
+    // The heap has the nearest changes so far, with the farthest on top.
+    let add = |nearest: &mut BinaryHeap<(u64, Timestamp)>, rows: Vec<Row>| {
+        let is_wanted = |own: &ZnodePath| lock.is_none_or(|lock| lock == own);
+        for row in rows {
+            // Contenders that were copied from the previous file joined earlier.
+            let joined = Some(row.since).filter(|since| since.0 > start);
+            let times = joined.into_iter().chain(row.until);
+            let mut changes = times.filter_map(|at| Some((distance(at)?, at))).peekable();
 
-    let mut times = Vec::new();
-    let mut changes = file.prepare(&sql)?;
-    let lock = lock.map(|lock| lock.as_str().as_bytes());
-    loop {
-        let page = changes.query_map(params![from.0, lock], |row| {
-            Ok((read_path(row)?, row.get(2)?))
-        })?;
-        let page: Vec<(ZnodePath, i64)> = page.collect::<rusqlite::Result<_>>()?;
-        let visible = page.iter().filter(|(path, _)| is_visible(path));
-        times.extend(
-            visible
-                .map(|(_, at)| Timestamp(*at))
-                .take(count - times.len()),
-        );
-
-        match page.last() {
-            Some((_, last)) if page.len() == PAGE_ROWS && times.len() < count => {
-                from = Timestamp(*last);
+            if changes.peek().is_some()
+                && row.lock.as_ref().is_some_and(is_wanted)
+                && is_visible(&row.path)
+            {
+                nearest.extend(changes);
             }
-            _ => return Ok(times),
+            while nearest.len() > count {
+                nearest.pop();
+            }
         }
+    };
+    let mut nearest = BinaryHeap::new();
+    add(&mut nearest, read_journal(file)?);
+
+    let blocks = find_blocks(file, &Scope { lock, ..Scope::ALL })?.into_iter();
+    let blocks = blocks.filter_map(|block| {
+        let (near, far) = match direction {
+            Direction::Next => (block.since, block.until),
+            Direction::Previous => (block.until, block.since),
+        };
+        distance(far).map(|_| (distance(near).unwrap_or_default(), block.id))
+    });
+    let mut blocks = Vec::from_iter(blocks);
+    blocks.sort_unstable();
+
+    for (least_distance, id) in blocks {
+        let farthest = nearest.peek().filter(|_| nearest.len() >= count);
+        if farthest.is_some_and(|(farthest, _)| *farthest <= least_distance) {
+            break;
+        }
+        add(&mut nearest, read_block(file, id)?);
     }
+
+    let nearest = nearest.into_sorted_vec().into_iter();
+    Ok(nearest.map(|(_, at)| at).collect())
 }
 
 /// Reads the declared recipes and the addresses and locations of clients.
@@ -207,89 +276,165 @@ fn read_locations(file: &Connection) -> rusqlite::Result<BTreeMap<SessionId, Arc
     rows.filter_map(Result::transpose).collect()
 }
 
+/// Visits each row of a file once, in no order. Only a few of them are in memory at a time.
+pub(super) fn for_each_znode(
+    file: &Path,
+    mut visit: impl FnMut(ZnodeRecord),
+) -> rusqlite::Result<()> {
+    let mut file = open_read_only(file)?;
+    let file = file.transaction()?;
+
+    let mut builder = RecordBuilder::new(&file);
+    for_each_row(&file, &Scope::ALL, |row| {
+        builder.record(row).map(&mut visit)
+    })
+}
+
+/// The wanted rows of a scope, in the order in which they began.
 pub(super) fn read_znodes(
     file: &Connection,
-    condition: &str,
-    parameters: impl rusqlite::Params,
+    scope: &Scope<'_>,
+    is_wanted: impl Fn(&Row) -> bool,
 ) -> rusqlite::Result<Vec<ZnodeRecord>> {
-    // Left joins are read in this order, so `znode` is read once.
-    let sql = format!(
-        "SELECT place.value, name, owner.value, label.value, data.value, readable, session, czxid, ctime, mtime, version, cversion, children,
-             held_since, stalled_since, since, until, acquired, cause, observed, deleter.value, known_as.value
-         FROM znode LEFT JOIN value AS place ON place.id = directory LEFT JOIN value AS owner ON owner.id = lock
-         LEFT JOIN value AS label ON label.id = recipe LEFT JOIN value AS data ON data.id = content
-         LEFT JOIN value AS deleter ON deleter.id = -cause LEFT JOIN value AS known_as ON known_as.id = client_name
-         WHERE {condition} ORDER BY znode.id"
-    );
-    let mut records = file.prepare(&sql)?;
+    let mut builder = RecordBuilder::new(file);
+    let rows = read_rows(file, scope, is_wanted)?;
+    rows.into_iter().map(|row| builder.record(row)).collect()
+}
 
-    let records = records.query_map(parameters, |row| {
-        let time = |column: usize| {
-            row.get::<_, Option<i64>>(column)
-                .map(|at| at.map(Timestamp))
+fn read_rows(
+    file: &Connection,
+    scope: &Scope<'_>,
+    is_wanted: impl Fn(&Row) -> bool,
+) -> rusqlite::Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    for_each_row(file, scope, |row| {
+        rows.extend(Some(row).filter(&is_wanted));
+        Ok(())
+    })?;
+
+    rows.sort_unstable_by_key(|row| row.id);
+    Ok(rows)
+}
+
+/// Rows move from the journal to blocks, so the file that is being written must be read in one transaction.
+pub(super) fn for_each_row(
+    file: &Connection,
+    scope: &Scope<'_>,
+    mut visit: impl FnMut(Row) -> rusqlite::Result<()>,
+) -> rusqlite::Result<()> {
+    for block in find_blocks(file, scope)? {
+        read_block(file, block.id)?
+            .into_iter()
+            .try_for_each(&mut visit)?;
+    }
+    read_journal(file)?.into_iter().try_for_each(visit)
+}
+
+fn find_blocks(file: &Connection, scope: &Scope<'_>) -> rusqlite::Result<Vec<BlockRange>> {
+    let sql = "SELECT id, since, until, iif(?3, locks, NULL) FROM block WHERE since <= ?2 AND (until >= ?1 OR ?3 AND has_recipes)";
+    let mut statement = file.prepare_cached(sql)?;
+
+    let parameters = params![scope.from.0, scope.to.0, scope.lock.is_some()];
+    let blocks = statement.query_map(parameters, |row| {
+        let block = BlockRange {
+            id: row.get(0)?,
+            since: Timestamp(row.get(1)?),
+            until: Timestamp(row.get(2)?),
         };
 
-        let data: Option<Vec<u8>> = row.get(4)?;
-        let data: Arc<[u8]> = data.unwrap_or_default().into();
-        let ctime: i64 = row.get(8)?;
-        let stat = Stat {
-            ephemeral_owner: row.get(6)?,
-            czxid: Zxid(row.get(7)?),
-            ctime: Timestamp(ctime),
-            mtime: Timestamp(ctime.wrapping_add(row.get(9)?)),
-            version: row.get(10)?,
-            cversion: row.get(11)?,
-            num_children: row.get(12)?,
-            data_length: i32::try_from(data.len()).unwrap_or(i32::MAX),
-            ..Stat::default()
-        };
+        let filter: Option<Vec<u8>> = row.get(3)?;
+        let search = filter.zip(scope.lock);
+        let may_match = search.is_none_or(|(filter, lock)| lock_filter::may_contain(&filter, lock));
+        Ok(may_match.then_some(block))
+    })?;
+    blocks.filter_map(Result::transpose).collect()
+}
 
-        let recipe: Option<Vec<u8>> = row.get(3)?;
-        let name: Option<Vec<u8>> = row.get(21)?;
+fn read_block(file: &Connection, id: i64) -> rusqlite::Result<Vec<Row>> {
+    let mut statement = file.prepare_cached("SELECT znodes FROM block WHERE id = ?")?;
+    statement.query_row([id], decode)
+}
+
+/// The last state of each row that is in no block.
+fn read_journal(file: &Connection) -> rusqlite::Result<Vec<Row>> {
+    let mut statement = file.prepare_cached("SELECT znodes FROM journal ORDER BY id")?;
+
+    let mut rows = BTreeMap::new();
+    for entry in statement.query_map([], decode)? {
+        rows.extend(entry?.into_iter().map(|row| (row.id, row)));
+    }
+    Ok(rows.into_values().collect())
+}
+
+/// Its error counts as damage of the file.
+fn decode(stored: &rusqlite::Row<'_>) -> rusqlite::Result<Vec<Row>> {
+    block::decode(&stored.get::<_, Vec<u8>>(0)?).ok_or_else(|| {
+        rusqlite::Error::FromSqlConversionFailure(0, Type::Blob, "a block is damaged".into())
+    })
+}
+
+impl<'a> RecordBuilder<'a> {
+    pub(super) fn new(file: &'a Connection) -> Self {
+        Self {
+            file,
+            recipes: HashMap::new(),
+            names: HashMap::new(),
+        }
+    }
+
+    pub(super) fn record(&mut self, row: Row) -> rusqlite::Result<ZnodeRecord> {
+        let end = self.late_cause(&row)?.or(row.end);
         let znode = RecordedZnode {
-            record: Record {
-                stat,
-                data,
-                is_null: false,
-                readable: row.get(5)?,
-                coverage: zooscope_model::Coverage::Full,
-            },
-            recipe: recipe.and_then(|recipe| serde_json::from_slice(&recipe).ok()),
-            lock: parse_path(row.get(2)?),
-            held_since: time(13)?,
-            stalled_since: time(14)?,
-            name: name.and_then(|name| serde_json::from_slice(&name).ok()),
+            record: row.record,
+            recipe: read_value(self.file, row.recipe, &mut self.recipes)?,
+            lock: row.lock,
+            held_since: row.held_since,
+            stalled_since: row.stalled_since,
+            name: read_value(self.file, row.name, &mut self.names)?,
         };
 
-        let end = match row.get::<_, Option<[u8; 8]>>(20)? {
-            Some(deleter) => Some(ContenderEnd::DeletedBy(SessionId(i64::from_be_bytes(
-                deleter,
-            )))),
-            None => row
-                .get::<_, Option<u8>>(18)?
-                .and_then(|end| ENDS.get(usize::from(end)).copied()),
-        };
         Ok(ZnodeRecord {
-            path: read_path(row)?,
+            path: row.path,
             znode,
-            since: time(15)?.unwrap_or_default(),
-            until: time(16)?,
-            acquired: time(17)?,
+            since: row.since,
+            until: row.until,
+            acquired: row.acquired,
             end,
-            is_observed: row.get(19)?,
+            is_observed: row.is_observed,
             is_end_observed: true,
         })
-    })?;
-    records.collect()
+    }
+
+    fn late_cause(&self, row: &Row) -> rusqlite::Result<Option<ContenderEnd>> {
+        if row.lock.is_none() || row.until.is_none() {
+            return Ok(None);
+        }
+
+        let sql = "SELECT code, deleter FROM cause WHERE znode = ?";
+        let mut statement = self.file.prepare_cached(sql)?;
+        let cause = statement.query_row([row.id], |cause| {
+            Ok(block::end_of(cause.get(0)?, cause.get(1)?))
+        });
+        Ok(cause.optional()?.flatten())
+    }
 }
 
-/// The path of a znode from the first two columns: its directory and its name, which is empty for the root.
-fn read_path(row: &Row<'_>) -> rusqlite::Result<ZnodePath> {
-    let name: String = row.get(1)?;
-    let directory = parse_path(row.get(0)?).unwrap_or_default();
-    Ok(directory.child(&name).unwrap_or(directory))
-}
+/// Parses the JSON with an id in the table `value`, unless it is `known`.
+fn read_value<T: DeserializeOwned + Clone>(
+    file: &Connection,
+    id: Option<i64>,
+    known: &mut HashMap<i64, Option<T>>,
+) -> rusqlite::Result<Option<T>> {
+    let Some(id) = id else {
+        return Ok(None);
+    };
 
-fn parse_path(text: Option<Vec<u8>>) -> Option<ZnodePath> {
-    ZnodePath::parse(&String::from_utf8(text?).ok()?).ok()
+    match known.entry(id) {
+        Entry::Occupied(entry) => Ok(entry.get().clone()),
+        Entry::Vacant(entry) => {
+            let mut statement = file.prepare_cached("SELECT value FROM value WHERE id = ?")?;
+            let json: Vec<u8> = statement.query_row([id], |row| row.get(0))?;
+            Ok(entry.insert(serde_json::from_slice(&json).ok()).clone())
+        }
+    }
 }

@@ -73,7 +73,7 @@ fn record(file: &mut RecordingFile, before: &Revision, after: &Revision) {
         file.change(change, after.at, true).unwrap();
     }
     for path in &changes.acquired {
-        file.acquire(path, after.at, true).unwrap();
+        file.acquire(path, after.at, true);
     }
 }
 

@@ -42,8 +42,11 @@ const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
 const TICKS_WITH_ALL_SAMPLES: u64 = 5 * TICKS_PER_MINUTE;
 /// How many samples of queues are written in each interval.
 const MAX_SAMPLES: usize = 50;
-/// The limits for a file's growth after its snapshot, and for its age.
-const MAX_FILE_GROWTH: i64 = 32 * 1024 * 1024;
+/// Files are thinned and deleted as a whole, so each gets only a small share of the room.
+const FILES_PER_RECORDING: i64 = 64;
+/// The range of a file's growth after its snapshot, in bytes. Reading a moment may decode all of a file.
+const MIN_FILE_GROWTH: i64 = 256 * 1024;
+const MAX_FILE_GROWTH: i64 = 16 * 1024 * 1024;
 const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug)]
@@ -298,7 +301,7 @@ impl RecordingThread {
         }
 
         for path in &changes.acquired {
-            recording.file.acquire(path, at, is_observed)?;
+            recording.file.acquire(path, at, is_observed);
         }
 
         if newest.declarations() != recording.revision.declarations() {
@@ -356,7 +359,7 @@ impl RecordingThread {
         };
 
         for end in self.ends.take(&self.newest, self.seen_until, removed) {
-            if let Some((recording, row)) = self.recording.as_ref().zip(end.row) {
+            if let Some((recording, row)) = self.recording.as_mut().zip(end.row) {
                 recording.file.set_cause(row, end.cause)?;
             }
             if end.cause == ContenderEnd::Expired {
@@ -401,10 +404,8 @@ impl RecordingThread {
             recording.file.add_missed(&missed)?;
         }
 
-        let is_full = recording.file.size()? - recording.first_size > MAX_FILE_GROWTH
-            || recording.since.millis_until(self.seen_until) > MAX_FILE_MS;
-
         recording.file.commit(self.seen_until)?;
+        let is_full = recording.is_full(self.recorder.limits.max_mib, self.seen_until)?;
         recording.until = self.seen_until;
         if let Some(file) = self.recorder.periods.lock().files.last_mut() {
             file.until = self.seen_until;
@@ -585,6 +586,17 @@ impl RecordingThread {
 }
 
 impl Recording {
+    fn is_full(&self, max_mib: u32, now: Timestamp) -> Result<bool, Error> {
+        let share = i64::from(max_mib) * 1024 * 1024 / FILES_PER_RECORDING;
+        // The next file repeats the snapshot, which must not take most of the room.
+        let max_growth = share
+            .clamp(MIN_FILE_GROWTH, MAX_FILE_GROWTH)
+            .max(self.first_size);
+
+        let growth = self.file.size()? - self.first_size;
+        Ok(growth > max_growth || self.since.millis_until(now) > MAX_FILE_MS)
+    }
+
     /// Writes the addresses of the owners of znodes that differ from the `known` ones.
     fn add_clients(
         &self,

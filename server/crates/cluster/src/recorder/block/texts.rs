@@ -1,0 +1,124 @@
+//! A column of paths, or of their parts. Each text stores only how it differs from the one before.
+//!
+//! Clients put UUIDs into names. Those are stored apart as 16 bytes, so that the rest of successive names is often the same.
+
+/// Java and Python write UUIDs in these shapes. In a text, the position from 1 of its shape stands for a UUID. No path has such
+/// control characters.
+const UUID_SHAPES: [&[u8]; 2] = [
+    b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx",
+    b"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx",
+];
+const MIN_UUID_LENGTH: usize = 32;
+const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
+
+#[derive(Debug, Default)]
+pub(super) struct TextWriter {
+    /// How many bytes each text shares with the one before.
+    pub(super) shared: Vec<i64>,
+    /// The other bytes of each text, and a zero.
+    pub(super) rests: Vec<u8>,
+    pub(super) uuids: Vec<u8>,
+    previous: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub(super) struct TextReader<'a> {
+    shared: std::vec::IntoIter<i64>,
+    rests: &'a [u8],
+    uuids: &'a [u8],
+    previous: Vec<u8>,
+    text: Vec<u8>,
+}
+
+impl TextWriter {
+    pub(super) fn push(&mut self, text: &str) {
+        let mut short = Vec::with_capacity(text.len());
+        let mut rest = text.as_bytes();
+        while let Some((&byte, next)) = rest.split_first() {
+            match leading_uuid(rest) {
+                Some((marker, uuid, next)) => {
+                    self.uuids.extend_from_slice(&uuid.to_be_bytes());
+                    short.push(marker);
+                    rest = next;
+                }
+                None => {
+                    short.push(byte);
+                    rest = next;
+                }
+            }
+        }
+
+        let pairs = short.iter().zip(&self.previous);
+        let shared = pairs.take_while(|(new, old)| new == old).count();
+        self.shared.push(shared as i64);
+        self.rests.extend_from_slice(&short[shared..]);
+        self.rests.push(0);
+        self.previous = short;
+    }
+}
+
+impl<'a> TextReader<'a> {
+    pub(super) fn new(shared: Vec<i64>, rests: &'a [u8], uuids: &'a [u8]) -> Self {
+        Self {
+            shared: shared.into_iter(),
+            rests,
+            uuids,
+            previous: Vec::new(),
+            text: Vec::new(),
+        }
+    }
+
+    /// `None` at the end, or if the column is damaged.
+    pub(super) fn next_text(&mut self) -> Option<&str> {
+        let shared = usize::try_from(self.shared.next()?).ok()?;
+        let length = self.rests.iter().position(|byte| *byte == 0)?;
+        let (_, rest) = self.rests.split_off(..=length)?.split_last()?;
+        self.previous.truncate(shared);
+        self.previous.extend_from_slice(rest);
+
+        self.text.clear();
+        for &byte in &self.previous {
+            match UUID_SHAPES.get(usize::from(byte).wrapping_sub(1)) {
+                Some(shape) => {
+                    let uuid = self.uuids.split_off(..16)?.try_into().ok()?;
+                    write_uuid(u128::from_be_bytes(uuid), shape, &mut self.text);
+                }
+                None => self.text.push(byte),
+            }
+        }
+        str::from_utf8(&self.text).ok()
+    }
+}
+
+/// The marker and the value of the UUID with which a text begins, and the text after it.
+fn leading_uuid(text: &[u8]) -> Option<(u8, u128, &[u8])> {
+    if text.len() < MIN_UUID_LENGTH || !text[0].is_ascii_hexdigit() {
+        return None;
+    }
+
+    (1..).zip(UUID_SHAPES).find_map(|(marker, shape)| {
+        let (start, rest) = text.split_at_checked(shape.len())?;
+
+        let mut uuid = 0_u128;
+        for (expected, &byte) in shape.iter().zip(start) {
+            match (expected, byte) {
+                (b'x', b'0'..=b'9') => uuid = uuid << 4 | u128::from(byte - b'0'),
+                (b'x', b'a'..=b'f') => uuid = uuid << 4 | u128::from(byte - b'a' + 10),
+                (b'-', b'-') => {}
+                _ => return None,
+            }
+        }
+        Some((marker, uuid, rest))
+    })
+}
+
+fn write_uuid(mut uuid: u128, shape: &[u8], text: &mut Vec<u8>) {
+    for &byte in shape {
+        if byte == b'x' {
+            text.push(HEX_DIGITS[(uuid >> 124) as usize]);
+            uuid <<= 4;
+        } else {
+            text.push(byte);
+        }
+    }
+}

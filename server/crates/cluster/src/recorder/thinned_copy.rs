@@ -1,0 +1,179 @@
+//! Replaces a closed file of the recording by a smaller one that has only some of its rows. Readers treat both alike.
+
+use std::collections::HashSet;
+use std::fs::File;
+use std::path::Path;
+
+use rusqlite::types::Value;
+use rusqlite::{Connection, params_from_iter};
+use zooscope_host::storage::{FileError, open_read_only};
+
+use super::block::{MAX_ROWS, Row};
+use super::file::{Error, SCHEMA, create_database, insert_blocks};
+use super::reader::{RecordBuilder, Scope, ZnodeRecord, for_each_row};
+
+/// The extension of a copy that is not complete yet.
+pub(super) const EXTENSION: &str = "thinning";
+/// Each table takes at least one page, and most copies have few rows.
+const PAGE_BYTES: u32 = 512;
+
+/// What the kept rows refer to.
+#[derive(Debug, Default)]
+struct References {
+    values: HashSet<i64>,
+    sessions: HashSet<i64>,
+    locks: HashSet<Vec<u8>>,
+}
+
+/// Keeps the rows that `keep` accepts, with their clients, and all samples of queues. `thinned` goes into the table `period`.
+///
+/// After an error or a crash, the file is unchanged. It must not be deleted meanwhile.
+pub(super) fn replace(
+    file: &Path,
+    thinned: &str,
+    keep: impl FnMut(&ZnodeRecord) -> bool,
+) -> Result<(), Error> {
+    let copy = file.with_extension(EXTENSION);
+    std::fs::remove_file(&copy).ok();
+
+    let replaced = write_copy(file, &copy, thinned, keep).and_then(|()| install(&copy, file));
+    if replaced.is_err() {
+        std::fs::remove_file(&copy).ok();
+    }
+    replaced
+}
+
+fn write_copy(
+    file: &Path,
+    path: &Path,
+    thinned: &str,
+    keep: impl FnMut(&ZnodeRecord) -> bool,
+) -> Result<(), Error> {
+    let source = open_read_only(file)?;
+
+    // Without a write-ahead log, readers leave no index of 32 KiB beside the file.
+    let mut copy = create_database(path, PAGE_BYTES)?;
+    copy.pragma_update(None, "journal_mode", "memory")?;
+    let copy = copy.transaction()?;
+
+    let references = copy_znodes(&source, &copy, keep)?;
+    copy_other_tables(&source, &copy, references)?;
+    copy.execute("UPDATE period SET thinned = ?", [thinned])?;
+    Ok(copy.commit()?)
+}
+
+fn copy_znodes(
+    source: &Connection,
+    copy: &Connection,
+    mut keep: impl FnMut(&ZnodeRecord) -> bool,
+) -> rusqlite::Result<References> {
+    let mut builder = RecordBuilder::new(source);
+    let mut references = References::default();
+    let mut rows = Vec::new();
+
+    for_each_row(source, &Scope::ALL, |row| {
+        let record = builder.record(row.clone())?;
+        if !keep(&record) {
+            return Ok(());
+        }
+
+        references
+            .values
+            .extend(row.recipe.into_iter().chain(row.name));
+        references.sessions.insert(row.record.stat.ephemeral_owner);
+        references
+            .locks
+            .extend(row.recipe.map(|_| Vec::from(row.path.as_str())));
+
+        let end = record.end;
+        rows.push(Row { end, ..row });
+        if rows.len() >= MAX_ROWS {
+            insert_blocks(copy, std::mem::take(&mut rows))?;
+        }
+        Ok(())
+    })?;
+
+    insert_blocks(copy, rows)?;
+    Ok(references)
+}
+
+fn copy_other_tables(
+    source: &Connection,
+    copy: &Connection,
+    references: References,
+) -> rusqlite::Result<()> {
+    let References {
+        mut values,
+        sessions,
+        locks,
+    } = references;
+
+    for table in ["period", "gap", "declaration"] {
+        copy_table(source, copy, table, |_| Ok(true))?;
+    }
+    for table in ["client", "location"] {
+        copy_table(source, copy, table, |row| {
+            Ok(sessions.contains(&row.get::<_, i64>(0)?))
+        })?;
+    }
+
+    copy_table(source, copy, "queue_sample", |row| {
+        values.insert(row.get(0)?);
+        Ok(true)
+    })?;
+    copy_table(source, copy, "value", |row| {
+        let id: i64 = row.get(0)?;
+        if locks.contains(&row.get::<_, Vec<u8>>(1)?) {
+            values.insert(id);
+        }
+        Ok(values.contains(&id))
+    })?;
+    copy_table(source, copy, "missed", |row| {
+        Ok(values.contains(&row.get::<_, i64>(0)?))
+    })
+}
+
+fn copy_table(
+    source: &Connection,
+    copy: &Connection,
+    table: &str,
+    mut keep: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<bool>,
+) -> rusqlite::Result<()> {
+    let mut select = source.prepare(&format!("SELECT * FROM {table}"))?;
+    let columns = select.column_count();
+    let placeholders = vec!["?"; columns].join(", ");
+    let mut insert = copy.prepare(&format!("INSERT INTO {table} VALUES ({placeholders})"))?;
+
+    let mut rows = select.query([])?;
+    while let Some(row) = rows.next()? {
+        if keep(row)? {
+            let values = (0..columns).map(|column| row.get(column));
+            let values = values.collect::<rusqlite::Result<Vec<Value>>>()?;
+            insert.execute(params_from_iter(values))?;
+        }
+    }
+    Ok(())
+}
+
+fn install(copy: &Path, file: &Path) -> Result<(), Error> {
+    // The files of a recording that no cluster uses expire by this time.
+    let modified = file.metadata().and_then(|file| file.modified());
+    modified
+        .and_then(|time| File::open(copy)?.set_modified(time))
+        .map_err(|source| FileError::new("replace", file, source))?;
+
+    // SQLite would apply the log that a crash has left to the copy. Emptying it waits for the readers that use it.
+    let log = file.with_extension("db-wal");
+    if log.metadata().is_ok_and(|log| log.len() > 0) {
+        let source = SCHEMA.open(file, "normal")?;
+        let sql = "PRAGMA wal_checkpoint(TRUNCATE)";
+        if source.query_row(sql, [], |row| row.get::<_, bool>(0))? {
+            return Err(Error::InUse);
+        }
+    }
+
+    std::fs::rename(copy, file).map_err(|source| FileError::new("replace", file, source))?;
+    std::fs::remove_file(log).ok();
+    std::fs::remove_file(file.with_extension("db-shm")).ok();
+    Ok(())
+}
