@@ -64,6 +64,23 @@ impl ClusterState {
         self.named_client(&member.path, name.as_ref(), member.session)
     }
 
+    /// Like [`Self::client`], from the name in the member's record. That saves reading the other znodes of its session again.
+    pub(crate) fn recorded_client(&self, member: &Member, name: Option<&RecordedName>) -> Client {
+        let written = match name {
+            Some(name) => ClientName::recorded(name, &member.path),
+            None => {
+                let own = member.identity.as_ref();
+                own.map(|text| ClientName::new(text, &member.path))
+            }
+        };
+
+        let name = match member.session {
+            Some(session) => self.client_names().locate(session, written).0,
+            None => written,
+        };
+        self.named_client(&member.path, name.as_ref(), member.session)
+    }
+
     /// The client of a session, which owns `znode`.
     pub(crate) fn session_client(&self, session: SessionId, znode: &ZnodePath) -> Client {
         let name = self.client_names().of_session(session);
@@ -238,13 +255,10 @@ impl<'a> ClientNames<'a> {
         lock: &DetectedLock,
         member: &Member,
     ) -> Option<ClientName> {
-        let Some(RecordedName { text, sources }) = self.recorded.get(&member.path) else {
-            return own_name::find(self, lock_path, lock, member);
-        };
-
-        let mut name = ClientName::new(text.as_ref()?, &member.path);
-        name.sources.extend_from_slice(sources.paths());
-        Some(name)
+        match self.recorded.get(&member.path) {
+            Some(name) => ClientName::recorded(name, &member.path),
+            None => own_name::find(self, lock_path, lock, member),
+        }
     }
 
     fn scan(self, session: SessionId) -> SessionNames {
@@ -330,6 +344,12 @@ impl ClientName {
             text: text.into(),
             sources: vec![source.clone()],
         }
+    }
+
+    fn recorded(recorded: &RecordedName, member: &ZnodePath) -> Option<Self> {
+        let mut name = Self::new(recorded.text.as_ref()?, member);
+        name.sources.extend_from_slice(recorded.sources.paths());
+        Some(name)
     }
 
     /// Its sources, without the znode at which it is shown.

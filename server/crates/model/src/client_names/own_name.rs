@@ -1,5 +1,7 @@
 //! Finds the name that one member gives itself. Where no library says what the data is, it may be any payload.
 
+use std::cell::LazyCell;
+
 use zooscope_protocol::{LockKind, Member, MemberState, ZnodePath};
 
 use super::{ClientName, ClientNames, is_ip_address};
@@ -9,6 +11,8 @@ use crate::members::{
     is_payload,
 };
 use crate::recipes::DetectedLock;
+
+const MAX_COMPARED: usize = 4;
 
 pub(super) fn find(
     names: ClientNames<'_>,
@@ -45,7 +49,7 @@ pub(super) fn is_shared(
         return false;
     };
 
-    let others = other_members(names, &directory, lock, member);
+    let others = other_members(names, &directory, lock, member, MAX_COMPARED);
     let is_same = |other: &Member| other.identity == member.identity;
     member.identity.is_some() && !others.is_empty() && others.iter().all(is_same)
 }
@@ -70,11 +74,15 @@ fn name_or_id(
     lock: &DetectedLock,
     member: &Member,
 ) -> Option<String> {
-    let others = other_members(names, directory, lock, member);
+    // Each member costs a decoding of its data, and usually the first one already differs.
+    let first = LazyCell::new(|| other_members(names, directory, lock, member, 1));
+    let others = LazyCell::new(|| other_members(names, directory, lock, member, MAX_COMPARED));
     let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
         let own = read(member)?;
         let is_same = |other: &Member| read(other).as_ref() == Some(&own);
-        (others.is_empty() || !others.iter().all(is_same)).then_some(own)
+        let is_common =
+            first.iter().all(is_same) && !others.is_empty() && others.iter().all(is_same);
+        (!is_common).then_some(own)
     };
 
     let written = |member: &Member| member.identity.clone().filter(|text| !is_payload(text));
@@ -101,20 +109,19 @@ fn name_or_id(
         .or_else(|| written(member).filter(is_host))
 }
 
-/// A sample of the visible members of other sessions.
+/// The visible members of other sessions among the first `limit` members.
 fn other_members(
     names: ClientNames<'_>,
     directory: &Directory<'_>,
     lock: &DetectedLock,
     member: &Member,
+    limit: usize,
 ) -> Vec<Member> {
-    const MAX_COMPARED: usize = 4;
+    let mut others = lock.rule.holders(directory, limit);
+    if others.len() < limit {
+        others.extend(lock.rule.waiters(directory, limit - others.len()));
+    }
 
-    let mut others = lock.rule.holders(directory, MAX_COMPARED);
-    others.extend(
-        lock.rule
-            .waiters(directory, MAX_COMPARED - others.len().min(MAX_COMPARED)),
-    );
     others.retain(|other| other.session != member.session && !names.is_masked(&other.path));
     others
 }
