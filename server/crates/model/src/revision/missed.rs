@@ -3,7 +3,7 @@
 //! The mirror reads a directory and its children at different times. But a stat counts exactly the children whose czxid is at most its
 //! pzxid, so the two can be compared once the children have arrived.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
@@ -23,6 +23,8 @@ const MAX_NEW_DIRECTORY_MS: u64 = 60_000;
 pub struct MissedContenders {
     since: Timestamp,
     directories: BTreeMap<ZnodePath, CountedDirectory>,
+    /// The directories that have pending counters, or whose deletion may not be among the changes.
+    unsettled: BTreeSet<ZnodePath>,
     /// The counts of directories that were created again.
     finished: Vec<MissedCount>,
 }
@@ -63,6 +65,7 @@ impl MissedContenders {
         Self {
             since,
             directories: BTreeMap::new(),
+            unsettled: BTreeSet::new(),
             finished: Vec::new(),
         }
     }
@@ -70,6 +73,10 @@ impl MissedContenders {
     /// `changes` are the [`RecordedChanges`](super::RecordedChanges) between the two revisions.
     pub fn update(&mut self, before: &Revision, after: &Revision, changes: &[ZnodeChange]) {
         for ZnodeChange { path, .. } in changes {
+            if self.directories.contains_key(path) {
+                self.unsettled.insert(path.clone());
+            }
+
             let Some(stat) = after.tree.get(path).map(Znode::stat) else {
                 continue;
             };
@@ -88,14 +95,23 @@ impl MissedContenders {
         }
     }
 
-    /// The counts that have become certain since the last call. Linear in the number of locks that have changed so far.
+    /// The counts that have become certain since the last call. Linear in the number of locks that have just changed.
     pub fn take(&mut self, newest: &Revision, now: Timestamp) -> Vec<MissedCount> {
         let mut counts = std::mem::take(&mut self.finished);
-        self.directories.retain(|path, directory| {
+        self.unsettled.retain(|path| {
+            let Some(directory) = self.directories.get_mut(path) else {
+                return false;
+            };
+
             let exists = newest.tree.get(path).is_some();
             let is_due = |at: Timestamp| !exists || at.millis_until(now) >= MAX_READ_DELAY_MS;
             counts.extend(directory.settle(is_due));
-            exists
+
+            if !exists {
+                self.directories.remove(path);
+                return false;
+            }
+            !directory.pending.is_empty() || counted_lock(newest, path).is_none()
         });
 
         counts
@@ -121,6 +137,7 @@ impl MissedContenders {
                 .filter(|earlier| earlier.stat().czxid == stat.czxid);
             let directory = CountedDirectory::new(lock, stat.czxid, earlier, is_new);
 
+            self.unsettled.insert(path.clone());
             let replaced = self.directories.insert(path.clone(), directory);
             self.finished
                 .extend(replaced.and_then(|mut old| old.settle(|_| true)));
