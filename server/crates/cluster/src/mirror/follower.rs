@@ -462,6 +462,11 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
                     .journal()
                     .record_change(kind, path.clone(), zxid, previous_zxid);
 
+                // It was gone before it could be read. The next short hold must not be lost to a delay.
+                if kind == EventKind::Deleted && mirror.current().tree.get(&path).is_none() {
+                    watch.hurry();
+                }
+
                 // The parent's stat changes with its children.
                 if kind != EventKind::DataChanged
                     && let Some(parent) = path.parent()

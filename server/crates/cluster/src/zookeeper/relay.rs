@@ -5,6 +5,7 @@
 
 mod fields;
 mod handshake;
+mod pace;
 mod replies;
 mod requests;
 mod sasl;
@@ -14,15 +15,16 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::io::{
-    AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter, Take,
-    copy_buf,
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
+    BufWriter, Take, copy_buf,
 };
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_host::error_chain;
@@ -31,6 +33,7 @@ use zooscope_protocol::Zxid;
 use zooscope_protocol::connection_test::ConnectCause;
 
 use self::handshake::ConnectFailure;
+use self::pace::{EventPace, MAX_EVENT_DELAY};
 use self::replies::{PendingReads, mark_null_data};
 pub(super) use self::requests::NULL_DATA;
 use self::requests::forward_requests;
@@ -76,6 +79,7 @@ struct Upstream {
 #[derive(Debug, Default)]
 pub(super) struct RelayState {
     pub(super) backlog: EventBacklog,
+    pub(super) pace: Mutex<EventPace>,
     /// For the address of a server, why its last attempt to open a session failed.
     connect_failures: Mutex<BTreeMap<String, (ConnectCause, String)>>,
     /// The server of the newest connection.
@@ -281,8 +285,9 @@ impl Upstream {
         let (from_client, mut to_client) = client.into_split();
         let (mut from_server, to_server) = tokio::io::split(server);
         let reads = PendingReads::default();
-        let requests = forward_requests(from_client, to_server, &reads);
-        let replies = self.forward_replies(&mut from_server, &mut to_client, &reads);
+        let unanswered = watch::Sender::new(0);
+        let requests = forward_requests(from_client, to_server, &reads, &unanswered);
+        let replies = self.forward_replies(&mut from_server, &mut to_client, &reads, &unanswered);
         tokio::pin!(requests, replies);
 
         tokio::select! {
@@ -294,12 +299,35 @@ impl Upstream {
         }
     }
 
-    /// Enforces the limits on replies and events.
+    /// Lets the next events of a busy ensemble wait in the socket, until the client expects a reply.
+    async fn collect_events(
+        &self,
+        server: &mut BufReader<impl AsyncRead + Unpin>,
+        unanswered: &watch::Sender<u64>,
+    ) -> io::Result<()> {
+        let events = self.state.backlog.total();
+        let should_collect = self
+            .state
+            .pace
+            .lock()
+            .should_collect(events, Instant::now());
+        if !should_collect || server.fill_buf().now_or_never().transpose()?.is_some() {
+            return Ok(());
+        }
+
+        let mut unanswered = unanswered.subscribe();
+        let request = unanswered.wait_for(|count| *count > 0);
+        timeout(MAX_EVENT_DELAY, request).await.ok();
+        Ok(())
+    }
+
+    /// Enforces the limits on replies and events. `unanswered` counts the requests without a reply.
     async fn forward_replies(
         &self,
         server: &mut (impl AsyncRead + Unpin),
         client: &mut (impl AsyncWrite + Unpin),
         reads: &PendingReads,
+        unanswered: &watch::Sender<u64>,
     ) -> Result<(), RelayError> {
         let mut server = BufReader::with_capacity(BUFFER_BYTES, server);
         let mut client = BufWriter::with_capacity(BUFFER_BYTES, client);
@@ -307,6 +335,7 @@ impl Upstream {
             // Flush before waiting for more.
             if server.buffer().len() < 4 + HEADER_BYTES {
                 client.flush().await?;
+                self.collect_events(&mut server, unanswered).await?;
             }
 
             let mut length_prefix = [0; 4];
@@ -352,6 +381,7 @@ impl Upstream {
             } else {
                 self.state
                     .record_reply(i32::from_be_bytes(xid), i64::from_be_bytes(zxid));
+                unanswered.send_modify(|count| *count = count.saturating_sub(1));
             }
 
             client.write_all(&length_prefix).await?;

@@ -793,6 +793,11 @@ impl ChildWatch {
 }
 
 impl Watch {
+    /// On a busy ensemble, events arrive in bunches, up to 40 ms late. After this call, each arrives at once for ten seconds.
+    pub(crate) fn hurry(&self) {
+        self.relay.pace.lock().hurry(Instant::now());
+    }
+
     pub(crate) async fn next(&mut self) -> WatchEvent {
         let event = self.watcher.changed().await;
         let kind = match event.event_type {

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader, BufWriter};
+use tokio::sync::watch;
 use zooscope_host::secret::random_id;
 
 use super::fields::{
@@ -19,11 +20,12 @@ use super::{BUFFER_BYTES, MAX_REQUEST_BYTES, read_frame, with_length};
 /// Data that is replaced by `null` in `setData` and in transactions. It is random and never leaves the process, so no znode has it.
 pub(in crate::zookeeper) static NULL_DATA: LazyLock<String> = LazyLock::new(random_id);
 
-/// Ends when the client has closed its side.
+/// Ends when the client has closed its side. Adds each request to `unanswered`.
 pub(super) async fn forward_requests(
     client: impl AsyncRead + Unpin,
     server: impl AsyncWrite + Unpin,
     reads: &PendingReads,
+    unanswered: &watch::Sender<u64>,
 ) -> io::Result<()> {
     let mut client = BufReader::with_capacity(BUFFER_BYTES, client);
     let mut server = BufWriter::with_capacity(BUFFER_BYTES, server);
@@ -40,6 +42,7 @@ pub(super) async fn forward_requests(
         rewrite(&mut request, reads, &mut unused);
         remove_ranges(&mut request, &unused);
 
+        unanswered.send_modify(|count| *count += 1);
         server.write_all(&with_length(&request)).await?;
         if client.buffer().is_empty() {
             server.flush().await?;
