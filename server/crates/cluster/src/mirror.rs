@@ -4,11 +4,13 @@
 //! them again. Only the [`Writer`] changes the tree. Everything else reads revisions through [`Mirror`].
 
 mod catch_up;
+mod child_watches;
 mod follower;
 mod health;
 mod identity;
 mod journal;
 mod listings;
+mod lock_poller;
 mod pass;
 mod poller;
 mod reader;

@@ -1,6 +1,6 @@
 //! The state of a cluster at one moment: its tree, and the data that is updated with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -295,21 +295,41 @@ impl ClusterState {
     /// The znodes whose stat changes when a known lock or queue does, also an idle one: mostly their directories. Linear in the number of
     /// locks and queues.
     pub fn coordination_paths(&self) -> BTreeSet<ZnodePath> {
-        let mut paths = BTreeSet::new();
-        for (path, lock) in self.locks() {
-            paths.extend(lock.rule.directories(path));
-            paths.extend(match lock.rule {
-                HolderRule::Znode { .. } => path.parent(),
-                HolderRule::Child { name, .. } => path.child(name).ok(),
-                _ => None,
-            });
-        }
+        let locks = self.locks().flat_map(|(path, lock)| lock_paths(path, lock));
+        let queues = self
+            .queues()
+            .flat_map(|(path, queue)| queue_paths(path, queue));
+        locks.chain(queues).collect()
+    }
 
-        for (_, queue) in self.queues() {
-            paths.insert(queue.items.clone());
-            paths.extend(queue.claims.clone());
-        }
-        paths
+    /// For each of the [coordination paths](Self::coordination_paths), how many more locks and queues depend on it than in an earlier
+    /// state. No number is 0. Linear in the size of the difference.
+    pub fn coordination_changes(&self, earlier: &Self) -> BTreeMap<ZnodePath, i32> {
+        let (old, new) = (&earlier.observations, &self.observations);
+        let mut changes = BTreeMap::new();
+
+        count_paths(
+            &earlier.catalog.locks,
+            &self.catalog.locks,
+            lock_paths,
+            &mut changes,
+        );
+        count_paths(&old.idle_locks, &new.idle_locks, lock_paths, &mut changes);
+        count_paths(
+            &earlier.catalog.queues,
+            &self.catalog.queues,
+            queue_paths,
+            &mut changes,
+        );
+        count_paths(
+            &old.idle_queues,
+            &new.idle_queues,
+            queue_paths,
+            &mut changes,
+        );
+
+        changes.retain(|_, count| *count != 0);
+        changes
     }
 
     pub(crate) fn directory<'a>(&'a self, path: &'a ZnodePath) -> Option<Directory<'a>> {
@@ -506,6 +526,47 @@ fn surrounding_directories(path: &ZnodePath) -> impl Iterator<Item = ZnodePath> 
     let parent = path.parent();
     let outer = parent.as_ref().and_then(outer_directory);
     parent.into_iter().chain(outer)
+}
+
+fn lock_paths(path: &ZnodePath, lock: &DetectedLock) -> Vec<ZnodePath> {
+    let mut paths = lock.rule.directories(path);
+    paths.extend(match lock.rule {
+        HolderRule::Znode { .. } => path.parent(),
+        HolderRule::Child { name, .. } => path.child(name).ok(),
+        _ => None,
+    });
+    paths
+}
+
+fn queue_paths(_: &ZnodePath, queue: &DetectedQueue) -> Vec<ZnodePath> {
+    let mut paths = vec![queue.items.clone()];
+    paths.extend(queue.claims.clone());
+    paths
+}
+
+/// Adds 1 for each path of a new entry, and subtracts 1 for each path of an old one.
+fn count_paths<T: PartialEq>(
+    before: &OrdMap<ZnodePath, Arc<T>>,
+    after: &OrdMap<ZnodePath, Arc<T>>,
+    paths_of: fn(&ZnodePath, &T) -> Vec<ZnodePath>,
+    counts: &mut BTreeMap<ZnodePath, i32>,
+) {
+    let mut count = |(path, entry): (&ZnodePath, &Arc<T>), step: i32| {
+        for path in paths_of(path, entry) {
+            *counts.entry(path).or_default() += step;
+        }
+    };
+
+    for change in before.diff(after) {
+        match change {
+            DiffItem::Add(path, new) => count((path, new), 1),
+            DiffItem::Remove(path, old) => count((path, old), -1),
+            DiffItem::Update { old, new } => {
+                count(old, -1);
+                count(new, 1);
+            }
+        }
+    }
 }
 
 /// The new and changed entries of a map, each with its old and its new value.

@@ -4,20 +4,14 @@
 //! about an ACL. Without a recursive watch, this is the only source of changes outside locks and queues.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use tokio::time::sleep_until;
-use zooscope_host::clock;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::ZnodePath;
 
+use super::reader::retry_throttled;
 use super::{Mirror, Reader};
-use crate::zookeeper::{Error, Read, ReadResult};
+use crate::zookeeper::{Error, Progress, Read, ReadResult};
 
-/// How often the directories of locks and queues are checked, unless the rate below takes longer.
-const LOCKS_INTERVAL: Duration = Duration::from_millis(400);
-/// In znodes per second.
-const LOCKS_RATE: f64 = 10_000.0;
 /// A batch of reads has no operation that returns only the stat. For a znode with more data, the listing of its children is cheaper.
 const MAX_DATA_BYTES: i32 = 256;
 
@@ -38,44 +32,12 @@ pub(super) enum Detail {
 }
 
 impl Poller {
-    /// Polls until a request fails.
-    pub(super) async fn run(self) {
-        let Err(error) = self.poll_locks().await;
-        self.reader.dirty.set_incomplete(error);
-    }
-
-    async fn poll_locks(&self) -> Result<std::convert::Infallible, Error> {
-        let mut rounds = clock::ticks(LOCKS_INTERVAL);
-        loop {
-            rounds.tick().await;
-
-            let mut paths = self.mirror.current().coordination_paths();
-            self.check_all(LOCKS_RATE, |_| paths.pop_first()).await?;
-        }
-    }
-
-    /// Checks the paths in batches, within `znodes_per_second` and a share of the read budget.
-    async fn check_all(
-        &self,
-        znodes_per_second: f64,
-        mut next_path: impl FnMut(&Tree) -> Option<ZnodePath>,
-    ) -> Result<(), Error> {
-        let mut left_over = None;
-        loop {
-            let started = Instant::now();
-            let reads = self.next_batch(Detail::Stat, &mut left_over, &mut next_path);
-            if reads.is_empty() {
-                return Ok(());
-            }
-
-            let (results, cost) = self.reader.read_in_background(&reads).await?;
-            self.mark_differences(&reads, &results);
-
-            let pause = cost.max(Duration::from_secs_f64(
-                reads.len() as f64 / znodes_per_second,
-            ));
-            sleep_until((started + pause).into()).await;
-        }
+    /// The server's last transaction, from a new reply.
+    pub(super) async fn ask_progress(&self) -> Result<Progress, Error> {
+        let session = &self.reader.session;
+        let root = ZnodePath::root();
+        retry_throttled(|| session.exists(&root)).await?;
+        Ok(session.progress())
     }
 
     /// Checks the paths without pauses. Returns those whose stat or number of children differs in the mirror.

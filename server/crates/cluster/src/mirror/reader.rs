@@ -6,16 +6,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use futures::stream::{FuturesOrdered, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
+use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock::Clock;
 use zooscope_model::{
     Coverage, LeaveOut, OpenDirectory, Place, Record, Tree, TreeBuilder, TreeSlot, Znode,
 };
 use zooscope_protocol::{AclEntry, EventKind, Stat, ZnodePath};
 
+use super::child_watches::ChildWatches;
 use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
 use super::transactions::Transactions;
@@ -40,6 +42,7 @@ pub struct Reader {
     changed_tops: Mutex<HashSet<ZnodePath>>,
     pub(super) dirty: DirtyPaths,
     pub(super) child_events: ChildEvents,
+    pub(super) child_watches: ChildWatches,
     pub(super) transactions: Transactions,
     /// The number of watch events whose paths were marked as dirty.
     pub(super) marked_events: AtomicU64,
@@ -84,6 +87,7 @@ impl Reader {
             changed_tops: Mutex::default(),
             dirty: DirtyPaths::default(),
             child_events: ChildEvents::default(),
+            child_watches: ChildWatches::default(),
             transactions: Transactions::default(),
             marked_events: AtomicU64::new(0),
             limits,
@@ -328,6 +332,60 @@ impl Reader {
             watch,
             cost,
         })
+    }
+
+    pub(super) fn max_new_watches(&self, time: Duration) -> usize {
+        self.limits.max_new_watches(time)
+    }
+
+    /// Sets child watches with pipelined requests. Returns the directories that have got one: those that exist and may be read.
+    pub(super) async fn watch_directories(
+        self: &Arc<Self>,
+        directories: &[ZnodePath],
+    ) -> Result<Vec<ZnodePath>, Error> {
+        let mut watched = Vec::new();
+        for batch in directories.chunks(self.limits.max_single_reads()) {
+            // No request is cancelled if another fails. The client would remove its watch later, perhaps after the retry.
+            let request = || {
+                let requests: Vec<_> = batch.iter().map(|path| self.watch_one(path)).collect();
+                join_all(requests).map(Result::<Vec<_>, _>::from_iter)
+            };
+            let size = |sizes: &Vec<Option<usize>>| sizes.iter().flatten().sum::<usize>();
+            let sizes = self.send(batch.len(), request, size).await?;
+
+            let answers = batch.iter().zip(sizes);
+            watched.extend(answers.filter_map(|(path, size)| size.map(|_| path.clone())));
+        }
+
+        Ok(watched)
+    }
+
+    /// Returns the size of the listing, or `None` if the directory cannot be watched.
+    async fn watch_one(self: &Arc<Self>, directory: &ZnodePath) -> Result<Option<usize>, Error> {
+        match self.session.watch_children(directory).await {
+            Ok((names, watch)) => {
+                self.follow_child_watch(directory.clone(), watch);
+                Ok(Some(names_bytes(&names)))
+            }
+            Err(Error::NoNode | Error::NoAuth) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Marks the directory as dirty when its watch fires.
+    pub(super) fn follow_child_watch(self: &Arc<Self>, directory: ZnodePath, watch: ChildWatch) {
+        let reader = Arc::downgrade(self);
+        let path = directory.clone();
+        let task = tokio::spawn(async move {
+            watch.fired().await;
+            if let Some(reader) = reader.upgrade() {
+                reader.child_watches.lapse(path.clone());
+                reader.dirty.mark(path);
+            }
+        });
+
+        let task = AbortOnDropHandle::new(task);
+        self.child_watches.insert(directory, task);
     }
 
     pub(super) fn new_batch(&self) -> Batch {

@@ -90,6 +90,15 @@ impl ReadLimits {
         Duration::from_secs_f64(seconds / SHARE)
     }
 
+    /// How many child watches may be set in this time, at least one. Each is a request of its own, and saves many later reads.
+    pub(super) fn max_new_watches(&self, time: Duration) -> usize {
+        const SHARE: f64 = 0.5;
+        const MAX_PER_SECOND: f64 = 1_000.0;
+
+        let rate = (self.requests_per_second * SHARE).min(MAX_PER_SECOND);
+        (rate * time.as_secs_f64()).ceil() as usize
+    }
+
     /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate is limited.
     pub(super) fn permits(&self) -> u32 {
         if self.requests_per_second >= Self::UNLIMITED {

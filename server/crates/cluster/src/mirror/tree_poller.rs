@@ -16,7 +16,6 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::pass::{Doubt, Pass, next_directory};
 use super::poller::{Detail, Poller};
-use super::reader::retry_throttled;
 use crate::zookeeper::{Error, Progress, Read};
 
 /// In znodes per second. At the slow rate, a million take 13 minutes and 20 seconds.
@@ -193,7 +192,7 @@ impl TreePoller {
             };
 
             // `srvr` takes no lock, so its count may include a part of the next transaction. A later reply would name that one.
-            if self.ask_progress().await?.zxid != zxid {
+            if self.poller.ask_progress().await?.zxid != zxid {
                 continue;
             }
 
@@ -204,13 +203,6 @@ impl TreePoller {
         }
 
         Ok(None)
-    }
-
-    async fn ask_progress(&self) -> Result<Progress, Error> {
-        let session = &self.poller.reader.session;
-        let root = ZnodePath::root();
-        retry_throttled(|| session.exists(&root)).await?;
-        Ok(session.progress())
     }
 
     /// Whether even a slow lap is over before the next may start.
@@ -269,7 +261,7 @@ impl TreePoller {
     /// The last scan is as good as a new one while nothing is written. The request also ends a session whose server no longer answers.
     async fn confirm_scan(&self, scans: &watch::Sender<Timestamp>) -> Result<(), Error> {
         let asked_at = self.poller.mirror.clock().now();
-        let progress = self.ask_progress().await?;
+        let progress = self.poller.ask_progress().await?;
 
         let state = self.state.lock();
         if progress == state.assessed && state.pass.doubt().is_none() {

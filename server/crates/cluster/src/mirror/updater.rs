@@ -1,6 +1,6 @@
 //! Applies changes to the mirror for as long as one session lasts, and decides whether the mirror is live.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,12 +16,13 @@ use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 use super::Writer;
 use super::health::Health;
 use super::listings::{EVENT_DELAY, Listings, Reason, different_children};
+use super::lock_poller::LockPoller;
 use super::poller::Poller;
 use super::reader::{Listing, Reader};
 use super::rollback::went_back;
 use super::tree_poller::TreePoller;
 use crate::demand::Demand;
-use crate::zookeeper::{ChildWatch, ConnectionState, Error};
+use crate::zookeeper::{ConnectionState, Error};
 
 /// The maximum number of paths that are read again at once.
 const MAX_PATHS_AT_ONCE: usize = 2_000;
@@ -46,8 +47,6 @@ pub(super) struct Updater<'a> {
     /// Whether the last report was published without its watches.
     has_withheld_watches: bool,
     listings: Listings,
-    /// A task ends when its watch has fired. A watch is never dropped before that, because 3.4 cannot remove one.
-    child_watches: HashMap<ZnodePath, AbortOnDropHandle<()>>,
     /// When the oldest change of the current read was noticed.
     reading_since: Option<Instant>,
     /// The start and the end of the scan, until the changes during it are applied.
@@ -87,7 +86,6 @@ impl<'a> Updater<'a> {
             needs_owners: false,
             has_withheld_watches: false,
             listings: Listings::default(),
-            child_watches: HashMap::new(),
             reading_since: None,
             scan: Some((scan_started, Instant::now())),
         }
@@ -169,7 +167,7 @@ impl<'a> Updater<'a> {
 
         let tasks = [
             tokio::spawn(TreePoller::new(poller.clone()).run(sender)),
-            tokio::spawn(poller.run()),
+            tokio::spawn(LockPoller::new(poller).run()),
         ];
         (tasks.map(AbortOnDropHandle::new), scans)
     }
@@ -189,7 +187,7 @@ impl<'a> Updater<'a> {
         }
 
         let with_watch = |(path, reason): (ZnodePath, Reason)| {
-            let needs_watch = reason.needs_watch || self.child_watches.contains_key(&path);
+            let needs_watch = reason.needs_watch || reader.child_watches.contains(&path);
             ((path, needs_watch), reason)
         };
 
@@ -311,10 +309,16 @@ impl<'a> Updater<'a> {
             return self.put(path, record);
         }
 
+        // It may have been private for a moment, which silently ends a child watch.
+        let has_new_acl = before.is_none_or(|before| before.aversion != after.aversion);
+        if has_new_acl && self.reader.child_watches.contains(&path) {
+            self.reader.child_watches.lapse(path.clone());
+        }
+
         // A new sibling of a lock may become one.
         let is_beside_lock = path
             .parent()
-            .is_some_and(|parent| self.child_watches.contains_key(&parent));
+            .is_some_and(|parent| self.reader.child_watches.contains(&parent));
         let is_new_directory = (before.is_none() || is_recreated)
             && after.owner().is_none()
             && !has_unique_name(&path);
@@ -412,8 +416,9 @@ impl<'a> Updater<'a> {
         self.listings.pause(path.clone(), cost, Instant::now());
 
         if let Some(watch) = watch {
-            self.child_watches
-                .insert(path.clone(), self.spawn_child_watch(path.clone(), watch));
+            // The watch that this one replaces may have fired unnoticed.
+            self.reader.child_watches.lapse(path.clone());
+            self.reader.follow_child_watch(path.clone(), watch);
         }
 
         let Some(names) = names else {
@@ -442,7 +447,7 @@ impl<'a> Updater<'a> {
     }
 
     fn request_watch(&mut self, directory: ZnodePath) {
-        if !self.child_watches.contains_key(&directory) {
+        if !self.reader.child_watches.contains(&directory) {
             self.listings.request(
                 directory,
                 Reason {
@@ -454,19 +459,9 @@ impl<'a> Updater<'a> {
         }
     }
 
-    fn spawn_child_watch(&self, directory: ZnodePath, watch: ChildWatch) -> AbortOnDropHandle<()> {
-        let reader = Arc::downgrade(self.reader);
-        AbortOnDropHandle::new(tokio::spawn(async move {
-            watch.fired().await;
-            if let Some(reader) = reader.upgrade() {
-                reader.dirty.mark(directory);
-            }
-        }))
-    }
-
     /// Watches the directories of locks and queues whose members no recursive watch reports.
     fn renew_child_watches(&mut self) {
-        self.child_watches.retain(|_, task| !task.is_finished());
+        self.reader.child_watches.forget_fired();
         let has_recursive_watch = self.writer.info.fallback.is_none();
         if has_recursive_watch && self.private_parents.is_empty() {
             return;
