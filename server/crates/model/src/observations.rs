@@ -283,10 +283,10 @@ impl Observations {
             lock.is_some_and(|lock| lock.rule.directories(&outer).contains(path))
         });
 
-        // A directory that the console may not read only seems to be empty.
+        // A directory that the console may not read, or leaves out, only seems to be empty.
         let znode = tree
             .get(path)
-            .filter(|znode| !is_known && !is_part && znode.readable());
+            .filter(|znode| !is_known && !is_part && znode.shows_children());
 
         // A declared directory is recognised even if it is empty.
         let lock = before

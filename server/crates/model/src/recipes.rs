@@ -405,6 +405,9 @@ pub(crate) fn detect(
     let declared = declared::detect(directory).map(|detected| (None, detected));
     let (application, mut detected) =
         declared.or_else(|| detect_built_in(directory, applications))?;
+    if detected.is_left_out(directory) {
+        return None;
+    }
 
     if let (Some(_), Detection::Lock(lock)) = (application, &mut detected) {
         lock.kind_evidence = KindEvidence::Application;
@@ -455,7 +458,7 @@ fn is_part(directory: &Directory<'_>) -> bool {
         "leases" => curator::is_semaphore(&outer),
         "locks" => curator::has_inner_lock(&outer),
         "entries" | "taken" => kazoo::is_locking_queue(&outer),
-        _ => kazoo::is_semaphore(&outer),
+        _ => outer.znode.is_left_out() || kazoo::is_semaphore(&outer),
     })
 }
 

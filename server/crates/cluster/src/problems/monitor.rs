@@ -488,12 +488,12 @@ impl Monitor {
     }
 }
 
-/// Whether an ACL now hides the znodes of an incident, or they are still there but no longer recognised, as after a change of the recipes.
+/// Whether an ACL or `leave_out` now hides the znodes of an incident, or they are still there but no longer recognised, as after a change of the recipes.
 fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
     let is_hidden = |path: ZnodePath| {
         let mut ancestors = std::iter::successors(Some(path), ZnodePath::parent);
         let nearest = ancestors.find_map(|path| revision.tree.get(&path));
-        nearest.is_some_and(|znode| !znode.readable())
+        nearest.is_some_and(|znode| !znode.shows_children())
     };
 
     // The contenders of a lock that is no longer recognised look like members.
@@ -526,7 +526,10 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
         FindingScope::Lock(path) | FindingScope::Directory(path) => is_hidden(path.clone()),
         FindingScope::Sessions(_) | FindingScope::Ensemble | FindingScope::Server(_) => false,
     };
-    has_lost_blocker || has_lost_scope
+
+    let is_left_out = |path| revision.tree.left_out_above(path).is_some();
+    let has_lost_evidence = record.finding.members.iter().any(is_left_out);
+    has_lost_blocker || has_lost_scope || has_lost_evidence
 }
 
 /// Returns nothing after an error, so that the console starts anyway.

@@ -137,11 +137,11 @@ impl SessionDump {
             return;
         };
 
-        let is_readable = |path: &ZnodePath| filter.tree.get(path).map(|znode| znode.readable());
-        let has_readable_parent = || path.parent().as_ref().and_then(is_readable) == Some(true);
-        let list = match is_readable(&path) {
+        let parent = || filter.tree.get(&path.parent()?);
+        let has_listed_parent = || parent().is_some_and(|parent| parent.shows_children());
+        let list = match filter.tree.get(&path).map(|znode| znode.readable()) {
             Some(false) => &mut self.owners,
-            None if self.unmirrored.len() < MAX_UNMIRRORED && has_readable_parent() => {
+            None if self.unmirrored.len() < MAX_UNMIRRORED && has_listed_parent() => {
                 &mut self.unmirrored
             }
             _ => return,

@@ -75,7 +75,7 @@ impl Directories {
 pub(crate) fn is_left_over(znode: &Znode) -> bool {
     let stat = znode.stat();
     stat.owner().is_none()
-        && znode.readable()
+        && znode.shows_children()
         && znode.child_count() == 0
         && stat.children_created() > 0
 }

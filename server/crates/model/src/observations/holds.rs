@@ -150,7 +150,8 @@ impl Observations {
 
 /// Whether a child has come and gone in an empty directory before the mirror could read it. In a lock that is a very short hold.
 fn has_missed_hold(path: &ZnodePath, change: &Change<'_>) -> bool {
-    let is_empty = |znode: &&Znode| change.is_complete && znode.child_count() == 0;
+    let is_empty =
+        |znode: &&Znode| change.is_complete && !znode.is_left_out() && znode.child_count() == 0;
     let Some(after) = change.tree.get(path).filter(is_empty) else {
         return false;
     };

@@ -93,6 +93,27 @@ impl Detection {
             .filter_map(|path| directory.tree.get(path))
             .all(Znode::readable)
     }
+
+    /// Whether some of its members may be left out.
+    pub(super) fn is_left_out(&self, directory: &Directory<'_>) -> bool {
+        if !directory.tree.root().is_partial() {
+            return false;
+        }
+
+        let directories = match self {
+            // A znode that has no children is complete.
+            Self::Lock(lock) if matches!(lock.rule, HolderRule::Znode { .. }) => {
+                return directory.znode.is_left_out() && directory.znode.stat().num_children != 0;
+            }
+            Self::Lock(lock) => lock.rule.directories(directory.path),
+            Self::Queue(queue) => vec![queue.items.clone()],
+        };
+
+        directories
+            .iter()
+            .filter_map(|path| directory.tree.get(path))
+            .any(Znode::is_left_out)
+    }
 }
 
 impl DetectedRecipe {
@@ -398,14 +419,14 @@ impl TakenItems {
     };
 
     /// Counts the items whose lock has a holder. Unused locks stay for hours, so the smaller directory is scanned. `None` if both are too
-    /// large, or if the locks are private.
+    /// large, or if the locks are private or left out.
     fn scan_locks(items: &Znode, locks: Option<&Znode>) -> Option<Self> {
         let Some(locks) = locks else {
             return Some(Self::NONE);
         };
 
         let smaller = std::cmp::min_by_key(items, locks, |directory| directory.child_count());
-        if !locks.readable() || smaller.child_count() > Self::MAX_SCANNED {
+        if !locks.readable() || locks.is_partial() || smaller.child_count() > Self::MAX_SCANNED {
             return None;
         }
 
@@ -428,7 +449,7 @@ impl TakenItems {
     fn scan(directory: &Directory<'_>, items_path: &ZnodePath, taken: &ZnodePath) -> Option<Self> {
         let items = directory.tree.get(items_path)?;
         let claims = directory.tree.get(taken)?;
-        if !claims.readable() {
+        if !claims.shows_children() {
             return None;
         }
 

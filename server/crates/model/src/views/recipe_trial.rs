@@ -69,6 +69,11 @@ pub fn trial(
             continue;
         }
 
+        // Its members are unknown, so no recipe is recognised there.
+        if znode.is_left_out() {
+            continue;
+        }
+
         trial.paths += 1;
         let protection = protection(revision.full(), &path);
         trial.protected += u32::from(protection.is_some());

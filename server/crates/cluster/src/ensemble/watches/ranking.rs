@@ -49,7 +49,7 @@ struct Totals {
 }
 
 impl Scope {
-    /// The path below the chroot. `*` replaces the names in a private directory, because the servers list watches regardless of ACLs.
+    /// The path below the chroot. `*` replaces the names in a private or left-out directory, because the servers list watches regardless of ACLs.
     fn shown_path<'a>(&self, server_path: &'a str) -> Option<Cow<'a, str>> {
         let path = below_chroot(&self.chroot, server_path)?;
         let names = path.strip_prefix('/')?.split('/');
@@ -57,7 +57,8 @@ impl Scope {
         let mut parent = Some(self.tree.root());
         let mut length = 0;
         for (depth, name) in names.enumerate() {
-            let is_private = !self.is_scanned || parent.is_some_and(|znode| !znode.readable());
+            let is_private =
+                !self.is_scanned || parent.is_some_and(|znode| !znode.shows_children());
             if is_private || depth == MAX_DEPTH || length + name.len() >= MAX_PATH_BYTES {
                 return Some(format!("{}/*", path.get(..length)?).into());
             }

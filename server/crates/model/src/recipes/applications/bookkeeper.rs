@@ -98,6 +98,10 @@ fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>)
     let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
         return;
     };
+    // Progress among the left-out ledgers would go unnoticed.
+    if top.is_partial() {
+        return;
+    }
 
     // Paths are expensive, so the ledgers after these are only counted.
     let paths = root

@@ -264,7 +264,7 @@ fn blocking_hosts(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
 /// The data has a line `hosts: ['a:9000','b:9000']`, with the names that the hosts use in `active` and `finished`.
 fn unfinished_hosts(query: &Znode) -> BTreeSet<&str> {
     let finished = query.child("finished");
-    if finished.is_some_and(|finished| !finished.readable()) {
+    if query.is_partial() || finished.is_some_and(|finished| !finished.readable()) {
         return BTreeSet::new();
     }
 

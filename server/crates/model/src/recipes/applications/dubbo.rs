@@ -134,10 +134,8 @@ fn may_have_instances(service: &ApplicationRoot<'_>) -> bool {
 
     let mappings = top.child("mapping");
     let mapping = mappings.and_then(|mappings| mappings.child(service.path.name()));
-    if [mappings, mapping]
-        .into_iter()
-        .flatten()
-        .any(|znode| !znode.readable())
+    if mappings.is_some_and(|mappings| !mappings.shows_children())
+        || mapping.is_some_and(|mapping| !mapping.readable())
     {
         return true;
     }

@@ -106,6 +106,10 @@ fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     else {
         return;
     };
+    if job.leaves_out(&["leader/sharding/necessary"]) {
+        return;
+    }
+
     let needs_assignment = !pattern::is_absent(job.znode, "leader/sharding/necessary");
 
     let symptom = job

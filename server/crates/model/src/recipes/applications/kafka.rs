@@ -276,6 +276,9 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
     };
+    if root.leaves_out(&["brokers/ids/*", "admin/delete_topics/*"]) {
+        return;
+    }
     if pattern::is_absent(root.znode, "brokers/ids/*") && !migration::is_active(root.znode, root.at)
     {
         return;

@@ -68,11 +68,21 @@ pub(super) fn left_out(
         })
 }
 
-/// Whether no znode matches, and none can be hidden in a directory that the console may not read.
+/// Whether no znode matches, and none can be hidden in a directory that the console may not read or leaves out.
 pub(super) fn is_absent(znode: &Znode, pattern: &str) -> bool {
     let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
-    znode.readable()
+    znode.shows_children()
         && children(znode, segment).all(|(_, child)| !rest.is_empty() && is_absent(child, rest))
+}
+
+/// Whether a matching znode could be in a left-out subtree.
+pub(super) fn is_left_out(znode: &Znode, pattern: &str) -> bool {
+    if pattern.is_empty() || !znode.is_partial() {
+        return false;
+    }
+
+    let (segment, rest) = pattern.split_once('/').unwrap_or((pattern, ""));
+    znode.is_left_out() || children(znode, segment).any(|(_, child)| is_left_out(child, rest))
 }
 
 /// All matching znodes at or below `znode`, which has this path.

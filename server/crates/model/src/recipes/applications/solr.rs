@@ -190,7 +190,7 @@ const SHARDS_WITHOUT_REPLICAS: Fault = Fault {
 
 /// A replica stands for election while its node is alive (9.10.1).
 fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    if pattern::is_absent(root.znode, "live_nodes/*") {
+    if pattern::is_absent(root.znode, "live_nodes/*") || root.leaves_out(&["live_nodes/*"]) {
         return;
     }
 

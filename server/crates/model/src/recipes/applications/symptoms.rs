@@ -181,6 +181,12 @@ impl<'a> ApplicationRoot<'a> {
         pattern::find(self.path, self.znode, pattern)
     }
 
+    /// Whether a znode at one of these patterns could be left out. A check must not take it for absent.
+    pub(super) fn leaves_out(&self, patterns: &[&str]) -> bool {
+        let is_left_out = |pattern: &&str| pattern::is_left_out(self.znode, pattern);
+        patterns.iter().any(is_left_out)
+    }
+
     pub(super) fn symptom(
         &self,
         about: ZnodePath,
@@ -258,6 +264,10 @@ impl<'a> ApplicationRoot<'a> {
             ..
         } = leadership;
 
+        if self.leaves_out(leadership.switches) {
+            return;
+        }
+
         for (group, znode) in self.find(groups) {
             let leaders = leadership.leader.iter();
             let leaders: Vec<String> = leaders
@@ -306,7 +316,7 @@ impl<'a> ApplicationRoot<'a> {
             }
 
             let first_session = leader_session(&election);
-            if first_session.is_none() && (znode.child_count() > 0 || !znode.readable()) {
+            if first_session.is_none() && (znode.child_count() > 0 || !znode.shows_children()) {
                 continue;
             }
 
