@@ -96,9 +96,12 @@ pub(crate) fn blind_spots() -> AnyView {
         let info = cluster.info.read();
         let info = info.as_ref()?;
         let private = info.has_private_znodes.then_some(notice::PRIVATE_ZNODES);
+        let left_out = info
+            .has_left_out_subtrees
+            .then_some(notice::LEFT_OUT_SUBTREES);
         let scans = info.fallback.map(|_| notice::FALLBACK_EFFECT);
 
-        let notes: Vec<&str> = private.into_iter().chain(scans).collect();
+        let notes: Vec<&str> = [private, left_out, scans].into_iter().flatten().collect();
         (!notes.is_empty()).then(|| notes.join(" "))
     });
 

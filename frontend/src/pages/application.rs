@@ -148,7 +148,11 @@ pub(crate) fn application_page(key: String) -> AnyView {
 
     let size = |application: &Application| {
         let znodes = text::many(application.usage.znodes, "znode", "znodes");
-        format!("{znodes}, {}", format_size(application.usage.bytes))
+        let size = format!("{znodes}, {}", format_size(application.usage.bytes));
+        match application.usage.is_partial {
+            true => format!("{size}, without the subtrees that are left out"),
+            false => size,
+        }
     };
     let is_protected = move || {
         detail
@@ -343,7 +347,7 @@ fn members(detail: Detail) -> AnyView {
     };
 
     let content = view! {
-        {when(move || total.get() == 0, || footnote("No process has an ephemeral znode here."))}
+        {when(move || total.get() == 0, || footnote("The console sees no process with an ephemeral znode here."))}
         <ul class="application-members" aria-label="Members">{keyed_rows(sessions, card)}</ul>
     };
     section("Members", row_count(total), content)

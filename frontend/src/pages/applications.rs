@@ -69,7 +69,10 @@ const COLUMNS: &[Column<Row<Application>>] = &[
     .narrow_suffix(" znodes"),
     Column::new("c-size right num", "Size", |application| {
         text_of(application, |application| {
-            format_size(application.usage.bytes)
+            text::lower_bound(
+                application.usage.is_partial,
+                format_size(application.usage.bytes),
+            )
         })
         .into_any()
     }),
@@ -252,11 +255,15 @@ fn leader(application: Row<Application>) -> AnyView {
 }
 
 fn member_count(application: &Application) -> String {
-    or_unknown((application.members > 0).then(|| format_number(application.members.into())))
+    let count = (application.members > 0).then(|| format_number(application.members.into()));
+    or_unknown(count.map(|count| text::lower_bound(application.usage.is_partial, count)))
 }
 
 fn znode_count(application: &Application) -> String {
-    format_number(application.usage.znodes)
+    text::lower_bound(
+        application.usage.is_partial,
+        format_number(application.usage.znodes),
+    )
 }
 
 fn change_rate(application: &Application) -> String {

@@ -8,10 +8,10 @@ use zooscope_protocol::{
 };
 
 use crate::components::{
-    CopyButton, DetailState, Icon, LinkSubject, absence_note, absence_state, config_line,
-    configured_links, countdown, duration, dynamic, elapsed, error_state, evict_button, figure,
-    icon, keyed_rows, latest, level_mark, loading_state, path_text, prose, release_membership,
-    section, show_more, text_of, unknown_mark, wrapping_code,
+    CopyButton, DetailState, Icon, LinkSubject, absence_note, absence_state, blind_spots,
+    config_line, configured_links, countdown, duration, dynamic, elapsed, error_state,
+    evict_button, figure, icon, keyed_rows, latest, level_mark, loading_state, path_text, prose,
+    release_membership, section, show_more, text_of, unknown_mark, wrapping_code,
 };
 use crate::format::{
     Level, format_duration_seconds, format_number, identity_name, location_facts, or_unknown,
@@ -387,6 +387,7 @@ fn ephemeral_section(
         <ul class="lines">{keyed_rows(shown, move |path, _| row(path))}</ul>
         {dynamic(move || (count() == 0).then(|| absence_note("No ephemeral znodes.")))}
         {dynamic(rest)}
+        {blind_spots()}
     };
     section(
         "Ephemeral znodes",

@@ -59,3 +59,11 @@ mod tests {
         assert_eq!(ages, ["just now", "just now", "1m ago", "1h ago", "2d ago"]);
     }
 }
+
+/// Marks a number that lacks the left-out znodes.
+pub fn lower_bound(is_partial: bool, number: String) -> String {
+    match is_partial {
+        true => format!("≥\u{a0}{number}"),
+        false => number,
+    }
+}

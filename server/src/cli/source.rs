@@ -123,6 +123,9 @@ impl Source {
         let private = info
             .has_private_znodes
             .then(|| notice::PRIVATE_ZNODES.to_owned());
+        let left_out = info
+            .has_left_out_subtrees
+            .then(|| notice::LEFT_OUT_SUBTREES.to_owned());
 
         let password = info
             .has_unencrypted_password
@@ -136,7 +139,7 @@ impl Source {
             )
         });
 
-        [fallback, keeper, private, password, rollback]
+        [fallback, keeper, private, left_out, password, rollback]
             .into_iter()
             .flatten()
             .collect()
@@ -149,6 +152,7 @@ impl Source {
             freshness["fallback"] = json!(info.fallback);
             freshness["rollback"] = json!(info.rollback);
             freshness["has_private_znodes"] = info.has_private_znodes.into();
+            freshness["has_left_out_subtrees"] = info.has_left_out_subtrees.into();
         }
         if let Some(moment) = self.files {
             freshness["files"] = json!(moment);

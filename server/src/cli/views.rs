@@ -435,14 +435,21 @@ fn applications(list: ApplicationList) -> String {
             None => cell(0),
         };
 
+        let bound = if usage.is_partial { "≥ " } else { "" };
+        let at_least = |text: String| format!("{bound}{text}");
+
         [
             cell(application.name),
             cell(application.root),
             cell(application.leader.as_ref().map(Process::label)),
-            cell(application.members),
-            cell(usage.znodes),
-            cell(usage.bytes),
-            cell(usage.changes_per_second.map(|rate| format!("{rate:.1}"))),
+            at_least(cell(application.members)),
+            at_least(cell(usage.znodes)),
+            at_least(cell(usage.bytes)),
+            cell(
+                usage
+                    .changes_per_second
+                    .map(|rate| format!("{bound}{rate:.1}")),
+            ),
             problems,
         ]
     };

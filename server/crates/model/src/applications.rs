@@ -29,6 +29,8 @@ pub(crate) struct DetectedApplication {
     pub(crate) roots: BTreeSet<ZnodePath>,
     pub(crate) znodes: u64,
     pub(crate) bytes: u64,
+    /// The number of its subtrees that are left out.
+    pub(crate) left_out: u64,
 }
 
 impl Applications {
@@ -144,6 +146,7 @@ impl Applications {
             let znodes = znode.descendants() + 1;
             application.znodes += znodes;
             application.bytes += znode.subtree_bytes();
+            application.left_out += znode.left_out_count();
 
             let outer = top
                 .parent()
@@ -151,6 +154,7 @@ impl Applications {
             if let Some(outer) = outer.and_then(|key| self.all.get_mut(&key)) {
                 outer.znodes = outer.znodes.saturating_sub(znodes);
                 outer.bytes = outer.bytes.saturating_sub(znode.subtree_bytes());
+                outer.left_out = outer.left_out.saturating_sub(znode.left_out_count());
             }
         }
     }

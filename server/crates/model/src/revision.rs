@@ -54,6 +54,8 @@ pub struct Revision {
     causes: OnceLock<Causes>,
     /// The whole revision, if this one is [restricted](Self::restricted).
     full: Option<Arc<Self>>,
+    /// Only in a restricted revision: whether hidden znodes may be among the left-out ones.
+    may_hide_left_out: bool,
 }
 
 impl Revision {
@@ -116,6 +118,7 @@ impl Revision {
         ) {
             info.znodes = tree.len();
         }
+        info.has_left_out_subtrees = tree.root().is_partial();
 
         let mut next = self.successor(at);
         next.state.info = ClusterInfo {
@@ -418,6 +421,9 @@ impl Revision {
         if state.info.znodes == full.tree.len() {
             state.info.znodes = state.tree.len();
         }
+        if full.tree.root().is_partial() {
+            state.info.has_left_out_subtrees = state.tree.root().is_partial();
+        }
 
         state.catalog.locks = visible_entries(&state, earlier, |state| &state.catalog.locks);
         state.catalog.queues = visible_entries(&state, earlier, |state| &state.catalog.queues);
@@ -470,6 +476,7 @@ impl Revision {
             state,
             visible_waits: visible_waits.unwrap_or_default(),
             full: Some(full.clone()),
+            may_hide_left_out: full.info.has_left_out_subtrees && rules.may_hide_below(),
             ..Self::default()
         }
     }
@@ -580,9 +587,10 @@ impl Revision {
         self.full.is_none() || self.tree.get(path).is_some()
     }
 
-    /// Whether a session has ephemeral znodes, and all of them are hidden.
+    /// Whether a session has ephemeral znodes, and all of them are hidden. A session without any may have hidden ones that are left out.
     pub(crate) fn hides_session(&self, session: SessionId) -> bool {
-        self.catalog.ephemerals.count(session) > 0 && self.ephemerals(session).next().is_none()
+        let may_own_znodes = self.may_hide_left_out || self.catalog.ephemerals.count(session) > 0;
+        may_own_znodes && self.ephemerals(session).next().is_none()
     }
 
     /// The ephemeral znodes of a session with their creation times, the oldest first.

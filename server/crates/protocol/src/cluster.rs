@@ -38,6 +38,8 @@ pub struct ClusterInfo {
     pub rollback: Option<Rollback>,
     /// Whether there are znodes that the console may not read. It cannot see locks and queues below them.
     pub has_private_znodes: bool,
+    /// Whether subtrees are left out. Their locks, queues and ephemeral znodes are in no list and no count.
+    pub has_left_out_subtrees: bool,
     /// Whether the console sends a password to another machine without TLS.
     pub has_unencrypted_password: bool,
     /// Whether the settings of this cluster disable actions.

@@ -96,6 +96,7 @@ impl ClientPod {
 fact!(
     #[code(AdviceCode)]
     /// Describes a remedy, or explains why it is not available. `other_ephemerals` counts the session's znodes besides the holder's.
+    /// `may_own_more` is true if it can have further ones in subtrees that are left out.
     pub enum Advice {
         AskToRelease {
             warnings: Vec<Warning>,
@@ -107,6 +108,7 @@ fact!(
             pod: Option<ClientPod>,
             timeout_ms: Option<u32>,
             other_ephemerals: u32,
+            may_own_more: bool,
         },
         /// The session is disconnected. `expiry_known` is true if a server has reported when it expires.
         AwaitExpiry {
@@ -114,6 +116,7 @@ fact!(
             expiry_known: bool,
             timeout_ms: Option<u32>,
             other_ephemerals: u32,
+            may_own_more: bool,
         },
         /// `warnings` has only the main risk. The plan lists all.
         ForceRelease {

@@ -57,6 +57,7 @@ impl Query for ApplicationsQuery<'_> {
             znodes: usages().map(|usage| usage.znodes).sum(),
             bytes: usages().map(|usage| usage.bytes).sum(),
             changes_per_second: usages().map(|usage| usage.changes_per_second).sum(),
+            is_partial: usages().any(|usage| usage.is_partial),
         };
 
         let text = self.text.to_lowercase();
@@ -197,6 +198,7 @@ fn summary(
             znodes: application.znodes,
             bytes: application.bytes,
             changes_per_second: has_rate.then_some(rate),
+            is_partial: application.left_out > 0,
         },
         problems: saturating_u32(contents.problems.len()),
         severity: contents.problems.iter().map(|cause| cause.severity).max(),

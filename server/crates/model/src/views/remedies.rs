@@ -99,6 +99,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let timeout_ms = info.and_then(|info| info.timeout_ms);
     let ephemerals = revision.ephemeral_count(session);
     let other_ephemerals = ephemerals.saturating_sub(1);
+    let may_own_more = revision.info.has_left_out_subtrees;
 
     let pod = client_pod(holder).filter(|_| !is_disconnected);
     let why = if is_disconnected {
@@ -107,6 +108,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
             expiry_known: expires.is_some(),
             timeout_ms,
             other_ephemerals,
+            may_own_more,
         }
     } else {
         Advice::StopClient {
@@ -115,6 +117,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
             pod: pod.clone(),
             timeout_ms,
             other_ephemerals,
+            may_own_more,
         }
     };
 

@@ -64,6 +64,8 @@ pub struct Usage {
     /// Creations, deletions and writes in the last 10 to 20 seconds. `None` while the mirror is not live, and if a rule hides any
     /// znodes from the caller.
     pub changes_per_second: Option<f64>,
+    /// Whether some of the znodes are left out. All numbers about the application are then lower bounds, and its leader may be unknown.
+    pub is_partial: bool,
 }
 
 /// A process, known by a znode.

@@ -16,19 +16,21 @@ impl Wording for Advice {
                 pod,
                 timeout_ms,
                 other_ephemerals,
+                may_own_more,
             } => {
                 stop_client(*session, address.as_ref(), *timeout_ms)
                     + &pod.as_ref().map(stop_pod).unwrap_or_default()
-                    + &also_deleted(*other_ephemerals)
+                    + &also_deleted(*other_ephemerals, *may_own_more)
             }
             Self::AwaitExpiry {
                 session,
                 expiry_known,
                 timeout_ms,
                 other_ephemerals,
+                may_own_more,
             } => {
                 await_expiry(*session, *expiry_known, *timeout_ms)
-                    + &also_deleted(*other_ephemerals)
+                    + &also_deleted(*other_ephemerals, *may_own_more)
             }
             Self::ForceRelease { warnings } => join(None, warnings),
             Self::Fix { blockage } => blockage.sentence(),
@@ -92,10 +94,15 @@ fn within_timeout(timeout_ms: Option<u32>) -> String {
     }
 }
 
-fn also_deleted(other_ephemerals: u32) -> String {
-    match other_ephemerals {
+fn also_deleted(other_ephemerals: u32, may_own_more: bool) -> String {
+    let known = match other_ephemerals {
         0 => String::new(),
         1 => " 1 other ephemeral znode is deleted with the session.".to_owned(),
         count => format!(" {count} other ephemeral znodes are deleted with the session."),
+    };
+
+    match may_own_more {
+        true => known + " The session may also hold locks in subtrees that are left out.",
+        false => known,
     }
 }

@@ -15,6 +15,7 @@ fn remedies() {
         pod: None,
         timeout_ms,
         other_ephemerals,
+        may_own_more: false,
     };
     let stop_pod = |evidence| Advice::StopClient {
         session: session(),
@@ -29,12 +30,14 @@ fn remedies() {
         }),
         timeout_ms: Some(4_000),
         other_ephemerals: 0,
+        may_own_more: false,
     };
     let wait = |expiry_known, other_ephemerals| Advice::AwaitExpiry {
         session: session(),
         expiry_known,
         timeout_ms: Some(4_500),
         other_ephemerals,
+        may_own_more: false,
     };
 
     let examples = vec![
@@ -53,6 +56,13 @@ fn remedies() {
         stop_pod(PodEvidence::ConnectionWithOtherName),
         wait(true, 2),
         wait(false, 0),
+        Advice::AwaitExpiry {
+            session: session(),
+            expiry_known: true,
+            timeout_ms: None,
+            other_ephemerals: 1,
+            may_own_more: true,
+        },
         Advice::ForceRelease {
             warnings: vec![Warning::OldHolderNotNotified {
                 kind: LockKind::ReadWrite,
