@@ -11,9 +11,10 @@ use zooscope_protocol::files::{Certainty, LogMoment};
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::problem::CausesQuery;
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::view::{Journal, NodeQuery, StatusQuery};
+use zooscope_protocol::view::{Journal, LeftOutQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
-    AclEntry, ClusterStatus, Event, Fallback, Node, Refusal, Role, Stat, Timestamp, ZnodePath, Zxid,
+    AclEntry, ClusterStatus, Event, Fallback, LeftOut, Node, Refusal, Role, Stat, Timestamp,
+    ZnodePath, Zxid,
 };
 use zooscope_replay::Position;
 
@@ -255,16 +256,23 @@ impl VisibleCluster {
     /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, it comes from the mirror, without its ACL.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, ReadRefusal> {
         if !self.visibility.can_see(path) {
-            return Err(missing_znode(path));
+            return Err(self.missing_znode(path));
         }
 
+        // Masks can rest on znodes that are left out, so nothing below a top is read.
         let revision = self.revision();
+        let left_out = revision.get(&LeftOutQuery(path));
+        if let Some(top) = left_out.as_ref().filter(|top| top.path != *path) {
+            return Err(left_out_refusal(top));
+        }
+
         let mirrored = revision.get(&NodeQuery(path));
         let mut node = match self.read_unredacted(path).await {
             Ok(node) => Node {
                 recipe: mirrored.as_ref().and_then(|node| node.recipe.clone()),
                 application: mirrored.as_ref().and_then(|node| node.application.clone()),
                 part_of: mirrored.and_then(|node| node.part_of),
+                left_out,
                 ..node
             },
             Err(zookeeper::Error::NoNode) => return Err(missing_znode(path)),
@@ -273,6 +281,17 @@ impl VisibleCluster {
         revision.redact_node(&mut node, self.role);
 
         Ok(node)
+    }
+
+    /// The refusal for a znode that the caller's tree lacks. In a left-out subtree, a hidden znode looks like all others.
+    pub fn missing_znode(&self, path: &ZnodePath) -> ReadRefusal {
+        self.left_out(path).unwrap_or_else(|| missing_znode(path))
+    }
+
+    /// The refusal to show the children of a znode, if they are left out.
+    pub fn left_out(&self, path: &ZnodePath) -> Option<ReadRefusal> {
+        let top = self.revision().get(&LeftOutQuery(path))?;
+        Some(left_out_refusal(&top))
     }
 
     /// Reads the whole data of a znode from ZooKeeper, no faster than the limits of the mirror allow. `None` is `null`.
@@ -423,6 +442,11 @@ impl VisibleCluster {
 pub fn missing_znode(path: &ZnodePath) -> ReadRefusal {
     let path = Verbatim::new(path.as_str());
     ReadRefusal::NoSuchZnode { path }
+}
+
+fn left_out_refusal(top: &LeftOut) -> ReadRefusal {
+    let path = Verbatim::new(top.path.as_str());
+    ReadRefusal::LeftOut { path }
 }
 
 /// The refusal for a failed read from ZooKeeper. Unexpected errors are logged.

@@ -546,15 +546,16 @@ fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
 fn children(parent: &ZnodePath, children: Vec<Child>) -> String {
     let row = |child: Child| {
         let if_known = |text: String| cell(child.has_stat().then_some(text));
-        let access = if child.readable {
-            ""
-        } else {
-            " (no read access)"
+        let left_out = child.left_out.as_ref();
+        let note = match (child.readable, left_out) {
+            (false, _) => " (no read access)",
+            (true, Some(_)) => " (left out)",
+            (true, None) => "",
         };
 
         [
-            cell(parent.child(&child.name).ok()) + access,
-            if_known(cell(child.num_children)),
+            cell(parent.child(&child.name).ok()) + note,
+            if_known(znodes::child_count(child.num_children, left_out)),
             if_known(cell(child.data_length)),
             if_known(format!("{:#}", child.modified)),
             cell(child.session),

@@ -6,7 +6,7 @@ use zooscope_protocol::request::{ChildrenRequest, NodeRequest};
 use zooscope_protocol::size::format_size;
 use zooscope_protocol::znode::{ChildSort, RecipeState};
 use zooscope_protocol::{
-    AclEntry, Child, LockKind, Node, RefusalCode, Timestamp, View, ZnodePath, Zxid,
+    AclEntry, Child, LeftOut, LockKind, Node, RefusalCode, Timestamp, View, ZnodePath, Zxid,
 };
 
 use super::Failure;
@@ -67,7 +67,7 @@ pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result
             true => ("└── ", "    "),
             false => ("├── ", "│   "),
         };
-        let is_expanded = branch.level < depth;
+        let is_expanded = branch.level < depth && branch.child.left_out.is_none();
 
         let head = Tone::Muted.paint(format!("{}{fork}", branch.indent)) + &name(&branch.child);
         let indent = branch.indent + stem;
@@ -144,6 +144,7 @@ fn details(child: &Child, is_expanded: bool) -> Option<String> {
             .recipe_state
             .map(|state| recipe_kind(state).to_owned()),
         children,
+        child.left_out.as_ref().map(|_| "left out".to_owned()),
         size.filter(|size| *size > 0).map(format_size),
         child.session.map(|_| "ephemeral".to_owned()),
         (!child.readable).then(|| "no read access".to_owned()),
@@ -189,7 +190,10 @@ pub(super) fn stat(node: &Node) -> String {
         ("aversion", stat.aversion.to_string()),
         ("ephemeralOwner", owner.unwrap_or_else(|| "none".to_owned())),
         ("dataLength", stat.data_length.to_string()),
-        ("numChildren", stat.num_children.to_string()),
+        (
+            "numChildren",
+            child_count(stat.num_children, node.left_out.as_ref()),
+        ),
     ];
     if !stat.is_known() {
         for (_, value) in &mut fields {
@@ -212,7 +216,18 @@ pub(super) fn stat(node: &Node) -> String {
     if !stat.is_known() {
         text += "ZooKeeper withholds the stat, because the console has no READ permission.\n";
     }
+    if node.left_out.is_some() {
+        text += "The znodes below it are left out.\n";
+    }
     text
+}
+
+/// The stat of a left-out znode has no count if its children may be hidden.
+pub(super) fn child_count(in_stat: i32, left_out: Option<&LeftOut>) -> String {
+    match left_out {
+        Some(LeftOut { children: None, .. }) => UNKNOWN.to_owned(),
+        _ => in_stat.to_string(),
+    }
 }
 
 fn without_hash(entry: &AclEntry) -> String {

@@ -44,7 +44,9 @@ pub use sessions::{
 pub use waits::{
     Deadlock, DeadlockMember, DeadlocksQuery, Victim, WaitEdge, WaitGraph, WaitNode, WaitsQuery,
 };
-pub use znodes::{ChildList, ChildPage, ChildPageQuery, ChildRange, NodeQuery, WatchersQuery};
+pub use znodes::{
+    ChildList, ChildPage, ChildPageQuery, ChildRange, LeftOutQuery, NodeQuery, WatchersQuery,
+};
 
 /// A part of a cluster that a page shows.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -82,6 +82,10 @@ impl Read for DeadlocksRequest {
 }
 
 fn missing_lock(source: &Source, lock: &ZnodePath) -> ReadRefusal {
+    if let Some(refusal) = source.visible.left_out(lock) {
+        return refusal;
+    }
+
     let path = Verbatim::new(lock.as_str());
     if source.is_unreadable(lock) {
         ReadRefusal::LockUnreadable { path }

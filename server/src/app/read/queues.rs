@@ -73,6 +73,10 @@ impl Read for QueueItemsRequest {
 }
 
 fn missing_queue(source: &Source, queue: &ZnodePath) -> ReadRefusal {
+    if let Some(refusal) = source.visible.left_out(queue) {
+        return refusal;
+    }
+
     let path = Verbatim::new(queue.as_str());
     if source.is_unreadable(queue) {
         ReadRefusal::QueueUnreadable { path }

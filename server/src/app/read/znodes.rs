@@ -39,12 +39,13 @@ impl Read for EarlierValuesRequest {
         let Self { path, at } = self;
         let source = source.at(at).await?;
         let current = source.visible.revision().get(&StoredQuery(&path));
+        let missing = || source.visible.missing_znode(&path);
 
         if !source.visible.visibility.can_see_data(&path) {
             let masked = ReadRefusal::DataMasked {
                 path: Verbatim::new(path.as_str()),
             };
-            return Err(current.map_or(missing_znode(&path), |_| masked).into());
+            return Err(current.map_or_else(missing, |_| masked).into());
         }
 
         let values = match source.visible.files() {
@@ -54,7 +55,7 @@ impl Read for EarlierValuesRequest {
 
         // Other znodes may have been at the same path before.
         let newest = current.as_ref().map(|znode| &znode.record);
-        let newest = newest.or(values.first()).ok_or(missing_znode(&path))?;
+        let newest = newest.or(values.first()).ok_or_else(missing)?;
         let own = values
             .iter()
             .filter(|value| value.stat.czxid == newest.stat.czxid);
@@ -72,6 +73,11 @@ impl Read for ChildrenRequest {
             values: self.values,
             ..ChildRange::first(self.path, limit)
         };
+
+        // An empty page would tell a script that there are no children.
+        if let Some(refusal) = source.visible.left_out(&range.path) {
+            return Err(refusal.into());
+        }
 
         let revision = source.visible.revision();
         let found = revision.get(&ChildPageQuery {

@@ -2,9 +2,11 @@
 
 use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{ChildList, ChildPage, ChildPageQuery, NodeQuery, WatchersQuery};
+use zooscope_protocol::view::{
+    ChildList, ChildPage, ChildPageQuery, LeftOutQuery, NodeQuery, WatchersQuery,
+};
 use zooscope_protocol::znode::{ChildSort, PartOf, RecipeState, Watcher, Watchers, begins_with};
-use zooscope_protocol::{Bytes, Child, ChildRange, Node, RecipeNames, ZnodePath};
+use zooscope_protocol::{Bytes, Child, ChildRange, LeftOut, Node, RecipeNames, ZnodePath};
 
 use super::Query;
 use super::locks::has_lease_ended;
@@ -19,6 +21,14 @@ impl Query for NodeQuery<'_> {
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
         node(revision, self.0)
+    }
+}
+
+impl Query for LeftOutQuery<'_> {
+    type Answer = Option<LeftOut>;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        revision.tree.left_out_at(self.0)
     }
 }
 

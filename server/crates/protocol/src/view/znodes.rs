@@ -11,6 +11,10 @@ use crate::{Bytes, Child, LeftOut, Node, Stat, ZnodePath};
 #[derive(Debug, Clone, Copy)]
 pub struct NodeQuery<'a>(pub &'a ZnodePath);
 
+/// The left-out subtree whose top is at or above a path.
+#[derive(Debug, Clone, Copy)]
+pub struct LeftOutQuery<'a>(pub &'a ZnodePath);
+
 /// The sessions that watch a znode. The answer is `None` until the servers have been asked for them.
 #[derive(Debug, Clone, Copy)]
 pub struct WatchersQuery<'a>(pub &'a ZnodePath);
@@ -103,7 +107,7 @@ pub struct ChildPage {
     pub next: Option<String>,
 }
 
-already_restricted!(ChildList, ChildPage, SearchPage);
+already_restricted!(ChildList, ChildPage, LeftOut, SearchPage);
 
 impl Redact for Watchers {
     fn redact(&mut self, reader: &dyn Reader) {
