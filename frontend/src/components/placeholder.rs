@@ -127,7 +127,7 @@ fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
 }
 
 /// `next_step` is a link or button below the text.
-fn empty_state_with(
+pub(super) fn empty_state_with(
     icon: Icon,
     title: impl Into<String>,
     body: impl Into<String>,

@@ -267,7 +267,11 @@ fn znode_count(application: &Application) -> String {
 }
 
 fn change_rate(application: &Application) -> String {
-    format_rate(application.usage.changes_per_second)
+    let usage = application.usage;
+    let rate = usage
+        .changes_per_second
+        .filter(|rate| *rate > 0.0 || !usage.is_partial);
+    text::lower_bound(usage.is_partial && rate.is_some(), format_rate(rate))
 }
 
 fn problem_count(application: Row<Application>) -> AnyView {
@@ -278,10 +282,20 @@ fn problem_count(application: Row<Application>) -> AnyView {
         Some((level_of(application.severity?), application.problems))
     });
 
+    let is_partial = Memo::new(move |_| {
+        let application = application.read();
+        application
+            .as_ref()
+            .is_some_and(|application| application.usage.is_partial)
+    });
+
     dynamic(move || match problems.get() {
         Some((level, count)) => {
             let class = format!("pill {}", level_class(level));
             view! { <span class=class data-testid="application-problems">{level_mark(level)} {count}</span> }.into_any()
+        }
+        None if is_partial.get() => {
+            view! { <span class="quiet" title="None found, but some of its znodes are left out.">{UNKNOWN}</span> }.into_any()
         }
         None if has_evidence.get() => {
             view! { <span class="quiet"><span class="mark ok">{icon(Icon::CHECK)}</span> " None found"</span> }.into_any()

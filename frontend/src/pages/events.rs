@@ -7,8 +7,9 @@ use zooscope_protocol::view::Journal;
 use zooscope_protocol::{Event, EventKind, View, ZnodePath};
 
 use crate::components::{
-    FilterField, Icon, Lines, ListHandle, ListState, absence_note, absence_state, dynamic, icon,
-    keyed_rows, loading_state, path_text, section, segmented_control, time_of_day, when,
+    FilterField, Icon, Lines, ListHandle, ListState, absence_note, absence_state, dynamic,
+    follow_has_left_out, icon, keyed_rows, loading_state, path_text, section, segmented_control,
+    time_of_day, when,
 };
 use crate::format::{escape_invisible, format_number};
 use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
@@ -321,9 +322,14 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
         Some(event_line(event.clone()))
     };
 
+    let has_left_out = follow_has_left_out();
     let empty_text = move || {
         let is_empty = events.read().as_ref()?.is_empty();
-        is_empty.then(|| absence_note("No events since the console started."))
+        let text = match has_left_out.get() {
+            true => "No events to show. Changes in subtrees that are left out are not listed.",
+            false => "No events since the console started.",
+        };
+        is_empty.then(|| absence_note(text))
     };
 
     let more = move || {

@@ -11,7 +11,8 @@ use zooscope_protocol::{Finding, Lock, Member, ZnodePath};
 
 use crate::components::{
     DetailState, Icon, absence_note, absence_state, blind_spots, button, command_line_copies,
-    detection_note, dynamic, error_state, loading_state, protection_note, team_note, when,
+    detection_note, dynamic, error_state, loading_state, protection_note, team_note,
+    unless_left_out, when,
 };
 use crate::pages::lanes::{LanesOptions, LockState, lanes_panel};
 use crate::pages::{events, remedies};
@@ -31,9 +32,10 @@ pub(crate) fn lock_page(path: String) -> AnyView {
         (Some(_), Some(_)) => DetailState::Found,
     });
 
+    let missing_path = path.clone();
     let top = move || match detail.get() {
         DetailState::Loading => loading_state(state.view, 6),
-        DetailState::Missing => missing_lock(state),
+        DetailState::Missing => untrack(|| missing_lock(state, missing_path.clone())),
         DetailState::Found => untrack(|| head::headline(state)),
     };
 
@@ -55,17 +57,18 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     .into_any()
 }
 
-fn missing_lock(state: LockState) -> AnyView {
+fn missing_lock(state: LockState, path: ZnodePath) -> AnyView {
     let can_load_past = move || !state.has_past.get() && state.recorded_since.get().is_some();
     let past_button = move || {
         button("show-past", "Show its past", move || {
             state.has_past.set(true);
         })
     };
+    let absence = || absence_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY);
 
     view! {
         <div class="lock-missing">
-            {absence_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY)}
+            {unless_left_out(path, absence)}
             {when(can_load_past, past_button)}
         </div>
     }

@@ -21,10 +21,13 @@ pub(crate) use self::export::export_dialog;
 
 use crate::components::{
     CopyButton, DetailState, Icon, absence_state, age, application_chip, bookmark_button,
-    command_line_copies, dynamic, error_state, footnote, is_too_long, latest, loading_state,
-    local_time, nearest_parent_note, path_links_from_root, path_suffix, too_long_state, when,
+    command_line_copies, dynamic, error_state, footnote, is_too_long, latest, left_out_children,
+    loading_state, local_time, nearest_parent_note, path_links_from_root, path_suffix,
+    too_long_state, unless_left_out, when,
 };
-use crate::format::{UNKNOWN, escape_invisible, format_number, format_size, recipe_summary};
+use crate::format::{
+    UNKNOWN, escape_invisible, format_number, format_size, or_unknown, recipe_summary,
+};
 use crate::pages::compare::compare_button;
 use crate::pages::events;
 use crate::pages::files::{ChangesOf, logged_changes};
@@ -136,6 +139,10 @@ fn newest_data(streamed: Memo<Option<Node>>, fetched: FetchedNode) -> Memo<Optio
 }
 
 fn missing_znode(znode: OpenZnode) -> AnyView {
+    unless_left_out(znode.path.get_value(), move || absent_znode(znode))
+}
+
+fn absent_znode(znode: OpenZnode) -> AnyView {
     let absence = match shows_files() {
         true => text::NO_NODE_IN_FILES_BODY,
         false => text::NO_NODE_BODY,
@@ -156,9 +163,11 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     let OpenZnode { editor, stat, .. } = znode;
 
     // Decided once, so that the tab does not change by itself.
+    let left_out = Memo::new(move |_| znode.node.read().as_ref()?.left_out.clone());
+    let is_left_out = Memo::new(move |_| left_out.read().is_some());
     let is_folder = stat
         .get()
-        .is_some_and(|stat| stat.data_length == 0 && stat.num_children > 0);
+        .is_some_and(|stat| stat.data_length == 0 && (stat.num_children > 0 || is_left_out.get()));
     let first = if is_folder && !editor.is_edited() {
         Tab::Children
     } else {
@@ -167,14 +176,8 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     let open = Memo::new(move |_| Tab::in_url(router).unwrap_or(first));
 
     let is_edited = Memo::new(move |_| editor.is_edited());
-    let child_count = Memo::new(move |_| {
-        Some(
-            stat.get()
-                .filter(Stat::is_known)?
-                .num_children
-                .unsigned_abs(),
-        )
-    });
+    let has_stat = Memo::new(move |_| stat.get().is_some_and(|stat| stat.is_known()));
+    let child_count = Memo::new(move |_| child_count(znode.node.read().as_ref()?));
     let badge = move |tab| match tab {
         Tab::Data => is_edited.get().then(|| {
             view! { <span class="unsaved-dot" role="img" aria-label="unsaved"></span> }.into_any()
@@ -186,6 +189,10 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     };
 
     let children = move || {
+        if is_left_out.get_untracked() {
+            return dynamic(move || left_out.read().as_ref().map(left_out_children)).into_any();
+        }
+
         let note = move || match child_count.get() {
             Some(0) => Some(footnote("No children.")),
             Some(_) => None,
@@ -217,10 +224,21 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
         <footer class="znode-facts">
             {dynamic(move || stat.get().map(|stat| essentials(router, &stat)))}
             <span class="spacer"></span>
-            {when(move || open.get() == Tab::Data && child_count.get().is_some(), move || editor_facts(editor))}
+            {when(move || open.get() == Tab::Data && has_stat.get(), move || editor_facts(editor))}
         </footer>
     }
     .into_any()
+}
+
+/// `None` if ZooKeeper or a rule withholds it.
+fn child_count(node: &Node) -> Option<u32> {
+    match &node.left_out {
+        Some(left_out) => left_out.children,
+        None => node
+            .stat
+            .is_known()
+            .then_some(node.stat.num_children.unsigned_abs()),
+    }
 }
 
 /// `Version 14 · Modified 2d ago · 447 B · Persistent`.
@@ -273,8 +291,9 @@ fn stat_details(znode: OpenZnode) -> AnyView {
     let path = znode.path.get_value();
     let table = move || {
         let stat = znode.stat.get()?;
+        let children = znode.node.read_untracked().as_ref().and_then(child_count);
         Some(match stat.is_known() {
-            true => stat_table(&stat).into_any(),
+            true => stat_table(&stat, children).into_any(),
             false => footnote(text::STAT_WITHHELD),
         })
     };
@@ -378,7 +397,7 @@ fn data_size(stat: &Stat) -> String {
     format_size(u64::try_from(stat.data_length).unwrap_or(0))
 }
 
-fn stat_table(stat: &Stat) -> impl IntoView + use<> {
+fn stat_table(stat: &Stat, children: Option<u32>) -> impl IntoView + use<> {
     let time = |moment: Timestamp| {
         // ZooKeeper's own znodes have no time.
         if moment.0 <= 0 {
@@ -422,7 +441,11 @@ fn stat_table(stat: &Stat) -> impl IntoView + use<> {
         row("aversion", "ACL version", number(stat.aversion)),
         row("ephemeralOwner", "Owner session", owner),
         row("dataLength", "Data size", data_size(stat).into_any()),
-        row("numChildren", "Children", number(stat.num_children)),
+        row(
+            "numChildren",
+            "Children",
+            or_unknown(children.map(|count| format_number(count.into()))).into_any(),
+        ),
     ];
 
     view! { <dl class="facts stat">{rows}</dl> }

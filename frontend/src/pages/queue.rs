@@ -23,7 +23,8 @@ use crate::components::{
     duration, dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button,
     latest, level_class, level_mark, level_of, live_data_text, loading_state, local_and_utc,
     name_text, no_matches, path_links, path_suffix, problem_level, prose, protection_note,
-    recipe_disabled_reason, recipe_facts, span_control, text_of, when, worst_level,
+    recipe_disabled_reason, recipe_facts, span_control, text_of, unless_left_out, when,
+    worst_level,
 };
 use crate::format::{
     Level, UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size,
@@ -194,7 +195,9 @@ fn item_list(
     let row = move |name, index| item_row(context, keys, name, index, open_item, findings);
     let list = move || match (queue_state.get(), state.get()) {
         (DetailState::Missing, _) => {
-            absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY)
+            let absence =
+                || absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY);
+            untrack(|| unless_left_out(context.path.get_value(), absence))
         }
         (_, ListState::Loading) => loading_state(view, 8),
         (_, ListState::NoMatch) => no_matches(FILTER_KEY),

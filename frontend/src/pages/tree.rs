@@ -290,7 +290,9 @@ fn filtered_directory(
         };
 
         let directory = match directories.child(path) {
-            Some(child) if child.num_children == 0 => parent_path(path).map(str::to_owned),
+            Some(child) if child.num_children == 0 || child.left_out.is_some() => {
+                parent_path(path).map(str::to_owned)
+            }
             Some(_) => Some(path.to_owned()),
             // The filter may hide the znode itself.
             None => before

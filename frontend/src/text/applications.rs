@@ -33,7 +33,12 @@ pub fn application_list_summary(list: &ApplicationList) -> Option<String> {
             many(others, "other subtree", "other subtrees")
         ),
     };
-    Some(format!("This ZooKeeper has {contents}."))
+    Some(match list.usage.is_partial {
+        true => {
+            format!("The console sees {contents}. The figures lack the subtrees that are left out.")
+        }
+        false => format!("This ZooKeeper has {contents}."),
+    })
 }
 
 /// The root of a known application, or what another subtree contains.

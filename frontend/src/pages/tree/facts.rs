@@ -6,7 +6,7 @@ use zooscope_protocol::znode::{ChildSort, RecipeState};
 use zooscope_protocol::{Child, LockKind, ZnodePath};
 
 use crate::components::{Icon, icon, level_class, level_mark, problem_level};
-use crate::format::{Level, format_number, format_size, recipe_title};
+use crate::format::{Level, format_number, format_size, or_unknown, recipe_title};
 use crate::state::OpenProblems;
 use crate::text;
 
@@ -30,7 +30,7 @@ impl Symbol {
             (Some(RecipeState::Queue { .. }), _) => Self::Queue,
             (None, Some(name)) => Self::Application(name.clone()),
             (None, None) if child.session.is_some() => Self::Ephemeral,
-            (None, None) if child.num_children > 0 => Self::Folder,
+            (None, None) if child.num_children > 0 || child.left_out.is_some() => Self::Folder,
             (None, None) => Self::File,
         }
     }
@@ -152,6 +152,13 @@ impl Fact {
             return Some(fact.with_tooltip(recipe_title(recipe, kind)));
         }
 
+        if let Some(left_out) = &child.left_out {
+            let count = left_out.children.map(|count| format_number(count.into()));
+            let level = context.problems.map_or(Level::Ok, |found| found.worst);
+            let fact = Self::new(format!("{} · left out", or_unknown(count))).with_level(level);
+            return Some(fact.with_tooltip(text::left_out_title(left_out.children)));
+        }
+
         if let Some(problems) = context.problems
             && child.num_children > 0
             && (problems.are_own || !context.is_open)
@@ -180,12 +187,13 @@ impl Fact {
 
     /// The figure by which the rows are sorted, or else the number of children or the size of the data.
     fn of_size(child: &Child, sort: ChildSort) -> Option<Self> {
-        let size = format_size(child.subtree_bytes);
+        let size = text::lower_bound(child.is_partial, format_size(child.subtree_bytes));
         let Some(children) = u64::try_from(child.num_children).ok().filter(|n| *n > 0) else {
             return (child.subtree_bytes > 0).then(|| Self::new(size));
         };
 
         let znodes = text::many(child.descendants, "znode", "znodes");
+        let znodes = text::lower_bound(child.is_partial, znodes);
         let tooltip = format!(
             "{} · all levels: {znodes}, {size}",
             text::many(children, "child", "children")

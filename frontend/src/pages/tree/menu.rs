@@ -62,7 +62,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
                 let common_reason = cluster.action_disabled_reason(&path.read_value(), permission);
                 let own_reason = || match &*node.read() {
                     Some(node) => own_reason(node),
-                    None if view.is_ready() => Some("This znode does not exist."),
+                    None if view.is_ready() => Some("The console does not see this znode."),
                     None => Some("Loading…"),
                 };
                 common_reason.or_else(|| own_reason().map(str::to_owned))

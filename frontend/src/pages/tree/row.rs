@@ -37,10 +37,18 @@ struct TreeRow {
 impl TreeRow {
     fn new(tree: TreeState, path: StoredValue<String>, child: Memo<Option<Child>>) -> Self {
         let can_open = !is_too_long(&path.read_value());
-        let is_open = Memo::new(move |_| tree.directories.is_open(&path.read_value()));
+        let is_left_out = move || {
+            child
+                .read()
+                .as_ref()
+                .is_some_and(|child| child.left_out.is_some())
+        };
+        let is_open =
+            Memo::new(move |_| tree.directories.is_open(&path.read_value()) && !is_left_out());
 
         let has_children = Memo::new(move |_| {
-            let is_parent = |child: &Child| can_open && child.num_children > 0;
+            let is_parent =
+                |child: &Child| can_open && child.num_children > 0 && child.left_out.is_none();
             is_open.get() || child.read().as_ref().is_some_and(is_parent)
         });
 

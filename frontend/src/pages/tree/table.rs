@@ -29,7 +29,11 @@ const COLUMNS: &[Column<Row<Child>>] = &[
     }),
     Column::new("c-size right num", "Subtree size", |child: Row<Child>| {
         text_of(child, |child| {
-            or_unknown(child.has_stat().then(|| format_size(child.subtree_bytes)))
+            let size = text::lower_bound(child.is_partial, format_size(child.subtree_bytes));
+            match child.left_out {
+                Some(_) => "left out".to_owned(),
+                None => or_unknown(child.has_stat().then_some(size)),
+            }
         })
         .into_any()
     })
@@ -121,7 +125,8 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
             let count = list.stat.map_or(0, |stat| stat.num_children.unsigned_abs());
             let children = text::many(count.into(), "child", "children");
             let znodes = text::many(list.descendants, "znode", "znodes");
-            let size = format_size(list.subtree_bytes);
+            let znodes = text::lower_bound(list.is_partial, znodes);
+            let size = text::lower_bound(list.is_partial, format_size(list.subtree_bytes));
             format!("{children} · all levels: {znodes}, {size}")
         })
     };

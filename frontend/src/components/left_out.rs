@@ -1,0 +1,62 @@
+//! Explains why the znodes of a subtree are not shown.
+
+use leptos::prelude::*;
+use zooscope_protocol::view::ChildList;
+use zooscope_protocol::{ChildRange, LeftOut, View, ZnodePath};
+
+use super::placeholder::empty_state_with;
+use crate::components::{Icon, dynamic, loading_state, prose, wrapping_code};
+use crate::format::visible_name;
+use crate::router::{Page, Router};
+use crate::state::{ClusterState, use_view};
+use crate::text;
+
+/// Whether the open cluster leaves out any subtree.
+pub(crate) fn follow_has_left_out() -> Memo<bool> {
+    let info = expect_context::<ClusterState>().info;
+    Memo::new(move |_| {
+        let info = info.read();
+        info.as_ref().is_some_and(|info| info.has_left_out_subtrees)
+    })
+}
+
+/// Stands in for the children of the top.
+pub(crate) fn left_out_children(left_out: &LeftOut) -> AnyView {
+    let title = text::left_out_title(left_out.children);
+    left_out_state(title, text::LEFT_OUT_BODY, ().into_any())
+}
+
+/// Shows `absence`, unless the path is in a left-out subtree, where the console cannot know what exists.
+pub(crate) fn unless_left_out(
+    path: ZnodePath,
+    absence: impl Fn() -> AnyView + Send + 'static,
+) -> AnyView {
+    let is_possible = follow_has_left_out();
+    let view = use_view(move || {
+        let range = ChildRange::first(path.clone(), 1);
+        is_possible.get().then_some(View::Children(range))
+    });
+    let top = view.select(|list: &ChildList| Some(list.left_out.as_ref()?.path.clone()));
+    let is_loading = Memo::new(move |_| is_possible.get() && !view.is_ready());
+
+    dynamic(move || match top.get().filter(|_| is_possible.get()) {
+        _ if is_loading.get() => loading_state(view, 3),
+        Some(top) => left_out_state("Left out", text::INSIDE_LEFT_OUT_BODY, top_link(&top)),
+        None => untrack(&absence),
+    })
+    .into_any()
+}
+
+fn top_link(top: &ZnodePath) -> AnyView {
+    let name = wrapping_code(&visible_name(top.as_str()));
+    let href = expect_context::<Router>().live_href(Page::Tree(Some(top.to_string())));
+
+    view! { <p class="soft">"The subtree starts at " <a class="link mono" href=href>{name}</a></p> }
+        .into_any()
+}
+
+fn left_out_state(title: impl Into<String>, body: &'static str, link: AnyView) -> AnyView {
+    let next_step = view! { {link} <p class="quiet">{prose(text::LEFT_OUT_HINT)}</p> };
+    let state = empty_state_with(Icon::FOLDER, title, body, next_step.into_any());
+    view! { <div data-testid="left-out">{state}</div> }.into_any()
+}
