@@ -16,7 +16,10 @@ use zooscope_protocol::fact::Verbatim;
 use crate::config;
 
 pub(crate) const FILE: &str = "clusters.json";
-pub(crate) const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
+pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
+    // Version 2 adds `leave_out`, which is empty by default.
+    steps: &[|content| content],
+};
 
 #[derive(Debug, Clone)]
 pub(super) struct SavedCluster {
