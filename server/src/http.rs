@@ -253,6 +253,7 @@ fn history_routes() -> Routes {
         .read::<request::LockTimelineRequest>("Get the timeline of a lock")
         .read::<request::NearbyChangesRequest>("List the changes of locks around a moment")
         .read::<request::LoadHistoryRequest>("Get the history of the servers")
+        .read::<request::FamilyStatisticsRequest>("Get the statistics of a family of locks")
         .read::<request::QueueHistoryRequest>("Get the history of a queue")
 }
 

@@ -148,6 +148,7 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/incidents",
         "/clusters/test/history/contention",
         "/clusters/test/history/changes",
+        "/clusters/test/history/family?path=/masked/queue",
         "/clusters/test/history/queue?path=/masked/queue",
         "/clusters/test/node?path=/masked/data",
         "/clusters/test/children?path=/",

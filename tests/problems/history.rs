@@ -1,6 +1,7 @@
 //! The recorded past, compared with what the clients reported at the time.
 
 use std::collections::VecDeque;
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use harness::history::{
@@ -13,10 +14,12 @@ use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::Client;
 use zooscope::clock;
+use zooscope_protocol::api::{LockBody, STATUS_HEADER};
 use zooscope_protocol::history::{
-    HistoryStep, LockTimeline, NearbyChanges, QueueHistory, RecordingGap,
+    FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges, QueueHistory, RecordedPeriod,
+    RecordingGap,
 };
-use zooscope_protocol::{Content, RefusalCode, Timestamp, View, ZnodePath};
+use zooscope_protocol::{Content, Lock, RefusalCode, Timestamp, View, ZnodePath};
 
 /// The sessions of the clients in the order in which they hold and wait.
 #[derive(Debug)]
@@ -280,41 +283,81 @@ async fn hidden_lock_has_no_past() {
 }
 
 #[tokio::test]
-async fn oldest_file_is_deleted_when_recording_is_too_large() {
+async fn recording_is_thinned_out_when_it_is_too_large() {
     let zookeeper = zookeeper::start(zookeeper::options()).await;
     let client = zookeeper::client(&zookeeper.connect()).await;
+    hold_lock(&client).await;
+    let mut console = Console::start_with_config(&zookeeper.connect(), "[history]\n").await;
+    let since = wait_for_recording(&console).await.since;
 
-    // Everything in the directory of a lock is recorded, and copied to each new file.
-    let prefix = format!("note-{}", "x".repeat(60));
-    zookeeper::create_children(&client, "/large/lock", &prefix, 6_000, b"").await;
-    client
-        .create(
-            &format!("/large/lock/{}", kazoo_contender(0)),
-            b"",
-            &EPHEMERAL,
-        )
-        .await
-        .unwrap();
+    let short = format!("/short/{}", kazoo_contender(0));
+    zookeeper::put(&client, "/short", b"").await;
+    client.create(&short, b"", &EPHEMERAL).await.unwrap();
+    console
+        .wait_for_lock("/short", |lock| !lock.is_free())
+        .await;
+    client.delete(&short, None).await.unwrap();
+    console.wait_for_lock("/short", Lock::is_free).await;
 
-    let config = "[history]\nmax_mib = 1\n";
-    let mut console = Console::start_with_config(&zookeeper.connect(), config).await;
-    let first = wait_for_recording(&console).await.since;
-
-    let file = |number: u32| {
-        console
-            .data_dir()
-            .join(format!("history/test/{number:06}.db"))
-    };
-
-    let files = [1, 2, 3].map(file);
-    for started in &files[1..] {
-        assert!(files[0].exists() && !started.exists());
-        console.restart().await;
-        wait_for_recording(&console).await;
-        assert!(started.exists());
+    // The names of ephemeral znodes are recorded, and random ones do not compress.
+    let noisy = zookeeper::client(&zookeeper.connect()).await;
+    let random = RandomState::new();
+    for number in 0..700 {
+        let part = |index| format!("{:016x}", random.hash_one((number, index)));
+        let name: String = (0..500).map(part).collect();
+        noisy
+            .create(&format!("/{name}"), b"", &EPHEMERAL)
+            .await
+            .unwrap();
     }
-    assert!(!files[0].exists(), "two files are larger than 1 MiB");
-    assert!(wait_for_recording(&console).await.since > first);
+    let period = async |console: &Console| -> RecordedPeriod {
+        console.get_json("/clusters/test/history").await
+    };
+    eventually("the recording is large", TIMEOUT, async || {
+        let file = console.data_dir().join("history/test/000001.db");
+        let bytes = file.metadata().unwrap().len();
+        if bytes > 2 * 1024 * 1024 {
+            Ok(())
+        } else {
+            Err(bytes)
+        }
+    })
+    .await;
+
+    let at = clock::now();
+    let short = format!("/clusters/test/locks/at?path=/short&at={at}");
+    let free = console.get(&short).await;
+    assert!(free.json::<LockBody>().lock.is_free());
+    assert_eq!(free.headers[STATUS_HEADER], "past");
+    assert_eq!(period(&console).await.thinned, []);
+
+    drop(noisy);
+    wait_for_children(&client, "/", 3).await;
+    console.write_config("[history]\nmax_mib = 2\n");
+    console.restart().await;
+    let thinned = eventually("the recording is thinned out", TIMEOUT, async || {
+        let period = period(&console).await;
+        let fits = !period.thinned.is_empty() && period.bytes < 2 * 1024 * 1024;
+        if fits { Ok(period) } else { Err(period) }
+    })
+    .await;
+    assert!(thinned.since == since && thinned.full_since > Some(at));
+
+    assert_eq!(
+        sessions_at(&console, at).await,
+        [zookeeper::session_id(&client)]
+    );
+    let unknown = console.get(&short).await;
+    assert_eq!(unknown.headers[STATUS_HEADER], "thinned");
+    assert_eq!(unknown.error_response().code, RefusalCode::BeforeHistory);
+
+    let family: FamilyStatistics = console
+        .get_json("/clusters/test/history/family?path=/short")
+        .await;
+    assert!(
+        family.acquisitions == 1 && family.held.is_some(),
+        "{family:?}"
+    );
 }
 
 #[tokio::test]

@@ -150,6 +150,11 @@ impl VisibleCluster {
         self.cluster.unredacted.recorder().gap_at(at)
     }
 
+    /// Whether the recording of this time lacks short holds.
+    pub fn is_thinned_at(&self, at: Timestamp) -> bool {
+        self.cluster.unredacted.recorder().kept_at(at).is_some()
+    }
+
     /// The health of the ZooKeeper servers.
     pub fn ensemble(&self) -> Ensemble {
         self.redact_ensemble(Ensemble::clone(
@@ -229,7 +234,8 @@ impl VisibleCluster {
 
         // Incidents outlive the recording, and an outage is a gap in it.
         let revision = self.revision_at(Some(at)).await.ok();
-        let is_recorded = revision.is_some() && self.gap_at(at).is_none();
+        let is_recorded =
+            revision.is_some() && self.gap_at(at).is_none() && !self.is_thinned_at(at);
 
         let causes = revision.map(|revision| revision.get(&CausesQuery));
         Problems::past(

@@ -59,6 +59,7 @@ impl Source {
         matches!(
             self.freshness.status,
             DataStatus::Past
+                | DataStatus::Thinned
                 | DataStatus::Files
                 | DataStatus::Mirror(ClusterStatus::Live | ClusterStatus::ReadOnly)
         )
@@ -103,7 +104,10 @@ impl Source {
 
     /// The limits of the present mirror.
     fn notices(&self) -> Vec<String> {
-        if self.freshness.status == DataStatus::Past {
+        if matches!(
+            self.freshness.status,
+            DataStatus::Past | DataStatus::Thinned
+        ) {
             return Vec::new();
         }
         let Some(info) = &self.info else {
@@ -172,6 +176,9 @@ impl Source {
         match self.freshness.status {
             DataStatus::Mirror(ClusterStatus::Live) => format!("Live. {age}"),
             DataStatus::Past => format!("From the recording. {age}"),
+            DataStatus::Thinned => format!(
+                "Warning: from a thinned part of the recording, which lacks short holds. A lock that is missing may have been held. {age}"
+            ),
             DataStatus::Files => self
                 .files
                 .map_or_else(|| "From files.".to_owned(), FilesMoment::sentence),
@@ -210,6 +217,7 @@ impl Source {
                 ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::Failed,
             )
             | DataStatus::Files
+            | DataStatus::Thinned
             | DataStatus::Past => error.unwrap_or("The connection was interrupted."),
         };
         format!("{}.", cause.trim_end_matches('.'))

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::duration::{Elapsed, format_duration, format_usual_hold};
 use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
+use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{
@@ -628,6 +628,11 @@ fn history(mut timeline: LockTimeline) -> String {
             "No data from {since:#} to {:#}. {cause}\n",
             until.unwrap_or(timeline.to)
         );
+    }
+
+    for ThinnedPeriod { since, until, kept } in timeline.thinned {
+        let explanation = kept.explanation();
+        text += &format!("Thinned out from {since:#} to {until:#}. {explanation}\n");
     }
 
     match timeline.durations.missed {

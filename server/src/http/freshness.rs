@@ -138,7 +138,10 @@ fn present(before: Observation, after: Observation, elapsed: Duration) -> Freshn
 fn past(cluster: &VisibleCluster, at: Timestamp) -> Freshness {
     let recorded = cluster.gap_at(at).map_or(at, |gap| gap.since);
     Freshness {
-        status: DataStatus::Past,
+        status: match cluster.is_thinned_at(at) {
+            true => DataStatus::Thinned,
+            false => DataStatus::Past,
+        },
         age_ms: Some(recorded.millis_until(clock::now())),
     }
 }

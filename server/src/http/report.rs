@@ -197,9 +197,11 @@ impl Report {
         ))
     }
 
-    /// Whether the timelines have every lock and contender, and no gap.
+    /// Whether the timelines have every lock and contender, no gap and no thinned period.
     fn is_recorded(&self) -> bool {
-        let is_whole = |timeline: &LockTimeline| timeline.left_out == 0 && timeline.gaps.is_empty();
+        let is_whole = |timeline: &LockTimeline| {
+            timeline.left_out == 0 && timeline.gaps.is_empty() && timeline.thinned.is_empty()
+        };
         self.timelines.len() == self.lock_count && self.timelines.iter().all(is_whole)
     }
 

@@ -1,15 +1,19 @@
 //! Records the holders and waiters of each lock, so that the console can show any moment of the last days.
 //!
 //! One thread for each cluster writes the differences between successive revisions to SQLite files in `history/CLUSTER`. Each file
-//! describes its whole period, because it begins with a copy of everything that existed. So the oldest files can be deleted.
+//! describes its whole period, because it begins with a copy of everything that existed. So old files can be thinned out or deleted.
 
 mod block;
 pub(crate) mod blocked_time;
+mod budget;
 mod changes;
 pub(crate) mod contention;
 mod durations;
 mod ends;
+pub(crate) mod families;
 mod file;
+#[cfg(test)]
+mod fortnight;
 mod lock_filter;
 pub(crate) mod marks;
 mod periods;
@@ -18,9 +22,11 @@ mod reader;
 pub(crate) mod released_holders;
 pub(crate) mod servers;
 pub(crate) mod summary;
+mod tenures;
 #[cfg(test)]
 mod tests;
 mod thinned_copy;
+mod thinning;
 mod timeline;
 pub(crate) mod usual_holds;
 mod writer;
@@ -42,10 +48,13 @@ use zooscope_host::schema::VersionError;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::cluster::MirrorError;
-use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap};
+use zooscope_protocol::history::{
+    Direction, KeptHolds, RecordedPeriod, RecordingGap, ThinnedPeriod,
+};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
 
 use self::blocked_time::BlockedTime;
+use self::budget::Growth;
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
 use crate::demand::Demand;
 use crate::files::FilesReader;
@@ -71,6 +80,7 @@ pub struct Recorder {
     clock: Clock,
     retention: Arc<RetentionClock>,
     periods: Arc<Mutex<Periods>>,
+    growth: Mutex<Growth>,
     readers: Arc<Semaphore>,
     /// The recording thread adds up the waits, and the monitor saves them.
     pub(crate) blocked: Mutex<BlockedTime>,
@@ -98,6 +108,10 @@ impl Recorder {
         let masks = options.masks.clone();
         let writer = RecordingThread::new(recorder.clone(), mirror.clone(), demand.clone(), masks);
         mirror.record_to(sender);
+        if options.history.keep_days > 0 {
+            tasks.spawn(recorder.clone().enforce_limit(stop.clone()));
+        }
+
         let stop = stop.clone();
         tasks.spawn_blocking(move || writer.run(&revisions, &stop));
 
@@ -125,6 +139,7 @@ impl Recorder {
             limits: options.history,
             clock: mirror.clock().clone(),
             retention: retention.clone(),
+            growth: Mutex::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             blocked: Mutex::default(),
             expired: Mutex::default(),
@@ -138,8 +153,13 @@ impl Recorder {
         let gaps = self.all_gaps();
         let pending = self.pending_period().map(|gap| gap.since);
 
+        let forecast = self.forecast();
+
         let periods = self.periods.lock();
         RecordedPeriod {
+            full_since: periods.full_since().into_iter().chain(pending).min(),
+            thinned: periods.thinned(),
+            forecast,
             since: periods
                 .files
                 .iter()
@@ -251,14 +271,17 @@ impl Recorder {
         let thresholds = *newest.thresholds;
         let usual_holds = newest.usual_holds().clone();
         let revision = self.read(move |periods| {
-            let moment = unless_damaged(periods, &file, reader::read_moment(&file.path, at))?;
-            Ok(moment.map(|moment| {
-                let moment = RecordedMoment {
-                    usual_holds,
-                    ..moment
-                };
-                Revision::recorded(info, at, moment).with_thresholds(thresholds)
-            }))
+            let read = thinning::read_moment(&file.path, at, || periods.lock().kept_in(&file.path));
+            Ok(
+                unless_damaged(periods, &file, read)?.map(|(moment, thinned)| {
+                    let info = ClusterInfo { thinned, ..info };
+                    let moment = RecordedMoment {
+                        usual_holds,
+                        ..moment
+                    };
+                    Revision::recorded(info, at, moment).with_thresholds(thresholds)
+                }),
+            )
         });
 
         let Some(revision) = revision.await? else {
@@ -354,6 +377,7 @@ impl Recorder {
 
         // Reading may have found a damaged file.
         records.gaps = self.gaps(from, to);
+        records.thinned = self.thinned(from, to);
         records.known_until = to.min(self.clock.now());
         Ok(records)
     }
@@ -397,13 +421,14 @@ impl Recorder {
         })
     }
 
-    /// Deletes old files. Returns whether the disk has room for new ones. The recording of a data directory is kept whole.
+    /// Deletes expired files. Returns whether the disk has room for new ones. The recording of a data directory is kept whole.
     fn make_room(&self) -> bool {
         self.files.is_some()
-            || self
-                .periods
-                .lock()
-                .make_room(&self.folder, self.limits, self.retention_time())
+            || self.periods.lock().make_room(
+                &self.folder,
+                self.limits.keep_days,
+                self.retention_time(),
+            )
     }
 
     /// The time by which saved data expires. Nothing of a data directory does.
@@ -417,6 +442,22 @@ impl Recorder {
     /// Why nothing was recorded at this time. `None` if it was recorded, or is before the recording.
     pub fn gap_at(&self, at: Timestamp) -> Option<RecordingGap> {
         self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
+    }
+
+    /// The holds that remain of this time. `None` unless it was thinned out.
+    pub fn kept_at(&self, at: Timestamp) -> Option<KeptHolds> {
+        self.periods.lock().file_at(at)?.kept
+    }
+
+    /// Whether a part of a range lacks short holds.
+    pub fn is_thinned(&self, from: Timestamp, to: Timestamp) -> bool {
+        !self.thinned(from, to).is_empty()
+    }
+
+    fn thinned(&self, from: Timestamp, to: Timestamp) -> Vec<ThinnedPeriod> {
+        let mut periods = self.periods.lock().thinned();
+        periods.retain(|period| period.since < to && from < period.until);
+        periods
     }
 
     /// The times without a recording in a range, the oldest first.

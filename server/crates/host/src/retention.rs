@@ -25,6 +25,7 @@ pub struct RetentionClock {
     path: PathBuf,
     wall_clock: Clock,
     last: Mutex<ClockReading>,
+    is_simulated: bool,
 }
 
 impl RetentionClock {
@@ -43,11 +44,20 @@ impl RetentionClock {
                 instant: Instant::now(),
                 time,
             }),
+            is_simulated: false,
         };
         if saved.is_none() {
             clock.save();
         }
         clock
+    }
+
+    /// Follows a simulated clock at any speed, so that a test can let weeks pass.
+    pub fn simulated(data_dir: &Path, clock: Clock) -> Self {
+        Self {
+            is_simulated: true,
+            ..Self::open(data_dir, clock)
+        }
     }
 
     /// Whether a console has ever started on this data folder.
@@ -58,6 +68,10 @@ impl RetentionClock {
     /// Never later than the wall clock.
     pub fn now(&self) -> Timestamp {
         let now = self.wall_clock.read();
+        if self.is_simulated {
+            return now.time;
+        }
+
         self.advance(now).min(now.time)
     }
 
@@ -123,6 +137,7 @@ mod tests {
             path: PathBuf::new(),
             wall_clock: wall_clock(),
             last,
+            is_simulated: false,
         };
 
         let advance = |seconds: u64, wall_ms: i64| {

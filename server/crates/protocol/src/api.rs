@@ -42,13 +42,15 @@ pub struct Freshness {
     pub age_ms: Option<u64>,
 }
 
-/// The source of a response: `past`, `files`, or the status of the mirror.
+/// The source of a response: `past`, `thinned`, `files`, or the status of the mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DataStatus {
     /// The recording, because the request has the parameter `at`.
     Past,
+    /// The same, but that time was thinned out: a lock that is missing may have been held.
+    Thinned,
     /// A data directory, with or without `at`.
     Files,
     #[serde(untagged)]

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::fact::{Statement, Verbatim, fact};
 use crate::files::{FilesInfo, Opening};
 use crate::gap::GapCause;
+use crate::history::KeptHolds;
 use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.
@@ -36,6 +37,8 @@ pub struct ClusterInfo {
     pub fallback: Option<Fallback>,
     /// Set for an hour after the ensemble has gone back to an earlier state.
     pub rollback: Option<Rollback>,
+    /// Set if the shown moment of the past was thinned out. Locks, holders and sessions may then be missing.
+    pub thinned: Option<KeptHolds>,
     /// Whether there are znodes that the console may not read. It cannot see locks and queues below them.
     pub has_private_znodes: bool,
     /// Whether subtrees are left out. Their locks, queues and ephemeral znodes are in no list and no count.

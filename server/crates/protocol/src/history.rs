@@ -25,12 +25,76 @@ pub enum Direction {
 pub struct RecordedPeriod {
     /// The oldest moment that can be opened. `None` before anything was recorded.
     pub since: Option<Timestamp>,
+    /// From this time on, the recording has every hold. It is `since` unless older periods were thinned out.
+    pub full_since: Option<Timestamp>,
+    /// The oldest first.
+    pub thinned: Vec<ThinnedPeriod>,
+    /// `None` in the console's first minutes, if history is turned off, and for a data directory.
+    pub forecast: Option<RecordingForecast>,
     /// The size of the recording on disk.
     pub bytes: u64,
     /// The number of revisions that were not recorded, because the disk was too slow.
     pub dropped: u64,
     /// The oldest first.
     pub gaps: Vec<RecordingGap>,
+}
+
+/// How far the recording will reach if it goes on growing as in the last 24 hours, or since the console started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RecordingForecast {
+    /// Before anything is thinned out.
+    pub bytes_per_day: u64,
+    /// The configured limit.
+    pub max_bytes: u64,
+    /// For how long every hold is kept. Contended holds of older periods may later shorten it to a day.
+    pub full_detail_ms: u64,
+    /// For how long at least the long holds are kept. `None` until enough was thinned out to tell.
+    pub reach_ms: Option<u64>,
+}
+
+/// A time from which short holds were removed to save space. A lock without a recorded holder may have been held.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ThinnedPeriod {
+    pub since: Timestamp,
+    pub until: Timestamp,
+    pub kept: KeptHolds,
+}
+
+impl ThinnedPeriod {
+    /// Includes `since`, excludes `until`.
+    pub fn contains(&self, at: Timestamp) -> bool {
+        (self.since..self.until).contains(&at)
+    }
+}
+
+/// The holds that remain in a thinned period, each with the clients that waited meanwhile. Members of groups do not remain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum KeptHolds {
+    /// Holds and waits of at least ten seconds, and those that an action or an expired session has ended.
+    Long,
+    /// Also all holds for which a client waited.
+    Contended,
+}
+
+impl KeptHolds {
+    /// From the arrival of a client to its end. Every incident lasts at least as long.
+    pub const LONG_MS: u64 = 10_000;
+
+    /// What a thinned period shows, and what it lacks.
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Self::Long => {
+                "Only holds and waits of at least 10\u{a0}s were kept, so a lock without a holder may have been held briefly."
+            }
+            Self::Contended => {
+                "Only holds that had waiters or lasted at least 10\u{a0}s were kept, so a lock without a holder may have been held briefly."
+            }
+        }
+    }
 }
 
 /// A time without a recording.
@@ -125,7 +189,9 @@ pub struct LockTimeline {
     pub left_out: u32,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
-    /// Durations in the range.
+    /// The parts of the range that lack short holds, the oldest first.
+    pub thinned: Vec<ThinnedPeriod>,
+    /// Durations in the range, without those that ended in a thinned period.
     pub durations: LockDurations,
     /// Acquisitions over time.
     pub throughput: LockThroughput,
@@ -171,8 +237,8 @@ pub struct LockThroughput {
     pub from: Timestamp,
     /// The width of a column, in whole seconds.
     pub column_ms: u64,
-    /// The acquisitions that the console saw in each column, and the contenders that were too short to record. In a gap, 0 means
-    /// unknown.
+    /// The acquisitions that the console saw in each column, and the contenders that were too short to record. In a gap or a
+    /// thinned period, 0 means unknown.
     pub acquisitions: Vec<u64>,
 }
 
@@ -198,6 +264,34 @@ pub struct LockDurations {
     pub held_histogram: Vec<u32>,
     /// The number of waits, in the same buckets.
     pub waited_histogram: Vec<u32>,
+}
+
+/// How often the locks of a family were acquired, and how long they were held and awaited. It is kept for 14 days, and includes the
+/// holds that were thinned out.
+///
+/// A hold or wait counts when it ends, if the console saw its start. Percentiles are within 4 % of the true value, and maxima are exact.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FamilyStatistics {
+    /// The pattern of the family, or the path of a lock whose name has no number or id.
+    pub pattern: ZnodePath,
+    /// The range is widened to whole minutes, after two hours to ten minutes, and after a day to hours.
+    pub from: Timestamp,
+    /// At most the present.
+    pub to: Timestamp,
+    /// For how long the console was counting. If it is 0, all values are unknown, for example because the policy may hide members.
+    pub recorded_ms: u64,
+    /// Counted like the `rate` of a lock, so it includes holds that were too short to record.
+    pub acquisitions: u64,
+    /// From acquisition to end.
+    pub held: Option<Percentiles>,
+    /// From arrival to acquisition, or until the client gave up.
+    pub waited: Option<Percentiles>,
+    /// In the buckets of [`LockDurations`].
+    pub held_histogram: Vec<u32>,
+    pub waited_histogram: Vec<u32>,
+    /// Whether holds may be missing, because more than 500 families were in use at once. Those with the most holds are kept.
+    pub is_partial: bool,
 }
 
 /// The position of a duration on the logarithmic scale of the histograms of [`LockDurations`]. Its whole part is the bucket.

@@ -1,4 +1,4 @@
-//! The recorded past: its period, the changes of locks, their timelines, the charts of queues, and the contention map.
+//! The recorded past: its period, the changes of locks, their timelines and statistics, the charts of queues, and the contention map.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::ensemble::{LoadHistory, Metric};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{
-    ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
-    RecordedPeriod,
+    ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges,
+    QueueHistory, RecordedPeriod,
 };
 use zooscope_protocol::request::{
-    ContentionRequest, HistoryStepRequest, LoadHistoryRequest, LockTimelineRequest,
-    NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
+    ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest, LoadHistoryRequest,
+    LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
 };
 use zooscope_protocol::view::{IsLockQuery, MemberQuery};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
@@ -67,11 +67,11 @@ impl Read for LockTimelineRequest {
         let lock = self.path;
 
         // Otherwise a refusal because of too many clients would reveal a hidden lock.
+        let recorder = source.unredacted.recorder();
         if !source.visible.visibility.can_see(&lock) {
-            return Err(not_recorded(&lock));
+            return Err(not_recorded(&lock, recorder.is_thinned(from, to)));
         }
 
-        let recorder = source.unredacted.recorder();
         let mut records = recorder.lock_records(lock.clone(), from, to).await?;
 
         // The recording is up to a second behind the mirror, so a new lock is not in it yet.
@@ -91,7 +91,8 @@ impl Read for LockTimelineRequest {
             let revision = Arc::new(records.revision());
             let revision = VisibleRevisions::default().get(revision, &source.visible.visibility);
             if !revision.get(&IsLockQuery(&lock)) {
-                return Err(not_recorded(&lock));
+                let is_thinned = source.unredacted.recorder().is_thinned(from, to);
+                return Err(not_recorded(&lock, is_thinned));
             }
 
             let lock = &lock;
@@ -101,6 +102,21 @@ impl Read for LockTimelineRequest {
                 long_wait_ms: Some(long_wait_s * 1_000),
                 ..records.timeline(limit, member)
             })
+        })
+        .await
+    }
+}
+
+impl Read for FamilyStatisticsRequest {
+    async fn answer(self, source: Source) -> Result<FamilyStatistics, Refusal> {
+        let range = time_range(&source, self.from, self.to)?;
+
+        in_background(move || {
+            let filter = LockFilter(&source.visible.visibility);
+            let monitor = source.unredacted.monitor();
+            monitor
+                .family_statistics(&self.path, range, &filter)
+                .map_err(|error| internal_error("cannot read the statistics of a family", &error))
         })
         .await
     }
@@ -193,7 +209,10 @@ fn time_range(
     }
 }
 
-fn not_recorded(lock: &ZnodePath) -> Refusal {
+fn not_recorded(lock: &ZnodePath, is_thinned: bool) -> Refusal {
     let path = Verbatim::new(lock.as_str());
-    ReadRefusal::LockNotRecorded { path }.into()
+    match is_thinned {
+        true => ReadRefusal::LockThinnedOut { path }.into(),
+        false => ReadRefusal::LockNotRecorded { path }.into(),
+    }
 }

@@ -8,7 +8,7 @@ use zooscope_protocol::view::{
     Deadlock, DeadlocksQuery, FamiliesQuery, IsLockQuery, ListQuery, LockQuery, LockScope,
     LocksQuery,
 };
-use zooscope_protocol::{LockFamily, Refusal, ZnodePath};
+use zooscope_protocol::{LockFamily, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, invalid_path, page_body};
 
@@ -70,7 +70,7 @@ impl Read for LockRequest {
             max_members: usize::MAX,
         });
         let body = LockBody::of_detail(detail, at.unwrap_or_else(|| source.visible.now()));
-        body.ok_or_else(|| missing_lock(&source, &path).into())
+        body.ok_or_else(|| missing_lock(&source, &path, at).into())
     }
 }
 
@@ -81,13 +81,15 @@ impl Read for DeadlocksRequest {
     }
 }
 
-fn missing_lock(source: &Source, lock: &ZnodePath) -> ReadRefusal {
+fn missing_lock(source: &Source, lock: &ZnodePath, at: Option<Timestamp>) -> ReadRefusal {
     if let Some(refusal) = source.visible.left_out(lock) {
         return refusal;
     }
 
     let path = Verbatim::new(lock.as_str());
-    if source.is_unreadable(lock) {
+    if at.is_some_and(|at| source.visible.is_thinned_at(at)) {
+        ReadRefusal::LockThinnedOut { path }
+    } else if source.is_unreadable(lock) {
         ReadRefusal::LockUnreadable { path }
     } else {
         ReadRefusal::NoSuchLock { path }

@@ -13,7 +13,7 @@ use zooscope_host::error_chain;
 use zooscope_model::{ReleasedHolder, Revision, UsualHolds, ensemble_causes, views};
 use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
 use zooscope_protocol::finding::ensemble::EnsembleDown;
-use zooscope_protocol::history::ContentionMap;
+use zooscope_protocol::history::{ContentionMap, FamilyStatistics};
 use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
@@ -29,7 +29,7 @@ use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::recorder::contention::{self, ContentionQuery, PathFilter, contention_map};
 use crate::recorder::summary::SummaryDatabase;
-use crate::recorder::{Recorder, marks};
+use crate::recorder::{Recorder, families, marks};
 use crate::recorder::{released_holders, servers, usual_holds};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -485,6 +485,24 @@ impl Monitor {
         let now = self.mirror.clock().now();
         self.database
             .read(|connection| contention_map(connection, query, now, filter))
+    }
+
+    /// The statistics of the family of a lock, or of a pattern. They are empty if `filter` may hide a member. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn family_statistics(
+        &self,
+        path: &ZnodePath,
+        range: (Timestamp, Timestamp),
+        filter: &dyn PathFilter,
+    ) -> rusqlite::Result<FamilyStatistics> {
+        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
+
+        let now = self.mirror.clock().now();
+        let is_visible = |path: &ZnodePath| filter.can_see_subtree(path);
+        self.database
+            .read(|connection| families::read(connection, path, range, now, is_visible))
     }
 }
 

@@ -1,12 +1,13 @@
-//! Adds up waits and acquisitions by second, from the same changes and times as the timelines of locks.
+//! Adds up waits, acquisitions and the lengths of holds by second, from the same changes and times as the timelines of locks.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use zooscope_model::{RecordedChanges, Revision, views};
+use zooscope_model::{RecordedChanges, Revision, family_pattern, views};
 use zooscope_protocol::{Member, MemberState, Timestamp, ZnodePath};
 
 use super::contention::{Column, OTHER_LOCKS, OTHER_SESSIONS, SECOND_MS, narrowest_column};
+use super::tenures::OpenTenures;
 
 /// Limits the memory of a column.
 const MAX_SUMS: usize = 100_000;
@@ -25,6 +26,7 @@ pub(crate) struct BlockedTime {
     /// By the waiter's znode. Each is counted from a time in the running column.
     open: HashMap<ZnodePath, OpenWait>,
     listed_at: Timestamp,
+    tenures: OpenTenures,
     running: Column,
     finished: Vec<Column>,
 }
@@ -75,6 +77,7 @@ impl BlockedTime {
         self.advance(at);
         self.begin_column(at);
         self.revision = revision;
+        self.tenures = OpenTenures::default();
         self.list_waiters();
     }
 
@@ -89,6 +92,7 @@ impl BlockedTime {
         if let Some(before) = self.revision.replace(revision.clone()) {
             self.add_acquisitions(&before, revision);
         }
+        self.tenures.update(changes, at, &mut self.running.families);
 
         let changed = changes.znodes.iter().map(|change| &change.path);
         for path in changed.chain(&changes.acquired) {
@@ -125,7 +129,7 @@ impl BlockedTime {
             wait.since = at;
         }
 
-        if ended.recorded_ms > 0 || !ended.sums.is_empty() {
+        if ended.recorded_ms > 0 || !ended.sums.is_empty() || !ended.families.is_empty() {
             ended.items = self.revision.as_deref().map(views::item_count);
             self.finished.push(ended);
         }
@@ -162,6 +166,11 @@ impl BlockedTime {
 
     fn add_acquisitions(&mut self, before: &Revision, after: &Revision) {
         for (path, count) in after.acquisitions_since(before) {
+            if path != ZnodePath::root() {
+                let counts = self.running.families.entry(family_pattern(&path));
+                counts.or_default().acquisitions += u64::from(count);
+            }
+
             // A real lock with such a name would only be hidden from more readers than necessary.
             let is_sum = path.name().contains('*') || path == ZnodePath::root();
             let session = if is_sum { OTHER_LOCKS } else { OTHER_SESSIONS };

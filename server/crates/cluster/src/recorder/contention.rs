@@ -14,6 +14,7 @@ use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow, RecordingGap};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
+use super::families::{self, CountsByFamily};
 use super::summary::KEEP_MS;
 
 pub(super) const SECOND_MS: i64 = 1_000;
@@ -69,6 +70,7 @@ pub(crate) struct Column {
     /// The number of items in all queues at its end.
     pub(super) items: Option<u64>,
     pub(super) sums: Sums,
+    pub(super) families: CountsByFamily,
 }
 
 impl Column {
@@ -189,7 +191,7 @@ fn family_of(lock: &ZnodePath) -> Option<ZnodePath> {
     Some(family_pattern(lock)).filter(|pattern| pattern != lock)
 }
 
-/// Adds the parts to the columns of each width. Old columns expire by `retention_time`.
+/// Adds the parts to the columns of each width, and to the statistics of the families. Old columns expire by `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,
     parts: &[Column],
@@ -200,6 +202,14 @@ pub(crate) fn save(
         let address = sessions.client_address(SessionId(session))?;
         Some(host_of(address).to_owned())
     };
+
+    let family_parts = parts.iter().map(|part| families::Part {
+        start: part.start,
+        width: part.width,
+        recorded_ms: part.recorded_ms,
+        counts: &part.families,
+    });
+    families::save(transaction, &Vec::from_iter(family_parts), retention_time)?;
 
     let mut has_expired = false;
     for (width, keep) in COLUMNS {

@@ -6,24 +6,24 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::types::Type;
 use rusqlite::{Connection, ErrorCode};
+use serde::de::DeserializeOwned;
 use zooscope_host::resources::free_bytes;
 use zooscope_host::schema::database_version;
 use zooscope_host::storage::open_read_only;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::gap::GapCause;
-use zooscope_protocol::history::RecordingGap;
+use zooscope_protocol::history::{KeptHolds, RecordingGap, ThinnedPeriod};
 
 use super::file::SCHEMA;
 use super::thinned_copy;
-use crate::options::HistoryLimits;
 
 /// Left free for the audit log, because actions fail if it cannot be written.
-const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
+pub(super) const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// The extension of files that cannot be read.
 const DAMAGED_EXTENSION: &str = "damaged";
 
-const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+pub(super) const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Periods {
@@ -33,6 +33,8 @@ pub(super) struct Periods {
     pub(super) open_gap: Option<RecordingGap>,
     /// The number of revisions that were not recorded.
     pub(super) dropped: u64,
+    /// What thinning and deleting have freed since the console started.
+    pub(super) freed_bytes: u64,
 }
 
 /// A file that describes the state of a cluster at any time of its period.
@@ -47,6 +49,8 @@ pub(super) struct RecordedFile {
     pub(super) gaps: Vec<RecordingGap>,
     /// Whether it was set aside. Its whole period is then a gap.
     pub(super) is_damaged: bool,
+    /// `None` if it has every hold. It is set before the file is thinned out, so check it after a read.
+    pub(super) kept: Option<KeptHolds>,
 }
 
 impl Periods {
@@ -124,6 +128,36 @@ impl Periods {
         earlier.max_by_key(|file| file.until.min(at))
     }
 
+    /// `None` unless this file is thinned out.
+    pub(super) fn kept_in(&self, path: &Path) -> Option<KeptHolds> {
+        self.files.iter().find(|file| file.path == path)?.kept
+    }
+
+    /// The oldest first. Successive files that have kept the same holds are one period.
+    pub(super) fn thinned(&self) -> Vec<ThinnedPeriod> {
+        let runs = self
+            .files
+            .chunk_by(|earlier, later| earlier.kept == later.kept && earlier.until <= later.since);
+        let period = |files: &[RecordedFile]| {
+            Some(ThinnedPeriod {
+                since: files.first()?.since,
+                until: files.last()?.until,
+                kept: files.first()?.kept?,
+            })
+        };
+
+        let mut periods: Vec<ThinnedPeriod> = runs.filter_map(period).collect();
+        periods.sort_by_key(|period| period.since);
+        periods
+    }
+
+    /// The start of the oldest file after which none is thinned out.
+    pub(super) fn full_since(&self) -> Option<Timestamp> {
+        let newest_first = self.files.iter().rev();
+        let full = newest_first.take_while(|file| file.kept.is_none());
+        full.map(|file| file.since).min()
+    }
+
     /// The times without a recording, the oldest first.
     pub(super) fn gaps(&self) -> Vec<RecordingGap> {
         let between = (1..self.files.len()).filter_map(|index| self.gap_before(index));
@@ -195,37 +229,56 @@ impl Periods {
             .collect()
     }
 
-    /// Deletes unreadable files and then the oldest ones, but never the newest one. Returns whether enough of the disk is free.
-    pub(super) fn make_room(
-        &mut self,
-        folder: &Path,
-        limits: HistoryLimits,
-        now: Timestamp,
-    ) -> bool {
-        let oldest = Timestamp(now.0 - i64::from(limits.keep_days) * DAY_MS);
-        let max_bytes = u64::from(limits.max_mib) * 1024 * 1024;
-        let mut unreadable = self.unreadable_files(folder).into_iter();
-        loop {
-            let has_room =
-                folder_bytes(folder) <= max_bytes && free_bytes(folder) >= MIN_FREE_BYTES;
-            if !has_room && let Some(path) = unreadable.next() {
-                remove_file(&path);
-                continue;
-            }
+    /// All files but the newest, which may still be written.
+    pub(super) fn closed_files(&self) -> &[RecordedFile] {
+        self.files.split_last().map_or(&[], |(_, closed)| closed)
+    }
 
-            // A file from a wrong clock may stay for long, and must not keep those after it.
-            let closed = self
-                .files
-                .split_last()
-                .map_or(&[][..], |(_, closed)| closed);
-            match closed
-                .iter()
-                .position(|file| !has_room || file.until < oldest)
-            {
-                Some(index) => remove_file(&self.files.remove(index).path),
-                None => return free_bytes(folder) >= MIN_FREE_BYTES,
+    /// Deletes the oldest file that cannot be read. Returns whether there was one.
+    pub(super) fn delete_unreadable(&mut self, folder: &Path) -> bool {
+        let files = self.unreadable_files(folder);
+        let Some(path) = files.first() else {
+            return false;
+        };
+
+        // One that cannot be deleted must not be tried for ever.
+        self.delete(path);
+        self.unreadable_files(folder).len() < files.len()
+    }
+
+    /// Deletes the oldest closed file. Returns whether there was one.
+    pub(super) fn delete_oldest(&mut self) -> bool {
+        let Some(path) = self.closed_files().first().map(|file| file.path.clone()) else {
+            return false;
+        };
+        self.delete(&path);
+        true
+    }
+
+    fn delete(&mut self, path: &Path) {
+        self.freed_bytes += file_bytes(path) + file_bytes(&path.with_extension(DAMAGED_EXTENSION));
+        self.files.retain(|file| file.path != path);
+        remove_file(path);
+    }
+
+    /// Deletes the files that have expired, and more while the disk is almost full, but never the newest one. Returns whether enough
+    /// of the disk is free.
+    pub(super) fn make_room(&mut self, folder: &Path, keep_days: u32, now: Timestamp) -> bool {
+        let oldest = Timestamp(now.0 - i64::from(keep_days) * DAY_MS);
+
+        // A file from a wrong clock may stay for long, and must not keep those after it.
+        let closed = self.closed_files().iter();
+        let expired = closed.filter(|file| file.until < oldest);
+        for path in Vec::from_iter(expired.map(|file| file.path.clone())) {
+            self.delete(&path);
+        }
+
+        while free_bytes(folder) < MIN_FREE_BYTES {
+            if !self.delete_unreadable(folder) && !self.delete_oldest() {
+                return false;
             }
         }
+        true
     }
 }
 
@@ -270,28 +323,34 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile>
         Ok(RecordingGap {
             since: time(row, 0)?,
             until: Some(time(row, 1)?),
-            cause: parse_cause(&row.get::<_, String>(2)?)?.into(),
+            cause: parse_json::<GapCause>(&row.get::<_, String>(2)?)?.into(),
         })
     })?;
 
     let gaps = gaps.collect::<rusqlite::Result<_>>()?;
-    file.query_row("SELECT since, until, cause FROM period", [], |row| {
-        let since = time(row, 0)?;
-        let until = time(row, 1)?;
-        let cause: Option<String> = row.get(2)?;
-        let cause = cause.as_deref().map(parse_cause).transpose()?;
-        Ok(RecordedFile {
-            path: path.to_owned(),
-            since,
-            until,
-            cause,
-            gaps,
-            is_damaged: false,
-        })
-    })
+    file.query_row(
+        "SELECT since, until, cause, thinned FROM period",
+        [],
+        |row| {
+            let since = time(row, 0)?;
+            let until = time(row, 1)?;
+            let cause: Option<String> = row.get(2)?;
+            let cause = cause.as_deref().map(parse_json).transpose()?;
+            let kept: Option<String> = row.get(3)?;
+            Ok(RecordedFile {
+                path: path.to_owned(),
+                since,
+                until,
+                cause,
+                gaps,
+                is_damaged: false,
+                kept: kept.as_deref().map(parse_json).transpose()?,
+            })
+        },
+    )
 }
 
-fn parse_cause(json: &str) -> rusqlite::Result<GapCause> {
+fn parse_json<T: DeserializeOwned>(json: &str) -> rusqlite::Result<T> {
     const COLUMN: usize = 2;
 
     serde_json::from_str(json).map_err(|error| {
@@ -336,6 +395,11 @@ fn number(path: &Path) -> u32 {
     path.file_stem()
         .and_then(|stem| stem.to_str()?.parse().ok())
         .unwrap_or_default()
+}
+
+/// 0 if the file is missing.
+pub(super) fn file_bytes(path: &Path) -> u64 {
+    path.metadata().map_or(0, |metadata| metadata.len())
 }
 
 pub(super) fn folder_bytes(folder: &Path) -> u64 {

@@ -1,4 +1,4 @@
-//! `history/CLUSTER/summary.db`: contention, incidents and the load of the servers, which are small and therefore kept the longest.
+//! `history/CLUSTER/summary.db`: contention, incidents, the statistics of families and the load of the servers, which are small and therefore kept the longest.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +19,7 @@ pub(super) const FILE: &str = "summary.db";
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES, SERVER_TABLES, COVERAGE, SERVER_COUNT],
+    steps: &[TABLES, SERVER_TABLES, COVERAGE, SERVER_COUNT, FAMILIES],
 };
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
@@ -71,6 +71,21 @@ UPDATE ensemble SET state = json_set(state, '$.count', json((
     ) FROM json_each(state, '$.servers')
 ))) WHERE json_valid(state);
 ";
+
+/// `family` has one row for each column of time and each family of locks that was used in it. `held` and `waited` are histograms in
+/// postcard's format. `is_partial` is 1 if rows were deleted from the column, because it had too many.
+const FAMILIES: &str = "
+CREATE TABLE family_column (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, recorded_ms INTEGER NOT NULL, is_partial INTEGER NOT NULL, PRIMARY KEY (width, start)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE family (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, pattern TEXT NOT NULL, acquisitions INTEGER NOT NULL, held BLOB NOT NULL,
+    waited BLOB NOT NULL, PRIMARY KEY (width, start, pattern)
+) STRICT, WITHOUT ROWID;
+";
+
+/// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
+const MAX_LOG_PAGES: u32 = 48;
 
 #[derive(Debug)]
 pub(crate) struct SummaryDatabase {
@@ -174,7 +189,10 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     }
 
     private_file().append(true).open(path).ok();
-    SCHEMA.open(path, "normal")
+    let connection = SCHEMA.open(path, "normal")?;
+    connection.pragma_update(None, "wal_autocheckpoint", MAX_LOG_PAGES)?;
+    connection.set_prepared_statement_cache_capacity(32);
+    Ok(connection)
 }
 
 /// Renames a damaged file, and opens a new one.

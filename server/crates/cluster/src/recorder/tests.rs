@@ -20,7 +20,6 @@ use super::periods::{Periods, RecordedFile};
 use super::queues::QueueColumns;
 use super::reader::{nearest_change, read_lock, read_moment};
 use super::timeline::LockRecords;
-use crate::options::HistoryLimits;
 
 fn path(text: &str) -> ZnodePath {
     ZnodePath::parse(text).unwrap()
@@ -429,14 +428,8 @@ fn damaged_files_are_deleted_to_make_room() {
     assert_eq!((periods.files.len(), exist()), (0, [true, true]));
     assert_eq!(periods.next_path(folder), folder.join("000003.db"));
 
-    periods.make_room(
-        folder,
-        HistoryLimits {
-            keep_days: 1,
-            max_mib: 0,
-        },
-        Timestamp(0),
-    );
+    assert!(periods.delete_unreadable(folder));
+    assert!(!periods.delete_unreadable(folder));
     assert_eq!(exist(), [false, true], "the newest one stays");
 }
 
@@ -448,6 +441,7 @@ fn file(since: i64, until: i64, cause: Option<GapCause>) -> RecordedFile {
         cause,
         gaps: Vec::new(),
         is_damaged: false,
+        kept: None,
     }
 }
 
@@ -531,14 +525,7 @@ fn file_from_the_future_does_not_keep_older_ones() {
         ..Periods::default()
     };
 
-    periods.make_room(
-        folder.path(),
-        HistoryLimits {
-            keep_days: 2,
-            max_mib: 1,
-        },
-        Timestamp(10 * DAY_MS),
-    );
+    periods.make_room(folder.path(), 2, Timestamp(10 * DAY_MS));
 
     assert_eq!(
         periods

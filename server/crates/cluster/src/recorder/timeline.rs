@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use zooscope_model::{RecordedMoment, Revision};
-use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap};
+use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod};
 use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::durations::{Observation, Tenure};
 use super::reader::{LockFile, ZnodeRecord};
+use super::tenures::is_semaphore_request;
 
 /// The records of a lock in a range of time.
 #[derive(Debug)]
@@ -18,6 +19,7 @@ pub struct LockRecords {
     /// The end of the range, or the present if that is earlier.
     pub(super) known_until: Timestamp,
     pub(super) gaps: Vec<RecordingGap>,
+    pub(super) thinned: Vec<ThinnedPeriod>,
     moment: RecordedMoment,
     contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
@@ -34,6 +36,7 @@ impl LockRecords {
             to,
             known_until: to,
             gaps: Vec::new(),
+            thinned: Vec::new(),
             moment: RecordedMoment::default(),
             contenders: BTreeMap::new(),
             superseded: Vec::new(),
@@ -143,11 +146,19 @@ impl LockRecords {
             to,
             known_until,
             gaps,
+            thinned,
             contenders,
             superseded,
-            missed,
+            mut missed,
             ..
         } = self;
+
+        // The holds that remain in a thinned period are the longest, and would distort the statistics.
+        let is_full = |at: Timestamp| !thinned.iter().any(|period| period.contains(at));
+        let is_counted = |tenure: &Tenure| is_full(tenure.ended.unwrap_or(to).min(known_until));
+        if let Some(missed) = &mut missed {
+            missed.retain(|(at, _)| is_full(*at));
+        }
 
         // The directory of a single znode also counts its siblings.
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
@@ -166,7 +177,7 @@ impl LockRecords {
             from,
             to: known_until,
             gaps: &gaps,
-            tenures: contenders.iter().map(tenure).collect(),
+            tenures: contenders.iter().map(tenure).filter(is_counted).collect(),
             missed,
         };
         let durations = observation.durations();
@@ -193,6 +204,7 @@ impl LockRecords {
             contenders,
             left_out,
             gaps,
+            thinned,
             durations,
             throughput,
             long_wait_ms: None,
@@ -253,14 +265,9 @@ fn merge_semaphore_znodes(
     lock: &ZnodePath,
     contenders: Vec<(ZnodeRecord, Member)>,
 ) -> Vec<(ZnodeRecord, Member)> {
-    let is_request = |path: &ZnodePath| {
-        let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
-        path != lock && path.parent().is_some_and(is_part)
-    };
-
     let (requests, mut merged): (Vec<_>, Vec<_>) = contenders
         .into_iter()
-        .partition(|(contender, _)| is_request(&contender.path));
+        .partition(|(contender, _)| is_semaphore_request(&contender.path, lock));
     let leases = merged.iter().enumerate();
     let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> = leases
         .map(|(index, (lease, member))| ((member.session, lease.since), index))

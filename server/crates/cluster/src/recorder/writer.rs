@@ -494,6 +494,7 @@ impl RecordingThread {
             cause,
             gaps: Vec::new(),
             is_damaged: false,
+            kept: None,
         });
 
         Ok(())

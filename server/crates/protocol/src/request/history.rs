@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 use super::Request;
 use crate::ensemble::LoadHistory;
 use crate::history::{
-    ContentionBy, ContentionMap, Direction, HistoryStep, LockTimeline, NearbyChanges, QueueHistory,
-    RecordedPeriod,
+    ContentionBy, ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline,
+    NearbyChanges, QueueHistory, RecordedPeriod,
 };
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{Timestamp, ZnodePath};
 
-/// The start, the size and the gaps of the recording.
+/// The start, the size, the gaps and the thinned periods of the recording.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordedPeriodRequest {}
@@ -75,6 +75,24 @@ impl Request for LockTimelineRequest {
     type Answer = LockTimeline;
 }
 
+/// The rate and the percentiles of a family of locks in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct FamilyStatisticsRequest {
+    /// The pattern of the family, such as `/locks/order-*`, or the path of one of its locks.
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for FamilyStatisticsRequest {
+    const PATH: &str = "/clusters/{cluster}/history/family";
+    type Answer = FamilyStatistics;
+}
+
 /// The depth, the age of the oldest item, the rates and the consumers of a queue in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -131,6 +149,9 @@ impl Request for ContentionRequest {
 }
 
 nothing_to_redact!(HistoryStep);
+
+// The pattern follows from the request, and a family with hidden members has no values.
+nothing_to_redact!(FamilyStatistics);
 
 impl Redact for RecordedPeriod {
     fn redact(&mut self, reader: &dyn Reader) {

@@ -71,6 +71,9 @@ reasons! {
         #[refusal(NoLock, "no lock was recorded at `{path}` in this time range")]
         LockNotRecorded { path: Verbatim },
 
+        #[refusal(BeforeHistory, "the recording of this time was thinned out, and has no holds of `{path}`; the lock may have been held briefly")]
+        LockThinnedOut { path: Verbatim },
+
         #[refusal(BadRequest, "this time range has too many clients; choose a shorter one")]
         TooManyClients,
 

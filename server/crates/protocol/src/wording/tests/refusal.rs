@@ -174,6 +174,9 @@ fn read_refusals() {
         LockNotRecorded {
             path: Verbatim::new("/app/config"),
         },
+        LockThinnedOut {
+            path: Verbatim::new("/app/config"),
+        },
         TooManyClients,
         TimeInFuture,
         MomentNotRecordedYet,

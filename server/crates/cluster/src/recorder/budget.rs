@@ -1,0 +1,293 @@
+//! Keeps the recording within `history.max_mib`, and forecasts how far it will reach.
+//!
+//! While there is room, nothing is thinned out. Otherwise the last day's holds come first, then the long holds of older days, then their
+//! contended holds.
+
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+use zooscope_host::resources::free_bytes;
+use zooscope_host::{clock, error_chain};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::history::{KeptHolds, RecordingForecast};
+
+use super::file::Error;
+use super::periods::{
+    DAY_MS, MIN_FREE_BYTES, RecordedFile, file_bytes, folder_bytes, is_damage, remove_file,
+};
+use super::{Recorder, summary, thinning};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Thinning begins this far above the free space at which files are deleted.
+const DISK_MARGIN_BYTES: u64 = 64 * 1024 * 1024;
+const GROWTH_SAMPLE_MS: u64 = 60_000;
+
+/// The next step towards a smaller recording.
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    /// With the index of the file.
+    Thin(usize, KeptHolds),
+    DeleteOldest,
+}
+
+/// The bytes that were written until each minute of the last day.
+#[derive(Debug, Default)]
+pub(super) struct Growth {
+    samples: VecDeque<(Timestamp, u64)>,
+    /// The first minute does not count: it has the snapshot of a new file, and SQLite's logs reach their size.
+    started: Option<Timestamp>,
+}
+
+impl Recorder {
+    /// Thinning a file takes seconds, so the recording thread cannot do it.
+    pub(super) async fn enforce_limit(self: Arc<Self>, stop: CancellationToken) {
+        let mut ticks = clock::ticks(CHECK_INTERVAL);
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+            let recorder = self.clone();
+            let stop = stop.clone();
+            let fitting = tokio::task::spawn_blocking(move || recorder.fit_into_limit(&stop));
+
+            if let Err(error) = fitting.await {
+                tracing::error!(%error, "cannot thin out the recording");
+            }
+        }
+    }
+
+    /// Thins out or deletes closed files until the recording fits. Blocks.
+    pub(super) fn fit_into_limit(&self, stop: &CancellationToken) {
+        let periods = self.periods.lock();
+        let written = periods.freed_bytes + folder_bytes(&self.folder);
+        let has_files = !periods.files.is_empty();
+        drop(periods);
+
+        if has_files {
+            self.growth.lock().add(self.clock.now(), written);
+        }
+
+        while !stop.is_cancelled() && !self.has_room() && self.shrink() {}
+    }
+
+    /// The rest of the limit takes what is written while a file is thinned out, and the copy of that file.
+    fn usable_bytes(&self) -> u64 {
+        self.max_bytes() / 16 * 15
+    }
+
+    fn max_bytes(&self) -> u64 {
+        u64::from(self.limits.max_mib) * 1024 * 1024
+    }
+
+    fn is_within_limit(&self) -> bool {
+        folder_bytes(&self.folder) <= self.usable_bytes()
+    }
+
+    fn has_room(&self) -> bool {
+        self.is_within_limit() && free_bytes(&self.folder) >= MIN_FREE_BYTES + DISK_MARGIN_BYTES
+    }
+
+    /// Takes one step. Returns whether another one may help.
+    fn shrink(&self) -> bool {
+        let mut periods = self.periods.lock();
+        if periods.delete_unreadable(&self.folder) {
+            return true;
+        }
+
+        let closed = periods.closed_files();
+        let size = |file: &RecordedFile| file_bytes(&file.path);
+        let (index, kept) = match next_step(closed, size, self.max_bytes(), self.clock.now()) {
+            Step::Thin(index, kept) => (index, kept),
+            // The recording thread deletes files if the disk gets still fuller.
+            Step::DeleteOldest => return !self.is_within_limit() && periods.delete_oldest(),
+        };
+
+        let file = &mut periods.files[index];
+        let earlier = file.kept.replace(kept);
+        let path = file.path.clone();
+        drop(periods);
+
+        let size_before = file_bytes(&path);
+        if let Err(error) = thinning::thin_out(&path, kept) {
+            return self.give_up_thinning(&path, earlier, &error);
+        }
+
+        let mut periods = self.periods.lock();
+        if periods.files.iter().any(|file| file.path == path) {
+            periods.freed_bytes += size_before.saturating_sub(file_bytes(&path));
+        } else {
+            // It was deleted in the meantime, and the copy has brought it back.
+            remove_file(&path);
+        }
+        true
+    }
+
+    /// The limit also holds if a file cannot be thinned out. Returns whether another step may help.
+    fn give_up_thinning(&self, path: &Path, earlier: Option<KeptHolds>, error: &Error) -> bool {
+        let mut periods = self.periods.lock();
+        let Some(file) = periods.files.iter_mut().find(|file| file.path == path) else {
+            // It was deleted in the meantime.
+            return true;
+        };
+        file.kept = earlier;
+
+        if let Error::Database(error) = error
+            && is_damage(error)
+        {
+            periods.set_aside(path, error);
+            return true;
+        }
+
+        let error = error_chain(error);
+        tracing::error!(path = %path.display(), error, "cannot thin out a file of the recording");
+        folder_bytes(&self.folder) > self.max_bytes() && periods.delete_oldest()
+    }
+
+    /// `None` until the growth has been measured.
+    pub(super) fn forecast(&self) -> Option<RecordingForecast> {
+        let bytes_per_day = self.growth.lock().bytes_per_day()?;
+        let keep_ms = u64::from(self.limits.keep_days) * DAY_MS.unsigned_abs();
+        let lasts_ms = |bytes: u64, bytes_per_day: f64| {
+            let days = bytes as f64 / bytes_per_day.max(1.0);
+            keep_ms.min((days * DAY_MS as f64) as u64)
+        };
+
+        let mut thinned = self.periods.lock().files.clone();
+        thinned.retain(|file| file.kept.is_some());
+        let thinned_bytes: u64 = thinned.iter().map(|file| file_bytes(&file.path)).sum();
+        let others = thinned_bytes + file_bytes(&self.folder.join(summary::FILE));
+        let room = self.usable_bytes().saturating_sub(others);
+        let full_detail_ms = lasts_ms(room, bytes_per_day as f64);
+
+        // Files with contended holds can still shrink, so they only give a lower bound.
+        let sparsest = thinned.iter().filter_map(|file| file.kept).min();
+        thinned.retain(|file| file.kept == sparsest);
+        let thinned_ms = density(&thinned).map_or(0, |rate| lasts_ms(self.max_bytes() / 2, rate));
+        let reach_ms = keep_ms.min(full_detail_ms + thinned_ms);
+
+        Some(RecordingForecast {
+            bytes_per_day,
+            max_bytes: self.max_bytes(),
+            full_detail_ms,
+            reach_ms: (reach_ms == keep_ms || sparsest == Some(KeptHolds::Long))
+                .then_some(reach_ms),
+        })
+    }
+}
+
+/// Bytes per day. `None` without files.
+fn density(files: &[RecordedFile]) -> Option<f64> {
+    let bytes: u64 = files.iter().map(|file| file_bytes(&file.path)).sum();
+    let lengths = files.iter().map(|file| file.since.millis_until(file.until));
+    let millis: u64 = lengths.sum();
+
+    (millis > 0).then(|| bytes as f64 * DAY_MS as f64 / millis as f64)
+}
+
+/// `closed` is sorted from oldest to newest.
+fn next_step(
+    closed: &[RecordedFile],
+    size: impl Fn(&RecordedFile) -> u64,
+    max_bytes: u64,
+    now: Timestamp,
+) -> Step {
+    let oldest = |kept: Option<KeptHolds>, ended_by: i64| {
+        let is_wanted = |file: &RecordedFile| file.kept == kept && file.until.0 <= ended_by;
+        closed
+            .iter()
+            .position(|file| is_wanted(file) && !file.is_damaged)
+    };
+
+    if let Some(index) = oldest(None, now.0 - DAY_MS) {
+        return Step::Thin(index, KeptHolds::Contended);
+    }
+    if let Some(index) = oldest(Some(KeptHolds::Contended), i64::MAX) {
+        return Step::Thin(index, KeptHolds::Long);
+    }
+
+    // Not even a day fits beside the long holds, so each gets half of the room.
+    let thinned = closed.iter().filter(|file| file.kept.is_some());
+    let thinned_bytes: u64 = thinned.map(size).sum();
+    match oldest(None, i64::MAX) {
+        Some(index) if thinned_bytes <= max_bytes / 2 => Step::Thin(index, KeptHolds::Long),
+        _ => Step::DeleteOldest,
+    }
+}
+
+impl Growth {
+    fn add(&mut self, at: Timestamp, written_bytes: u64) {
+        let started = *self.started.get_or_insert(at);
+        let last = self.samples.back().map_or(started, |(last, _)| *last);
+        if at < last {
+            // The clock was set back.
+            *self = Self::default();
+        } else if last.millis_until(at) >= GROWTH_SAMPLE_MS {
+            self.samples.push_back((at, written_bytes));
+            let expired = |(sampled, _): &(Timestamp, u64)| sampled.0 < at.0 - DAY_MS;
+            let count = self.samples.partition_point(expired);
+            self.samples.drain(..count);
+        }
+    }
+
+    fn bytes_per_day(&self) -> Option<u64> {
+        let (since, before) = self.samples.front()?;
+        let (until, after) = self.samples.back()?;
+
+        let bytes = u128::from(after.saturating_sub(*before));
+        let millis = u128::from(since.millis_until(*until));
+        let per_day = (bytes * u128::from(DAY_MS.unsigned_abs())).checked_div(millis)?;
+        u64::try_from(per_day).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use KeptHolds::{Contended, Long};
+
+    use super::*;
+
+    /// Each file has its age in hours and one byte.
+    fn step(files: &[(i64, Option<KeptHolds>)], max_bytes: u64) -> Step {
+        let file = |(age, kept): &(i64, Option<KeptHolds>)| RecordedFile {
+            path: "000001.db".into(),
+            since: Timestamp(-(age + 1) * 3_600_000),
+            until: Timestamp(-age * 3_600_000),
+            cause: None,
+            gaps: Vec::new(),
+            is_damaged: false,
+            kept: *kept,
+        };
+        let files: Vec<RecordedFile> = files.iter().map(file).collect();
+        next_step(&files, |_| 1, max_bytes, Timestamp(0))
+    }
+
+    #[test]
+    fn contended_holds_go_before_the_last_day() {
+        let older = [(40, Some(Long)), (30, Some(Contended)), (24, None)];
+        assert_eq!(step(&older, 10), Step::Thin(2, Contended));
+
+        let last_day = [(40, Some(Long)), (30, Some(Contended)), (23, None)];
+        assert_eq!(step(&last_day, 10), Step::Thin(1, Long));
+    }
+
+    #[test]
+    fn long_holds_are_deleted_only_beyond_half_of_the_room() {
+        let files = [(40, Some(Long)), (30, Some(Long)), (23, None)];
+        assert_eq!(step(&files, 4), Step::Thin(2, Long));
+        assert_eq!(step(&files, 3), Step::DeleteOldest);
+        assert_eq!(step(&files[..2], 4), Step::DeleteOldest);
+    }
+
+    #[test]
+    fn growth_ignores_the_first_minute() {
+        let mut growth = Growth::default();
+        let mut add = |seconds: i64, written| {
+            growth.add(Timestamp(seconds * 1_000), written);
+            growth.bytes_per_day()
+        };
+
+        assert_eq!([add(0, 0), add(60, 9_000), add(90, 9_005)], [None; 3]);
+        assert_eq!(add(120, 9_010), Some(14_400));
+        assert_eq!(add(10, 9_020), None, "the clock was set back");
+    }
+}

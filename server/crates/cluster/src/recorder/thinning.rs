@@ -1,0 +1,285 @@
+//! Chooses the rows that remain when a file is thinned out, and reads moments from such a file.
+//!
+//! A waiter without its holder would look like the holder. So a contender that is kept for its own sake, an *anchor*, keeps all
+//! contenders of its lock that it has met. A thinned moment shows a lock only if its line is known to be complete, or has no waiter.
+
+use std::collections::{BTreeSet, HashSet};
+use std::hash::BuildHasher as _;
+use std::path::Path;
+
+use foldhash::quality::RandomState;
+use zooscope_host::storage::open_read_only;
+use zooscope_model::RecordedMoment;
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::KeptHolds;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::file::Error;
+use super::reader::{self, Scope, ZnodeRecord};
+use super::thinned_copy;
+
+/// The anchors of a file. A file can have a million locks, so they are known by hashes. A collision only keeps more rows.
+#[derive(Debug, Default)]
+struct Anchors {
+    hasher: RandomState,
+    /// Sorted, and without overlaps within a lock.
+    windows: Vec<Window>,
+    /// The locks at which a client has waited. At the others, no holder explains another contender.
+    contended: HashSet<u64>,
+    /// The znodes that have earlier rows, because their data has changed.
+    rewritten: HashSet<u64>,
+}
+
+/// A time in which a lock has an anchor. It includes both ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Window {
+    lock: u64,
+    since: Timestamp,
+    until: Timestamp,
+}
+
+/// Replaces a closed file by one that has only these holds. Reads it twice.
+pub(super) fn thin_out(file: &Path, kept: KeptHolds) -> Result<(), Error> {
+    let mut anchors = Anchors::default();
+    reader::for_each_znode(file, |row| anchors.add(&row, kept))?;
+    anchors.merge_windows();
+
+    // Serialising this type cannot fail.
+    let json = serde_json::to_string(&kept).unwrap_or_default();
+    thinned_copy::replace(file, &json, |row| anchors.keeps(row, kept))
+}
+
+impl Anchors {
+    fn add(&mut self, row: &ZnodeRecord, kept: KeptHolds) {
+        let Some(lock) = &row.znode.lock else {
+            return;
+        };
+
+        let lock = self.hash(lock);
+        if has_waited(row) {
+            self.contended.insert(lock);
+        }
+        if !is_anchor(row, kept) {
+            return;
+        }
+
+        self.windows.push(Window {
+            lock,
+            since: start(row),
+            until: end(row),
+        });
+        if start(row) < row.since {
+            self.rewritten.insert(self.znode_hash(row));
+        }
+    }
+
+    fn merge_windows(&mut self) {
+        self.windows.sort_unstable();
+        self.windows.dedup_by(|later, earlier| {
+            let overlaps = later.lock == earlier.lock && later.since <= earlier.until;
+            if overlaps {
+                earlier.until = earlier.until.max(later.until);
+            }
+            overlaps
+        });
+    }
+
+    fn keeps(&self, row: &ZnodeRecord, kept: KeptHolds) -> bool {
+        let Some(lock) = &row.znode.lock else {
+            return owning_lock(&row.path, row.znode.recipe.is_some())
+                .is_some_and(|lock| self.overlaps(self.hash(&lock), row));
+        };
+
+        let lock = self.hash(lock);
+        is_anchor(row, kept)
+            || self.rewritten.contains(&self.znode_hash(row))
+            || self.contended.contains(&lock) && self.overlaps(lock, row)
+    }
+
+    fn overlaps(&self, lock: u64, row: &ZnodeRecord) -> bool {
+        let is_earlier = |window: &Window| (window.lock, window.until) < (lock, row.since);
+        let next = self.windows.get(self.windows.partition_point(is_earlier));
+        next.is_some_and(|window| window.lock == lock && window.since <= end(row))
+    }
+
+    fn hash(&self, lock: &ZnodePath) -> u64 {
+        self.hasher.hash_one(lock.as_str())
+    }
+
+    fn znode_hash(&self, row: &ZnodeRecord) -> u64 {
+        let czxid = row.znode.record.stat.czxid;
+        self.hasher.hash_one((row.path.as_str(), czxid.0))
+    }
+}
+
+/// The lock to which a znode that is no contender may belong.
+fn owning_lock(path: &ZnodePath, is_lock: bool) -> Option<ZnodePath> {
+    match is_lock {
+        true => Some(path.clone()),
+        false => path.parent(),
+    }
+}
+
+/// A row that continues another one has the time of the acquisition, which is then earlier.
+fn start(row: &ZnodeRecord) -> Timestamp {
+    row.acquired.map_or(row.since, |at| at.min(row.since))
+}
+
+/// A row that is open at the end of its file may have lasted for any time.
+fn end(row: &ZnodeRecord) -> Timestamp {
+    row.until.unwrap_or(Timestamp(i64::MAX))
+}
+
+fn has_waited(row: &ZnodeRecord) -> bool {
+    row.acquired.is_none_or(|at| at > row.since)
+}
+
+fn is_anchor(row: &ZnodeRecord, kept: KeptHolds) -> bool {
+    let was_forced = matches!(
+        row.end,
+        Some(ContenderEnd::ConsoleAction | ContenderEnd::Expired)
+    );
+
+    was_forced
+        || start(row).millis_until(end(row)) >= KeptHolds::LONG_MS
+        || kept == KeptHolds::Contended && has_waited(row)
+}
+
+/// A moment, and which holds it has if it was thinned out. `kept` is called after the read, because the file may have been replaced.
+pub(super) fn read_moment(
+    file: &Path,
+    at: Timestamp,
+    kept: impl Fn() -> Option<KeptHolds>,
+) -> rusqlite::Result<(RecordedMoment, Option<KeptHolds>)> {
+    let mut moment = reader::read_moment(file, at)?;
+    if kept().is_none() {
+        return Ok((moment, None));
+    }
+
+    let mut connection = open_read_only(file)?;
+    let scope = Scope {
+        from: at,
+        to: at,
+        lock: None,
+    };
+    let contenders = reader::read_znodes(&*connection.transaction()?, &scope, |row| {
+        row.lock.is_some() && row.since <= at && row.until.is_none_or(|until| until > at)
+    })?;
+
+    let kept = kept().unwrap_or(KeptHolds::Long);
+    let mut locks = known_locks(&contenders, at, kept);
+    locks.retain(|lock| moment.znodes.contains_key(*lock));
+
+    moment.znodes.retain(|path, znode| {
+        let lock = znode.lock.clone();
+        let lock = lock.or_else(|| owning_lock(path, znode.recipe.is_some()));
+        lock.is_some_and(|lock| locks.contains(&lock))
+    });
+    Ok((moment, Some(kept)))
+}
+
+/// The locks whose holders these contenders show truly. None of them is free.
+fn known_locks(contenders: &[ZnodeRecord], at: Timestamp, kept: KeptHolds) -> BTreeSet<&ZnodePath> {
+    let locks_with = |is_wanted: &dyn Fn(&ZnodeRecord) -> bool| -> BTreeSet<&ZnodePath> {
+        let wanted = contenders.iter().filter(|row| is_wanted(row));
+        wanted.filter_map(|row| row.znode.lock.as_ref()).collect()
+    };
+    let awaited = locks_with(&|row| row.acquired.is_none_or(|acquired| acquired > at));
+    let anchored = locks_with(&|row| is_anchor(row, kept));
+
+    let mut locks = locks_with(&|_| true);
+    locks.retain(|lock| anchored.contains(lock) || !awaited.contains(lock));
+    locks
+}
+
+#[cfg(test)]
+mod tests {
+    use KeptHolds::{Contended, Long};
+    use zooscope_model::{Record, RecordedZnode};
+
+    use super::*;
+
+    /// Times are in seconds.
+    fn contender(name: &str, since: i64, acquired: i64, until: i64) -> ZnodeRecord {
+        let path = ZnodePath::parse(name).unwrap();
+        ZnodeRecord {
+            znode: RecordedZnode {
+                record: Record::default(),
+                recipe: None,
+                lock: path.parent(),
+                held_since: None,
+                stalled_since: None,
+                name: None,
+            },
+            path,
+            since: Timestamp(since * 1_000),
+            until: Some(Timestamp(until * 1_000)),
+            acquired: Some(Timestamp(acquired * 1_000)),
+            end: None,
+            is_observed: true,
+            is_end_observed: true,
+        }
+    }
+
+    fn remaining(rows: &[ZnodeRecord], kept: KeptHolds) -> Vec<&str> {
+        let mut anchors = Anchors::default();
+        for row in rows {
+            anchors.add(row, kept);
+        }
+        anchors.merge_windows();
+
+        let rows = rows.iter().filter(|row| anchors.keeps(row, kept));
+        rows.map(|row| row.path.name()).collect()
+    }
+
+    #[test]
+    fn waiter_keeps_the_holders_before_it() {
+        let rows = [
+            contender("/l/alone", 0, 0, 1),
+            contender("/l/holder", 5, 5, 7),
+            contender("/l/waiter", 6, 7, 8),
+            contender("/l/first", 20, 20, 26),
+            contender("/l/second", 21, 26, 30),
+            contender("/l/long-waiter", 22, 30, 33),
+            contender("/m/other-lock", 23, 23, 24),
+        ];
+
+        let contended = ["holder", "waiter", "first", "second", "long-waiter"];
+        assert_eq!(remaining(&rows, Contended), contended);
+        assert_eq!(remaining(&rows, Long), contended[2..]);
+    }
+
+    #[test]
+    fn long_reader_does_not_keep_short_readers() {
+        let rows = [
+            contender("/l/long", 0, 0, 100),
+            contender("/l/short", 5, 5, 6),
+        ];
+        assert_eq!(remaining(&rows, Contended), ["long"]);
+    }
+
+    #[test]
+    fn forced_and_rewritten_holds_remain() {
+        let rows = [
+            ZnodeRecord {
+                end: Some(ContenderEnd::ConsoleAction),
+                ..contender("/l/released", 0, 0, 1)
+            },
+            contender("/m/heartbeat", 0, 0, 6),
+            contender("/m/heartbeat", 6, 0, 12),
+        ];
+        assert_eq!(remaining(&rows, Long).len(), 3);
+    }
+
+    #[test]
+    fn waiter_whose_holder_may_be_missing_is_not_shown() {
+        let present = [contender("/l/short", 0, 3, 4)];
+        let count =
+            |seconds: i64, kept| known_locks(&present, Timestamp(seconds * 1_000), kept).len();
+
+        assert_eq!(
+            [count(1, Long), count(3, Long), count(1, Contended)],
+            [0, 1, 1]
+        );
+    }
+}
