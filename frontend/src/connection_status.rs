@@ -1,6 +1,7 @@
 //! State of the connection from the browser to ZooKeeper, and the delay between connection attempts.
 
 use zooscope_protocol::files::Certainty;
+use zooscope_protocol::history::KeptHolds;
 
 use crate::format::{format_duration, format_number};
 use crate::text;
@@ -25,6 +26,8 @@ pub enum ConnectionStatus {
     Past {
         in_gap: bool,
     },
+    /// The page shows a moment in the past from which short holds were removed.
+    Thinned(KeptHolds),
     /// The page shows the files of a data directory. `None` if they do not have the shown moment.
     Files(Option<Certainty>),
     /// The age of the state on the screen, in milliseconds.
@@ -54,7 +57,7 @@ impl ConnectionStatus {
             Self::Disconnected(_) => "lost",
             Self::ConnectingToZooKeeper => "reaching",
             Self::Scanning { .. } => "scanning",
-            Self::Past { .. } => "past",
+            Self::Past { .. } | Self::Thinned(_) => "past",
             Self::Files(_) => "files",
             Self::Live(_) if self.is_delayed() => "delayed",
             Self::Live(_) => "live",
@@ -77,6 +80,7 @@ impl ConnectionStatus {
                 format!("scanning · {} %", (read * 100 / total).min(100))
             }
             Self::Past { .. } => "not live".to_owned(),
+            Self::Thinned(_) => "not live · thinned".to_owned(),
             Self::Files(None | Some(Certainty::NotConfirmed | Certainty::TimeOccursTwice)) => {
                 "files".to_owned()
             }
@@ -118,6 +122,7 @@ impl ConnectionStatus {
             Self::Past { in_gap: true } => {
                 "The console recorded nothing at this moment. This page shows the last known state before it."
             }
+            Self::Thinned(kept) => &format!("This page shows the past. {}", kept.explanation()),
             Self::Files(certainty) => {
                 let explanation =
                     certainty.map_or("They lack this moment.", Certainty::explanation);

@@ -13,6 +13,7 @@ mod deadlocks;
 mod demo_hints;
 pub(crate) mod ensemble;
 pub(crate) mod events;
+mod family_statistics;
 mod files;
 mod first_steps;
 mod graph;

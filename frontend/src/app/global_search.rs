@@ -396,6 +396,7 @@ fn result_list(finder: Finder) -> impl IntoView {
     let empty_text = move || match finder.znodes.error.get() {
         Some(error) => text::plain(&error),
         None if is_typing() || finder.znodes.is_running() => "Searching…".to_owned(),
+        None if cluster.thinned().is_some() => text::THINNED_NOTE.to_owned(),
         None if !cluster.has_evidence.get() => text::NO_EVIDENCE_NOTE.to_owned(),
         None => match finder.znodes.found.with(text::not_searched) {
             Some(note) => format!("No results. {}", text::plain(&note)),

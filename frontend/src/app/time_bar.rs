@@ -15,9 +15,13 @@ use crate::components::{
 };
 use crate::format::escape_invisible;
 use crate::router::{Page, Router};
-use crate::state::{Clock, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes};
+use crate::state::{
+    Clock, ClusterState, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes,
+};
 use crate::text;
-use crate::timeline::{Shape, TimeRange, average_waiters, frame, gap_sides, scale_top};
+use crate::timeline::{
+    Shape, TimeRange, average_waiters, frame, gap_sides, scale_top, thinned_shape,
+};
 
 /// The debounce delay of the scrubber.
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
@@ -111,6 +115,7 @@ fn live_button() -> AnyView {
 fn time_bar() -> AnyView {
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
+    let cluster = expect_context::<ClusterState>();
     let dragged = RwSignal::new(None::<Timestamp>);
 
     Effect::new(move || {
@@ -147,7 +152,7 @@ fn time_bar() -> AnyView {
             {scrubber(rewind, dragged, shown)}
             <div class="time-tools">{span_control()} {live_button()}</div>
             {time_entry(rewind)}
-            <p class="time-note">{dynamic(move || moment_note(rewind, at()))}</p>
+            <p class="time-note">{dynamic(move || detail_note(rewind, cluster))} {dynamic(move || moment_note(rewind, at()))}</p>
         </section>
     }
     .into_any()
@@ -237,6 +242,7 @@ fn scrubber(
         let incidents = rewind.with_incidents(|incidents| incident_frames(axis, incidents));
 
         let shapes: Vec<Shape> = vec![
+            thinned_shape(axis, &rewind.thinned()),
             ("incident", incidents),
             ("area", paths.area),
             ("line", paths.line),
@@ -294,6 +300,21 @@ fn incident_frames(axis: TimeRange, incidents: &[Incident]) -> String {
         .filter(is_visible)
         .map(incident_frame)
         .collect()
+}
+
+/// How far the full detail reaches, if the shown moment or a part of the chart was thinned out.
+fn detail_note(rewind: Rewind, cluster: ClusterState) -> Option<AnyView> {
+    let full_since = rewind.thinned().iter().map(|period| period.until).max();
+    let reach = full_since.map(|since| text::full_detail_since(&local_time(since)));
+
+    let note = match cluster.thinned() {
+        Some(kept) => {
+            view! { <span class="strong">"Thinned out."</span> " " {kept.explanation()} " " {reach} }.into_any()
+        }
+        None if full_since? > rewind.axis().from => reach.into_any(),
+        None => return None,
+    };
+    Some(view! { <span class="detail-note" data-testid="detail-note">{note}</span> }.into_any())
 }
 
 /// The gap or the worst problem at the shown moment.

@@ -194,7 +194,9 @@ fn ConnectionIndicator() -> impl IntoView {
         ConnectionStatus::Connecting
         | ConnectionStatus::ConnectingToZooKeeper
         | ConnectionStatus::Scanning { .. } => "state busy",
-        ConnectionStatus::Past { .. } | ConnectionStatus::Files(_) => "state",
+        ConnectionStatus::Past { .. }
+        | ConnectionStatus::Thinned(_)
+        | ConnectionStatus::Files(_) => "state",
         ConnectionStatus::Stale { .. } | ConnectionStatus::ReadOnly => "state warn",
         ConnectionStatus::Offline
         | ConnectionStatus::Disconnected(_)

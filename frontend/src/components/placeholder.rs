@@ -82,6 +82,8 @@ pub(crate) fn absence_note(text: &'static str) -> AnyView {
             text
         } else if shows_files() {
             text::UNCERTAIN_MOMENT
+        } else if cluster.thinned().is_some() {
+            text::THINNED_NOTE
         } else {
             text::NO_EVIDENCE_NOTE
         })
@@ -119,6 +121,12 @@ fn with_evidence(claim: impl Fn() -> AnyView + Send + 'static) -> AnyView {
             loading_state_of(|| None, 6)
         } else if shows_files() {
             empty_state(Icon::WARN, "Unknown", text::UNCERTAIN_MOMENT)
+        } else if let Some(kept) = cluster.thinned() {
+            empty_state(
+                Icon::WARN,
+                "Unknown: this time was thinned out",
+                kept.explanation(),
+            )
         } else {
             empty_state(Icon::WARN, "No live data", text::NO_EVIDENCE_BODY)
         }

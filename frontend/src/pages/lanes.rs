@@ -19,8 +19,8 @@ use self::throughput::{line_figures, throughput_chart, use_throughput};
 use crate::browser::closest_target;
 use crate::components::{
     ChartMark, Lines, ListHandle, ListKind, Plot, absence_note, dynamic, gap_legend, legend_entry,
-    mark_labels, option_control, prose, reset_zoom_button, rows_box, slice_rows, virtual_rows,
-    when,
+    local_time, mark_labels, option_control, prose, reset_zoom_button, rows_box, slice_rows,
+    virtual_rows, when,
 };
 use crate::format::format_number;
 use crate::pages::charts::ensemble_mark;
@@ -198,6 +198,11 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
                 "Blocked",
                 has_long_wait || (is_present && blame.are_waiters_blocked),
             ),
+            (
+                "key-thinned",
+                "Thinned out",
+                !state.thinned.read().is_empty(),
+            ),
         ];
 
         let used = entries.into_iter().filter(|(.., is_used)| *is_used);
@@ -329,6 +334,7 @@ fn notes(state: LockState) -> AnyView {
         let sentences = [
             unknown_waiters.map(|_| text::WAITERS_UNKNOWN.to_owned()),
             state.line.read().as_ref().and_then(members_left_out),
+            text::thinned_periods(&state.thinned.read(), local_time),
             left_out
                 .filter(|count| *count > 0)
                 .map(text::short_holds_left_out),
@@ -354,6 +360,7 @@ fn notes(state: LockState) -> AnyView {
             .as_ref()
             .is_some_and(|line| !has_members(line));
         is_line_empty
+            && state.thinned.read().is_empty()
             && state
                 .timeline
                 .last_value(|timeline| timeline.contenders.is_empty())

@@ -6,6 +6,7 @@ mod holds;
 pub(super) mod mark;
 
 use leptos::prelude::*;
+use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Finding, Lock, Member, ZnodePath};
 
@@ -14,11 +15,12 @@ use crate::components::{
     detection_note, dynamic, error_state, loading_state, protection_note, team_note,
     unless_left_out, when,
 };
+use crate::pages::family_statistics::family_statistics;
 use crate::pages::lanes::{LanesOptions, LockState, lanes_panel};
 use crate::pages::{events, remedies};
 use crate::router::{MOMENT, Router, declaration_route};
 use crate::text;
-use crate::timeline::{is_long_hold, is_long_wait};
+use crate::timeline::{TimeRange, is_long_hold, is_long_wait};
 
 pub(crate) fn lock_page(path: String) -> AnyView {
     let Ok(path) = ZnodePath::parse(&path) else {
@@ -131,16 +133,31 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
     let is_free = move || state.lock.read().as_ref().is_none_or(Lock::is_free);
     let lock = path.to_string();
 
+    // The holds that remain in a thinned period are only the longest.
+    let is_thinned = Memo::new(move |_| !state.thinned.read().is_empty());
+    let own_path = path.clone();
+    let of_family = move || family_statistics(own_path.clone(), loaded_range(state));
+
     view! {
         {lanes_panel(state, path, options)}
         <div class="lock-panels">
-            {when(has_holds, move || distribution::distributions(state))}
+            {when(move || has_holds() && !is_thinned.get(), move || distribution::distributions(state))}
+            {when(move || has_holds() && is_thinned.get(), of_family)}
             {remedies::remedy_section(state.line, path)}
             {when(move || has_holds() && is_free(), no_options)}
         </div>
         {when(move || has_holds() && state.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
     }
     .into_any()
+}
+
+/// Unlike the range of the lanes, it does not move with each tick of the clock.
+fn loaded_range(state: LockState) -> Memo<TimeRange> {
+    Memo::new(move |_| {
+        let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);
+        let loaded = state.timeline.last_value(loaded);
+        loaded.unwrap_or_else(|| state.range.get_untracked())
+    })
 }
 
 /// Keeps the place of the options, so that the page stands still while a lock changes hands.

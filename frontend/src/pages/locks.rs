@@ -112,7 +112,13 @@ pub(crate) fn Locks() -> impl IntoView {
 
 /// `family` is the pattern whose trends are drawn, or `None` for all locks.
 fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
-    let text = move |text: fn(Totals) -> String| Signal::derive(move || text(totals.get()));
+    // A thinned moment has only some of the locks.
+    let cluster = expect_context::<ClusterState>();
+    let known = move || match cluster.thinned() {
+        Some(_) => Totals::default(),
+        None => totals.get(),
+    };
+    let text = move |text: fn(Totals) -> String| Signal::derive(move || text(known()));
     let calm = Signal::stored(Level::Ok);
 
     tiles(vec![
@@ -129,7 +135,10 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
         Tile {
             label: "Locks held",
             figure: text(|totals| known_number(totals.held)),
-            note: text(|totals| format!("of {}", format_number(totals.locks.into()))),
+            note: text(|totals| match totals.held {
+                Some(_) => format!("of {}", format_number(totals.locks.into())),
+                None => String::new(),
+            }),
             level: calm,
             trend: None,
         },

@@ -94,6 +94,8 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
 
     let verdict = if cluster.has_evidence.get() {
         no_problems.then_some(("pill ok", Icon::CHECK, "No problems found"))
+    } else if cluster.thinned().is_some() {
+        None
     } else {
         Some(("pill warn", Icon::WARN, "Current problems are unknown"))
     };

@@ -153,6 +153,9 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
 
 /// Says that no problem is open, or that the list may be outdated. Reactive.
 fn list_note(cluster: ClusterState, list: ViewHandle) -> Option<&'static str> {
+    if cluster.thinned().is_some() {
+        return Some(text::THINNED_PROBLEMS);
+    }
     if !cluster.has_evidence.get() {
         return Some(match shows_files() {
             true => text::UNCERTAIN_MOMENT,

@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::files::{Certainty, OpeningStage};
+use zooscope_protocol::history::KeptHolds;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
 
 use crate::connection_status::ConnectionStatus;
@@ -16,7 +17,7 @@ pub(crate) struct ClusterState {
     pub(crate) info: Memo<Option<ClusterInfo>>,
     /// Whether the mirror has no tree yet.
     pub(crate) unavailable: Memo<bool>,
-    /// Whether the page shows live or recorded data. Only then may it say that something does not exist.
+    /// Whether the page shows live or fully recorded data. Only then may it say that something does not exist.
     pub(crate) has_evidence: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,
@@ -91,8 +92,21 @@ impl ClusterState {
         Some(self.info.read().as_ref()?.opening.as_ref()?.stage)
     }
 
+    /// The holds that remain of the shown moment, if it was thinned out. Reactive.
+    pub(crate) fn thinned(self) -> Option<KeptHolds> {
+        match *self.status.read() {
+            ConnectionStatus::Thinned(kept) => Some(kept),
+            _ => None,
+        }
+    }
+
+    /// Whether the page shows the last known state. What a thinned moment shows is true, but incomplete. Reactive.
+    pub(crate) fn is_outdated(self) -> bool {
+        !self.has_evidence.get() && self.thinned().is_none()
+    }
+
     pub(crate) fn is_stale(self) -> bool {
-        !self.has_evidence.get() && !self.unavailable.get()
+        self.is_outdated() && !self.unavailable.get()
     }
 }
 
@@ -111,7 +125,9 @@ fn disabled_reason(stream: Stream, user: CurrentUser, status: ConnectionStatus) 
             Some(format!("All actions are stopped. {reason}."))
         }
         ConnectionStatus::Files(_) => Some(text::FILES_ACTIONS.to_owned()),
-        ConnectionStatus::Past { .. } => Some(text::PAST_ACTIONS.to_owned()),
+        ConnectionStatus::Past { .. } | ConnectionStatus::Thinned(_) => {
+            Some(text::PAST_ACTIONS.to_owned())
+        }
         other => {
             let state = other.label();
             Some(format!("Not available while the connection is “{state}”."))
@@ -159,9 +175,9 @@ fn connection_status(
 
     // The past can also be viewed without ZooKeeper.
     if let Some(moment) = stream.clock.moment.get() {
-        return ConnectionStatus::Past {
-            in_gap: rewind.gap_at(moment).is_some(),
-        };
+        let in_gap = rewind.gap_at(moment).is_some();
+        let kept = info.and_then(|info| info.thinned).filter(|_| !in_gap);
+        return kept.map_or(ConnectionStatus::Past { in_gap }, ConnectionStatus::Thinned);
     }
 
     let Some(info) = info else {

@@ -3,7 +3,9 @@
 use leptos::prelude::*;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::gap::GapCauseCode;
-use zooscope_protocol::history::{ContentionBy, ContentionMap, Direction, Incident, RecordingGap};
+use zooscope_protocol::history::{
+    ContentionBy, ContentionMap, Direction, Incident, RecordingGap, ThinnedPeriod,
+};
 use zooscope_protocol::request::{
     ContentionRequest, HistoryStepRequest, IncidentsRequest, RecordedPeriodRequest,
 };
@@ -65,6 +67,7 @@ struct Chart {
     before_start: Option<RecordingGap>,
     /// The gaps of the recording. The map may have more, because it is saved separately.
     recording_gaps: Vec<RecordingGap>,
+    thinned: Vec<ThinnedPeriod>,
     incidents: Vec<Incident>,
     /// The start of the recording, if the map is shorter than requested because of it.
     start: Option<Timestamp>,
@@ -92,9 +95,9 @@ impl Chart {
         };
         let incidents = api::read(cluster, &newest_incidents).await;
 
-        let (start, mut recording_gaps) = match period {
-            Ok(period) => (period.since, period.gaps),
-            Err(_) => (Some(map.from), map.gaps.clone()),
+        let (start, mut recording_gaps, thinned) = match period {
+            Ok(period) => (period.since, period.gaps, period.thinned),
+            Err(_) => (Some(map.from), map.gaps.clone(), Vec::new()),
         };
 
         let begins_later = is_fitted || start.is_none_or(|start| start > map.from);
@@ -114,6 +117,7 @@ impl Chart {
             map,
             before_start: before_start.filter(|_| !is_fitted),
             recording_gaps,
+            thinned,
             incidents: incidents.map(|page| page.items).unwrap_or_default(),
             start: if is_fitted { start } else { None },
         })
@@ -338,6 +342,12 @@ impl Rewind {
                 .collect()
         };
         self.with_map(gaps).unwrap_or_default()
+    }
+
+    /// The thinned periods of the whole recording, the oldest first. Reactive.
+    pub(crate) fn thinned(self) -> Vec<ThinnedPeriod> {
+        self.with_chart(|chart| chart.thinned.clone())
+            .unwrap_or_default()
     }
 
     /// The parts of the axis in which waits were not counted. Reactive.

@@ -1,10 +1,10 @@
 //! The past: the time bar, timelines and incidents.
 
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::history::Direction;
+use zooscope_protocol::history::{Direction, FamilyStatistics, ThinnedPeriod};
+use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::format::{format_duration, format_timestamp};
+use crate::format::{escape_invisible, format_duration, format_rate, format_timestamp};
 use crate::text::{and_more, many};
 use crate::timeline::{LockMoment, TimeRange, WorstHold};
 
@@ -18,6 +18,51 @@ pub const CHART_KEYS: &str =
     "Arrow keys move, plus and minus zoom, 0 ends the zoom, and Enter opens that time.";
 pub const CHART_HINT: &str = "Drag to zoom, click to rewind";
 pub const NO_CONTENDERS_BODY: &str = "No client held or waited for this lock in this period.";
+pub const THINNED_NOTE: &str = "Unknown, because this time was thinned out.";
+pub const THINNED_PROBLEMS: &str =
+    "This time was thinned out. Its incidents were kept, but shorter problems may be missing.";
+
+pub fn full_detail_since(time: &str) -> String {
+    format!("Every recorded hold is kept since {time}.")
+}
+
+/// What a timeline lacks. `None` without thinned periods.
+pub fn thinned_periods(
+    periods: &[ThinnedPeriod],
+    time: impl Fn(Timestamp) -> String,
+) -> Option<String> {
+    let kept = periods.iter().map(|period| period.kept).min()?;
+    let until = periods.iter().map(|period| period.until).max()?;
+
+    Some(format!(
+        "The time before {} was thinned out. {}",
+        time(until),
+        kept.explanation()
+    ))
+}
+
+/// The rate of a family, and what its percentiles cover. `path` is that of the page.
+pub fn family_statistics(all: &FamilyStatistics, path: &ZnodePath) -> String {
+    if all.recorded_ms == 0 {
+        return "No figures are available for this period.".to_owned();
+    }
+
+    let acquisitions = at_least(
+        many(all.acquisitions, "acquisition", "acquisitions"),
+        all.is_partial,
+    );
+    let rate = format_rate(Some(
+        all.acquisitions as f64 * 60_000.0 / all.recorded_ms as f64,
+    ));
+    let subject = match all.pattern == *path {
+        true => "In this period".to_owned(),
+        false => format!("All locks {}", escape_invisible(all.pattern.as_str())),
+    };
+
+    format!(
+        "{subject}: {acquisitions}, or {rate} a minute. The percentiles count finished holds and waits, and are within 4\u{a0}%."
+    )
+}
 
 pub fn no_further_change(direction: Direction) -> &'static str {
     match direction {

@@ -139,8 +139,9 @@ pub fn lock_at(timeline: &LockTimeline, at: Timestamp) -> Option<LockMoment> {
     let present = timeline.contenders.iter().filter(|contender| {
         contender.joined <= at && contender.ended.is_none_or(|ended| at < ended)
     });
+    let is_thinned = timeline.thinned.iter().any(|period| period.contains(at));
     let mut moment = LockMoment {
-        is_partial: timeline.left_out > 0,
+        is_partial: timeline.left_out > 0 || is_thinned,
         ..LockMoment::default()
     };
 
@@ -252,6 +253,7 @@ pub(super) mod tests {
             ],
             left_out: 0,
             gaps: Vec::new(),
+            thinned: Vec::new(),
             durations: LockDurations::default(),
             throughput: LockThroughput::default(),
             long_wait_ms: Some(400),
@@ -274,6 +276,22 @@ pub(super) mod tests {
 
     pub(in crate::timeline) fn span(start: i64, end: i64) -> Span {
         (Timestamp(start), Timestamp(end))
+    }
+
+    #[test]
+    fn thinned_moment_is_partial() {
+        use zooscope_protocol::history::{KeptHolds, ThinnedPeriod};
+
+        let mut timeline = timeline();
+        let until = Timestamp(timeline.from.0 + 1);
+        timeline.thinned.push(ThinnedPeriod {
+            since: timeline.from,
+            until,
+            kept: KeptHolds::Long,
+        });
+
+        let is_partial = |at| lock_at(&timeline, at).unwrap().is_partial;
+        assert_eq!([timeline.from, until].map(is_partial), [true, false]);
     }
 
     #[test]

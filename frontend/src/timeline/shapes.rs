@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::RecordingGap;
+use zooscope_protocol::history::{RecordingGap, ThinnedPeriod};
 
 use crate::timeline::TimeRange;
 
@@ -95,6 +95,17 @@ pub fn gap_sides(range: TimeRange, gaps: &[RecordingGap]) -> Vec<(f64, f64)> {
         .map(sides)
         .filter(|(left, right)| left < right)
         .collect()
+}
+
+/// A frame for each thinned period.
+pub fn thinned_shape(range: TimeRange, periods: &[ThinnedPeriod]) -> Shape {
+    let sides =
+        |period: &ThinnedPeriod| (range.position(period.since), range.position(period.until));
+    let visible = periods
+        .iter()
+        .map(sides)
+        .filter(|(left, right)| left < right);
+    ("thinned", visible.map(frame).collect())
 }
 
 /// The parts of a span during which the console recorded.

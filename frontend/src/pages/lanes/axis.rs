@@ -1,4 +1,4 @@
-//! The time axis below the lanes, and what lies behind them: its grid, the gaps, and the time since the blocker took the lock.
+//! The time axis below the lanes, and what lies behind them: its grid, the gaps, the thinned periods, and the time since the blocker took the lock.
 
 use leptos::html::Div;
 use leptos::prelude::*;
@@ -46,7 +46,10 @@ impl Axis {
         let grid = move || {
             let ticks = self.ticks.read();
             let lines = ticks.iter().map(|(at, _)| format!("M{at:.1} 0V20"));
-            vec![("lane-grid", lines.collect::<String>())]
+            vec![
+                state.thinned_shape(),
+                ("lane-grid", lines.collect::<String>()),
+            ]
         };
         let zone = move || {
             let left = percent(state.range.get().position(state.blocked_since()?));

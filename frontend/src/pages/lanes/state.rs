@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::history::{LockTimeline, ThinnedPeriod};
 use zooscope_protocol::request::{LockTimelineRequest, RecordedPeriodRequest};
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
@@ -17,7 +17,8 @@ use crate::state::{
 };
 use crate::text::{self, LockWords};
 use crate::timeline::{
-    Blame, DAY_MS, HOUR_MS, TimeRange, auto_range, clip_at, gap_sides, has_holds,
+    Blame, DAY_MS, HOUR_MS, Shape, TimeRange, auto_range, clip_at, gap_sides, has_holds,
+    thinned_shape,
 };
 
 const SAMPLE_INTERVAL_MS: i64 = 1_000;
@@ -63,6 +64,8 @@ pub(crate) struct LockState {
     pub(super) has_recording: Memo<Option<bool>>,
     /// Has nothing that happened after the moment that the page shows.
     pub(crate) timeline: Fetch<LockTimeline>,
+    /// The parts of the range that lack short holds. They are known also if nothing of the lock is left in them.
+    pub(crate) thinned: Memo<Vec<ThinnedPeriod>>,
     pub(crate) clock: Clock,
 }
 
@@ -105,6 +108,18 @@ impl LockState {
 
         let range = follow_range(line, recorded_since, given);
         let is_wanted = Memo::new(move |_| has_past.get() && recorded_since.get().is_some());
+        let timeline = load_timeline(path.clone(), range, is_wanted);
+
+        let thinned = Memo::new(move |_| {
+            let range = range.get();
+            let periods = timeline.last_value(|timeline| timeline.thinned.clone());
+            let periods = periods.filter(|_| timeline.last_error().is_none());
+            let periods = periods.or_else(|| period.last_value(|period| period.thinned.clone()));
+
+            let mut periods = periods.unwrap_or_default();
+            periods.retain(|period| period.since <= range.to && range.from < period.until);
+            periods
+        });
 
         Self {
             view,
@@ -116,7 +131,8 @@ impl LockState {
             range,
             recorded_since,
             has_recording,
-            timeline: load_timeline(path.clone(), range, is_wanted),
+            timeline,
+            thinned,
             clock,
         }
     }
@@ -160,6 +176,11 @@ impl LockState {
             .filter(|start| *start > range.from);
         sides.extend(start.map(|start| (0.0, range.position(start))));
         sides
+    }
+
+    /// A path that covers the thinned periods.
+    pub(super) fn thinned_shape(self) -> Shape {
+        thinned_shape(self.range.get(), &self.thinned.read())
     }
 }
 

@@ -40,6 +40,10 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
             let from = timeline
                 .from
                 .max(state.recorded_since.get().unwrap_or(until));
+
+            // Short holds are missing before the end of the last thinned period.
+            let thinned_until = timeline.thinned.iter().map(|period| period.until);
+            let from = thinned_until.fold(from, Timestamp::max);
             Throughput::new(&timeline.throughput, (from, until), &timeline.gaps)
         };
         state.timeline.last_value(throughput).unwrap_or_default()

@@ -7,6 +7,7 @@ use zooscope_protocol::{MemberState, Timestamp};
 
 use crate::components::{dynamic, level_class, level_of, percent, time_shapes};
 use crate::format::{Level, format_duration, format_latency, or_unknown};
+use crate::pages::family_statistics::{percentile_figures, scale_labels};
 use crate::pages::lanes::{LockState, use_lanes};
 use crate::state::utc_offset_minutes;
 use crate::text;
@@ -114,26 +115,15 @@ fn distribution(state: LockState, quantity: Quantity) -> AnyView {
         )
     };
 
-    let figure = move |name: &'static str, value: fn(&Percentiles) -> u64| {
-        let text = move || {
-            or_unknown(
-                recorded
-                    .read()
-                    .0
-                    .map(|all| percentile_text(&all, value(&all))),
-            )
-        };
-        view! { <div><dt>{name}</dt><dd class="num">{text}</dd></div> }
+    let figure = move |value: fn(&Percentiles) -> u64| {
+        let all = recorded.read().0;
+        or_unknown(all.map(|all| percentile_text(&all, value(&all))))
     };
 
     view! {
         <div class=class data-testid=testid>
             <header><h2>{title}</h2> <span class="quiet num">{period}</span></header>
-            <dl>
-                {figure("p50", |all| all.p50_ms)}
-                {figure("p95", |all| all.p95_ms)}
-                {figure("p99", |all| all.p99_ms)}
-            </dl>
+            {percentile_figures(figure)}
             {histogram(state, quantity, Memo::new(move |_| recorded.read().1.clone()))}
         </div>
     }
@@ -197,16 +187,12 @@ fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> An
             view! { <span class="present-label" style:left=percent(at) data-testid="present-mark">{text}</span> },
         )
     };
-    let labels = move || {
-        let label = |(at, text): (f64, &'static str)| view! { <span class="scale-label" style:left=percent(at)>{text}</span> };
-        scale.get().labels().into_iter().map(label).collect_view()
-    };
 
     view! {
         <div class=move || format!("histogram level-{}", level_class(quantity.level(state))) aria-hidden="true">
             {time_shapes(Vec::new, move || bars.get(), move || marks.get())}
             {dynamic(caption)}
-            {dynamic(labels)}
+            {scale_labels(scale)}
         </div>
     }
     .into_any()

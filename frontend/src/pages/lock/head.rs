@@ -123,7 +123,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
 }
 
 pub(super) fn headline(state: LockState) -> AnyView {
-    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let cluster = expect_context::<ClusterState>();
     let LockState {
         lock, blame, kind, ..
     } = state;
@@ -175,7 +175,7 @@ pub(super) fn headline(state: LockState) -> AnyView {
             <span class=move || format!("emblem level-{}", level_class(level.get()))>{dynamic(symbol)}</span>
             <div class="lock-answer">
                 <p class="lock-headline" data-testid="lock-headline">
-                    {move || (!has_evidence.get()).then_some("Last known state: ")}
+                    {move || cluster.is_outdated().then_some("Last known state: ")}
                     {dynamic(move || parts.get().into_iter().map(part).collect_view())}
                 </p>
                 {hold_facts(state)}

@@ -7,7 +7,7 @@ use zooscope_protocol::history::{LockTimeline, RecordedContender};
 use zooscope_protocol::request::{AuditGranularity, AuditRequest};
 
 use crate::components::{
-    Lines, ListHandle, dynamic, footnote, latest, rows_box, short_time, text_of, when,
+    Lines, ListHandle, dynamic, footnote, latest, local_time, rows_box, short_time, text_of, when,
 };
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
 use crate::pages::lanes::LockState;
@@ -211,6 +211,14 @@ fn acquisition_count(timeline: &LockTimeline) -> String {
             format!("{acquisitions}, and at least {attempts} too short to record")
         }
         None => format!("{acquisitions}, very short ones not counted"),
+    };
+
+    let count = match timeline.thinned.last() {
+        Some(period) if period.until >= timeline.to => {
+            return "Short holds were thinned out".to_owned();
+        }
+        Some(period) => format!("Since {}: {count}", local_time(period.until)),
+        None => count,
     };
 
     match missing_ms(timeline) {

@@ -11,11 +11,12 @@ use crate::components::{
     DetailState, FilterField, Icon, ListHandle, ListState, absence_note, absence_state, dynamic,
     error_state, icon, loading_state, no_matches, span_control, text_of, time_axis, when,
 };
+use crate::pages::family_statistics::family_statistics;
 use crate::pages::heat::{heat_legend, heat_strip};
 use crate::pages::list::{ListData, Row, use_list};
 use crate::pages::longest_wait;
 use crate::router::{Page, Router, UrlOption};
-use crate::state::Rewind;
+use crate::state::{ClusterState, Rewind};
 use crate::text;
 
 const SORTS: [UrlOption<LockSort>; 3] = [
@@ -36,6 +37,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
     };
 
     let sort = Memo::new(move |_| router.option("sort", &SORTS));
+    let statistics_path = path.clone();
     let data = use_list(move |query, limit| View::Family {
         pattern: path.clone(),
         query,
@@ -48,6 +50,13 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
 
     let title = pattern_text(&pattern);
     let state = DetailState::follow(data.view, family);
+    let cluster = expect_context::<ClusterState>();
+
+    // The rate and the percentiles of a family outlast its holds.
+    let state = Memo::new(move |_| match state.get() {
+        DetailState::Missing if cluster.thinned().is_some() => DetailState::Found,
+        state => state,
+    });
     let body = move || match state.get() {
         DetailState::Loading => untrack(|| loading_state(data.view, 12)),
         DetailState::Missing => absence_state(
@@ -55,7 +64,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
             "No locks in this family",
             text::NO_FAMILY_BODY,
         ),
-        DetailState::Found => untrack(|| family_body(&pattern, family, data)),
+        DetailState::Found => untrack(|| family_body(&statistics_path, family, data)),
     };
 
     view! {
@@ -75,9 +84,10 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
     .into_any()
 }
 
-fn family_body(pattern: &str, family: Row<LockFamily>, data: ListData) -> AnyView {
+fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData) -> AnyView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
+    let cluster = expect_context::<ClusterState>();
 
     let totals = Memo::new(move |_| {
         family
@@ -98,7 +108,7 @@ fn family_body(pattern: &str, family: Row<LockFamily>, data: ListData) -> AnyVie
     let is_find_requested = !router.query("find").is_empty();
 
     view! {
-        {total_tiles(totals, Some(pattern.to_owned()))}
+        {total_tiles(totals, Some(pattern.to_string()))}
         <section class="panel family-contention" aria-label="Contention">
             <header class="panel-head">
                 <h2>"Contention"</h2>
@@ -106,11 +116,12 @@ fn family_body(pattern: &str, family: Row<LockFamily>, data: ListData) -> AnyVie
                 <span class="spacer"></span>
                 {heat_legend()}
             </header>
-            <div class="family-strip">{heat_strip(pattern.to_owned())} {time_axis(move || rewind.axis())}</div>
+            <div class="family-strip">{heat_strip(pattern.to_string())} {time_axis(move || rewind.axis())}</div>
         </section>
+        {family_statistics(pattern.clone(), Memo::new(move |_| rewind.axis()))}
         <header class="members-head">
             <h2>"Locks"</h2>
-            <span class="soft num">{text_of(family, text::family_use)}</span>
+            <span class="soft num">{when(move || cluster.thinned().is_none(), move || text_of(family, text::family_use))}</span>
             <span class="spacer"></span>
             <FilterField hint="Find by ID or client" label="Find a lock by ID, client or session" focused=is_find_requested/>
         </header>
