@@ -15,6 +15,7 @@ use zooscope_protocol::connection_test::ConnectionTest;
 
 use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::invitation::{InvitationKey, InvitationLink, NewInvitation};
+use zooscope_protocol::memory::AcceptedPatterns;
 use zooscope_protocol::operation::{
     ApprovalDecision, Operation, OperationPlanBody, PlanOptions, PlanRequest, Requirements,
 };
@@ -167,6 +168,21 @@ pub(crate) async fn change_cluster(form: &ClusterForm) -> Result<()> {
 
 pub(crate) async fn remove_cluster(name: &str) -> Result<()> {
     send("DELETE", &settings_url(name), None).await.map(drop)
+}
+
+pub(crate) async fn accept_patterns(cluster: &str, patterns: Vec<String>) -> Result<()> {
+    let body = to_json(&AcceptedPatterns { patterns })?;
+    send("POST", &accepted_url(cluster), Some(&body))
+        .await
+        .map(drop)
+}
+
+pub(crate) async fn remove_accepted_patterns(cluster: &str) -> Result<()> {
+    send("DELETE", &accepted_url(cluster), None).await.map(drop)
+}
+
+fn accepted_url(cluster: &str) -> String {
+    format!("{}/accepted-patterns", settings_url(cluster))
 }
 
 fn settings_url(name: &str) -> String {

@@ -123,7 +123,7 @@ fn App() -> impl IntoView {
         let is_redundant = (is_on_clusters_page(router) || is_first_start())
             && user.is_administrator()
             && stream.connection.get() == ConnectionState::Open;
-        unknown_cluster.read().is_none() && !is_redundant
+        unknown_cluster.read().is_none() && !is_redundant && !shows_oversize(router, cluster)
     };
 
     let has_cluster = || !is_first_start();
@@ -265,9 +265,12 @@ fn main_content(
     let awaits_files =
         Memo::new(move |_| cluster.opening_stage() == Some(OpeningStage::NewestFiles));
 
+    let is_too_large = Memo::new(move |_| shows_oversize(router, cluster));
+
     dynamic(move || match (unknown_cluster.get(), page.get()) {
         (Some(message), _) => cluster_not_found(message),
         (None, Some(_)) if awaits_files.get() => opening::first_tree_progress(),
+        (None, Some(_)) if is_too_large.get() => untrack(pages::oversize::oversize_page),
         (None, Some((_, page))) if !is_available(&page) => empty_state(
             Icon::SERVERS,
             "Not available for files",
@@ -284,6 +287,27 @@ fn main_content(
             ),
         },
     })
+}
+
+/// The sizes of a tree that does not fit replace the pages that have nothing to show without it.
+fn shows_oversize(router: Router, cluster: ClusterState) -> bool {
+    let works_without_tree = |page: Page| {
+        matches!(
+            page.list_page(),
+            Page::Ensemble
+                | Page::Problems
+                | Page::Events
+                | Page::Clusters
+                | Page::Recipes
+                | Page::Approvals
+                | Page::Audit(_)
+        )
+    };
+
+    cluster.is_too_large()
+        && router
+            .route()
+            .is_some_and(|route| !works_without_tree(route.page))
 }
 
 fn cluster_not_found(message: String) -> AnyView {

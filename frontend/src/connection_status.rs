@@ -41,6 +41,8 @@ pub enum ConnectionStatus {
     /// ZooKeeper has lost its quorum.
     ReadOnly,
     Failed(String),
+    /// With the server's sentence.
+    TooLarge(String),
 }
 
 impl ConnectionStatus {
@@ -64,6 +66,7 @@ impl ConnectionStatus {
             Self::Stale { .. } => "stale",
             Self::ReadOnly => "read_only",
             Self::Failed(_) => "failed",
+            Self::TooLarge(_) => "too_large",
         }
     }
 
@@ -99,6 +102,7 @@ impl ConnectionStatus {
             } => format!("stale {}", format_duration(*millis)),
             Self::ReadOnly => "ZooKeeper read-only".to_owned(),
             Self::Failed(_) => "failed".to_owned(),
+            Self::TooLarge(_) => "tree too large".to_owned(),
         }
     }
 
@@ -136,7 +140,7 @@ impl ConnectionStatus {
             }
             Self::Stale { cause, .. } => &format!("{cause} The data may be outdated."),
             Self::ReadOnly => "ZooKeeper has lost its quorum and is read-only.",
-            Self::Failed(error) => error,
+            Self::Failed(error) | Self::TooLarge(error) => error,
         };
 
         text::plain(text)

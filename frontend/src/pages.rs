@@ -23,6 +23,7 @@ mod list;
 pub(crate) mod lock;
 pub(crate) mod locks;
 mod node;
+pub(crate) mod oversize;
 pub(crate) mod overview;
 pub(crate) mod problem;
 pub(crate) mod problems;

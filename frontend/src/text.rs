@@ -35,6 +35,7 @@ pub const CONNECTING_BODY: &str = "The console has no ZooKeeper session yet. Thi
 
 pub const OFFLINE_CAUSE: &str = "This page reconnects when the network is back.";
 pub const LOST_CAUSE: &str = "The console has stopped, or the network or a proxy blocks its WebSocket. This page keeps reconnecting.";
+pub const TOO_LARGE: &str = "The tree is too large";
 pub const NO_ANSWER_CAUSE: &str = "No server has answered yet.";
 pub const READ_ONLY_CAUSE: &str = "The server has lost its quorum, and may have missed changes.";
 pub const LAST_KNOWN_STATE: &str = "You see the last known state.";

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MirrorStats};
+use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MemoryBudget, MirrorStats};
 use zooscope_host::secret::Secret;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::audit::AuditKind;
@@ -51,6 +51,7 @@ pub struct AppState {
     pub uploads: Uploads,
     /// The running searches by user. The key `""` counts all users.
     pub searches: SharedQuota,
+    pub memory: Arc<MemoryBudget>,
     pub metrics: Metrics,
     /// The server waits for these tasks when it stops.
     pub tasks: TaskTracker,
@@ -174,6 +175,20 @@ impl MirroredCluster {
 
     pub fn capabilities(&self) -> Capabilities {
         self.unredacted.capabilities()
+    }
+
+    /// Frees the restricted revisions of a tree that the mirror has dropped.
+    pub fn free_dropped_tree(&self) {
+        if self
+            .unredacted
+            .mirror()
+            .current()
+            .info
+            .status
+            .is_without_tree()
+        {
+            self.visible.clear();
+        }
     }
 
     /// Requests session details from ZooKeeper's servers.

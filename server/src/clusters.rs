@@ -1,5 +1,6 @@
 //! Decides which clusters run: those of the configuration, and those that administrators have saved in the browser.
 
+pub(crate) mod accepted;
 mod known;
 mod overlap;
 mod running;
@@ -19,7 +20,6 @@ use zooscope_cluster::{Services, test_connection};
 use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::error_chain;
 use zooscope_model::Declarations;
-use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::cluster_settings::{
@@ -27,6 +27,8 @@ use zooscope_protocol::cluster_settings::{
 };
 use zooscope_protocol::connection_test::{ConnectionCheck, ConnectionTest};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::request::OversizeRequest;
+use zooscope_protocol::{Refusal, ZnodePath};
 
 use self::known::overlap_refusal;
 use self::overlap::{Candidate, OverlapWatch, find_overlap};
@@ -34,8 +36,8 @@ use self::running::RunningClusters;
 use self::saved::SavedCluster;
 use crate::access::Principal;
 use crate::actions::{Actions, digest_id};
-use crate::app::App;
 use crate::app::read::internal_error;
+use crate::app::{App, ClusterContext};
 use crate::audit::{AuditLog, Author};
 use crate::config::{self, Config};
 use crate::quota::SharedQuota;
@@ -63,12 +65,14 @@ struct State {
     running: RunningClusters,
 }
 
-/// A change of the saved clusters.
+/// A change of the saved clusters, or of the accepted patterns of any cluster.
 #[derive(Debug)]
 pub enum Edit {
     Add(ClusterForm),
     Change { name: String, form: ClusterForm },
     Remove { name: String },
+    AcceptPatterns { name: String, patterns: Vec<String> },
+    RemoveAcceptedPatterns { name: String },
 }
 
 impl ClusterManager {
@@ -110,6 +114,7 @@ impl ClusterManager {
                 () = self.app.stop.cancelled() => return,
                 _ = expiries.tick() => self.state.lock().await.running.expire_recordings().await,
                 _ = checks.tick() => {
+                    self.app.clusters().iter().for_each(|cluster| cluster.free_dropped_tree());
                     self.change_recordings().await;
                     self.stop_overlapping(&mut overlaps).await;
                 }
@@ -138,10 +143,11 @@ impl ClusterManager {
         let mut state = self.state.lock().await;
         let mut known = state.known.clone();
         let is_wanted = known.wanted().contains(&earlier.config);
+        let is_unchanged = known.wanted().contains(&saved.config);
         let Some(cluster) = known
             .saved
             .iter_mut()
-            .find(|cluster| is_wanted && cluster.config == *saved.config)
+            .find(|cluster| is_wanted && is_unchanged && cluster.name() == saved.config.name)
         else {
             return;
         };
@@ -187,7 +193,7 @@ impl ClusterManager {
         commit: impl FnOnce() -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         let mut state = self.state.lock().await;
-        let known = KnownClusters::new(config, state.known.saved.clone())?;
+        let known = state.known.reconfigured(config)?;
 
         let wanted = known.wanted();
         let committed = state.running.prepare(&wanted, commit)?;
@@ -213,16 +219,26 @@ impl ClusterManager {
         let configured = wanted
             .iter()
             .filter(|cluster| cluster.origin != ClusterOrigin::Saved);
-        let configured = configured.map(|cluster| ListedCluster {
-            origin: cluster.origin,
-            settings: public_settings(cluster),
-            unused: None,
+        let configured = configured.map(|cluster| {
+            let accepted = known.accepted.of(&cluster.name);
+            let mut settings = public_settings(cluster);
+            settings
+                .leave_out
+                .retain(|pattern| !accepted.contains(pattern));
+
+            ListedCluster {
+                origin: cluster.origin,
+                settings,
+                unused: None,
+                accepted_patterns: accepted.to_vec(),
+            }
         });
         let unused: BTreeMap<_, _> = known.unused().into_iter().collect();
         let saved = known.saved.iter().map(|saved| ListedCluster {
             origin: ClusterOrigin::Saved,
             settings: saved.settings.clone(),
             unused: unused.get(saved.name()).cloned(),
+            accepted_patterns: known.accepted.of(saved.name()).to_vec(),
         });
 
         Ok(ClusterList {
@@ -282,7 +298,12 @@ impl ClusterManager {
         };
 
         let (mut checks, overlap) = tokio::join!(
-            test_connection(options, digest_id.as_deref(), Clock::new(clock::now)),
+            test_connection(
+                options,
+                digest_id.as_deref(),
+                app.memory.clone(),
+                Clock::new(clock::now)
+            ),
             find_overlap(&cluster.config, others),
         );
         if let Some(known) = overlap.filter(|known| !known.gives_way_to(&cluster.config)) {
@@ -314,6 +335,13 @@ impl ClusterManager {
             Edit::Add(form) => self.add(state, principal, form).await,
             Edit::Change { name, form } => self.change(state, principal, &name, form).await,
             Edit::Remove { name } => self.remove(state, principal, &name).await,
+            Edit::AcceptPatterns { name, patterns } => {
+                self.accept_patterns(state, principal, &name, patterns)
+                    .await
+            }
+            Edit::RemoveAcceptedPatterns { name } => {
+                self.remove_accepted_patterns(state, principal, &name).await
+            }
         }
     }
 
@@ -343,7 +371,8 @@ impl ClusterManager {
             let cluster = known.add(form)?.audited();
             details.push(AuditDetail::ClusterAdded { cluster });
         }
-        self.save_audited(state, known, principal, details).await
+        self.save_audited(state, known, principal, details, Self::store)
+            .await
     }
 
     async fn change(
@@ -364,6 +393,7 @@ impl ClusterManager {
             known,
             principal,
             vec![AuditDetail::ClusterChanged { cluster }],
+            Self::store,
         )
         .await
     }
@@ -377,6 +407,7 @@ impl ClusterManager {
     ) -> Result<(), Refusal> {
         let mut known = state.known.clone();
         let cluster = known.saved.remove(known.position_of_saved(name)?).audited();
+        let had_patterns = known.accepted.remove(name);
 
         let log = &self.app.audit;
         let detail = AuditDetail::ClusterRemoved { cluster };
@@ -385,9 +416,68 @@ impl ClusterManager {
             .await;
 
         let result = Self::switch(state, known, |known| self.store(known)).await;
+        if had_patterns && result.is_ok() {
+            self.store_accepted(&state.known).ok();
+        }
         log.record_event_outcome(event, result.as_ref().err().map(audit::failure))
             .await;
         result
+    }
+
+    /// Also while clusters cannot be edited: only the console's own suggestion is accepted, and without it the cluster shows nothing.
+    async fn accept_patterns(
+        &self,
+        state: &mut State,
+        principal: &Principal,
+        name: &str,
+        patterns: Vec<String>,
+    ) -> Result<(), Refusal> {
+        let context = ClusterContext {
+            app: self.app.clone(),
+            cluster: self
+                .app
+                .cluster(name)
+                .ok_or_else(|| no_such_cluster(name))?,
+            principal: principal.clone(),
+        };
+        let oversize = context.read(OversizeRequest {}).await?;
+        let suggested = oversize.map(|oversize| oversize.suggested_patterns());
+        if patterns.is_empty() || suggested.as_ref() != Some(&patterns) {
+            return Err(ClusterRefusal::SuggestionChanged.into());
+        }
+
+        let mut known = state.known.clone();
+        known.accepted.add(&context.cluster.config, &patterns)?;
+
+        let paths = patterns
+            .iter()
+            .filter_map(|text| ZnodePath::parse(text).ok());
+        let detail = AuditDetail::PatternsAccepted {
+            cluster: Verbatim::new(name),
+            patterns: paths.map(Into::into).collect(),
+        };
+        self.save_audited(state, known, principal, vec![detail], Self::store_accepted)
+            .await
+    }
+
+    async fn remove_accepted_patterns(
+        &self,
+        state: &mut State,
+        principal: &Principal,
+        name: &str,
+    ) -> Result<(), Refusal> {
+        let mut known = state.known.clone();
+        if !known.names().contains(name) {
+            return Err(no_such_cluster(name));
+        }
+        if !known.accepted.remove(name) {
+            return Ok(());
+        }
+
+        let cluster = Verbatim::new(name);
+        let detail = AuditDetail::AcceptedPatternsRemoved { cluster };
+        self.save_audited(state, known, principal, vec![detail], Self::store_accepted)
+            .await
     }
 
     async fn save_audited(
@@ -396,6 +486,7 @@ impl ClusterManager {
         known: KnownClusters,
         principal: &Principal,
         details: Vec<AuditDetail>,
+        store: fn(&Self, &KnownClusters) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let log = &self.app.audit;
         let mut events = Vec::new();
@@ -406,7 +497,7 @@ impl ClusterManager {
             );
         }
 
-        let result = Self::switch(state, known, |known| self.store(known)).await;
+        let result = Self::switch(state, known, |known| store(self, known)).await;
         for event in events {
             log.record_event_outcome(event, result.as_ref().err().map(audit::failure))
                 .await;
@@ -432,6 +523,11 @@ impl ClusterManager {
     fn store(&self, known: &KnownClusters) -> Result<(), Refusal> {
         let stored = saved::store(&self.app.config.data_dir, &known.saved);
         stored.map_err(|error| internal_error("cannot save the clusters", &error))
+    }
+
+    fn store_accepted(&self, known: &KnownClusters) -> Result<(), Refusal> {
+        let stored = known.accepted.store(&self.app.config.data_dir);
+        stored.map_err(|error| internal_error("cannot save the accepted patterns", &error))
     }
 
     fn check_editing(&self, known: &KnownClusters) -> Result<(), Refusal> {
@@ -475,8 +571,7 @@ impl ClusterManager {
 /// If there is no such cluster, or the file cannot be read or written.
 pub async fn remove_saved(data_dir: &Path, name: &str) -> anyhow::Result<()> {
     let Some(cluster) = saved::remove(data_dir, name)? else {
-        let cluster = Verbatim::new(name);
-        return Err(Refusal::from(ReadRefusal::NoSuchCluster { cluster }).into());
+        return Err(no_such_cluster(name).into());
     };
 
     let log = AuditLog::open(data_dir, &config::Audit::default());
@@ -489,6 +584,11 @@ pub async fn remove_saved(data_dir: &Path, name: &str) -> anyhow::Result<()> {
     )
     .await;
     Ok(())
+}
+
+fn no_such_cluster(name: &str) -> Refusal {
+    let cluster = Verbatim::new(name);
+    ReadRefusal::NoSuchCluster { cluster }.into()
 }
 
 /// Without the earlier settings of the same saved cluster.

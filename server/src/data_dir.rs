@@ -14,7 +14,7 @@ use zooscope_protocol::path_pattern::glob_matches;
 use crate::access::{freeze, one_time_keys, sessions, throttle};
 use crate::alerts::outbox;
 use crate::audit;
-use crate::clusters::saved;
+use crate::clusters::{accepted, saved};
 use crate::recipes::Recipes;
 
 /// Has the version of the folder's layout. Raise it for a new file that an older program must not ignore.
@@ -24,7 +24,8 @@ const LAYOUT: u32 = 6;
 const FIRST_LAYOUT: u32 = 5;
 
 /// The JSON files, by a pattern for their names.
-const DOCUMENTS: [(&str, DocumentSchema); 6] = [
+const DOCUMENTS: [(&str, DocumentSchema); 7] = [
+    (accepted::FILE, accepted::SCHEMA),
     (freeze::FILE, freeze::SCHEMA),
     (one_time_keys::FILE, one_time_keys::SCHEMA),
     (outbox::FILES, outbox::SCHEMA),

@@ -163,6 +163,7 @@ fn cluster_routes() -> Routes {
         .read_console::<request::ClustersRequest>("List clusters")
         .read::<request::EnsembleRequest>("Get the health of the servers")
         .read::<request::ClientHostsRequest>("List the clients by host")
+        .read::<request::OversizeRequest>("Get the sizes of a tree that does not fit into memory")
         .read::<request::EventsRequest>("List events")
         .get(
             "/clusters/{cluster}/stream",
@@ -317,12 +318,23 @@ fn action_routes() -> Routes {
 fn cluster_settings_routes() -> Routes {
     const ALL: &str = request::ClusterSettingsRequest::PATH;
     const ONE: &str = "/cluster-settings/{name}";
+    const ACCEPTED: &str = "/cluster-settings/{name}/accepted-patterns";
 
     Routes::default()
         .get(ALL, clusters::list, "List the settings of the clusters")
         .post(ALL, clusters::add, "Add a cluster")
         .put(ONE, clusters::change, "Change a cluster")
         .delete(ONE, clusters::remove, "Remove a cluster")
+        .post(
+            ACCEPTED,
+            clusters::accept_patterns,
+            "Leave out the suggested subtrees",
+        )
+        .delete(
+            ACCEPTED,
+            clusters::remove_accepted_patterns,
+            "Remove the accepted patterns",
+        )
         .post("/connection-tests", clusters::test, "Test a connection")
 }
 

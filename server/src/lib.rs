@@ -38,7 +38,7 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use zooscope_cluster::{Files, Recordings, Services};
+use zooscope_cluster::{Files, MemoryBudget, Recordings, Services};
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
@@ -332,7 +332,9 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
         &stop,
     );
     let alerts = alerts.map_err(Error::Alerts)?;
+    let memory = Arc::new(MemoryBudget::new(config.limits.memory_bytes()));
     let services = Services {
+        memory: memory.clone(),
         recordings: Arc::new(Recordings::new(&config.data_dir, clock.clone())),
         clock,
         retention: retention.clone(),
@@ -344,7 +346,7 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
 
     let digest_key = actions::load_digest_key(&config.data_dir);
     let app = Arc::new(AppState {
-        uploads: uploads::Uploads::new(config.limits.upload_mib),
+        uploads: uploads::Uploads::new(config.limits.upload_mib, memory.clone()),
         public_url: config.public_url(address),
         config,
         digest_key,
@@ -357,6 +359,7 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
         comparisons: quota::SharedQuota::default(),
         running_uploads: quota::SharedQuota::default(),
         searches: quota::SharedQuota::default(),
+        memory,
         metrics,
         tasks: tasks.clone(),
         draining: stop.child_token(),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use zooscope_cluster::MemoryBudget;
 use zooscope_host::secret::{random_id, sha256};
 use zooscope_protocol::action::refusal::FileRefusal;
 use zooscope_protocol::compare::Upload;
@@ -22,6 +23,8 @@ const ID_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub struct Uploads {
+    /// An upload must not push a mirror out of the memory.
+    budget: Arc<MemoryBudget>,
     /// One permit for each free block.
     memory: Arc<Semaphore>,
     files: Mutex<HashMap<String, StoredFile>>,
@@ -43,8 +46,9 @@ struct HashingReader<R> {
 }
 
 impl Uploads {
-    pub fn new(max_mib: usize) -> Self {
+    pub fn new(max_mib: usize, budget: Arc<MemoryBudget>) -> Self {
         Self {
+            budget,
             memory: Arc::new(Semaphore::new(max_mib * BLOCKS_PER_MIB)),
             files: Mutex::default(),
             salt: random_id(),
@@ -119,6 +123,10 @@ impl Uploads {
     }
 
     fn reserve_block(&self, owner: &str) -> Option<OwnedSemaphorePermit> {
+        if self.budget.is_tight() {
+            return None;
+        }
+
         loop {
             if let Ok(block) = self.memory.clone().try_acquire_owned() {
                 return Some(block);
@@ -163,7 +171,7 @@ mod tests {
 
     #[test]
     fn full_memory_evicts_only_own_unused_files() {
-        let uploads = Uploads::new(1);
+        let uploads = Uploads::new(1, Arc::new(MemoryBudget::new(None)));
         let full = Err(FileRefusal::UploadMemoryFull { line: 1 });
 
         let first = add(&uploads, "ann", "/a").unwrap();
@@ -181,7 +189,7 @@ mod tests {
 
     #[test]
     fn id_depends_on_file_and_owner() {
-        let uploads = Uploads::new(4);
+        let uploads = Uploads::new(4, Arc::new(MemoryBudget::new(None)));
         let id = |owner, path| add(&uploads, owner, path).unwrap().id;
 
         assert_eq!(id("ann", "/a"), id("ann", "/a"));

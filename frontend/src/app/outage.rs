@@ -66,6 +66,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
     let can_correct = move || {
         user.is_administrator()
             && cluster.unavailable.get()
+            && !cluster.is_too_large()
             && stream.connection.get() == ConnectionState::Open
     };
     let link = move || view! { <a class="button small" href=router.live_href(Page::Clusters)>"Manage clusters"</a> };
@@ -154,6 +155,7 @@ fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
         ClusterStatus::Connecting | ClusterStatus::Failed => {
             ("Cannot connect to ZooKeeper", text::NO_ANSWER_CAUSE)
         }
+        ClusterStatus::TooLarge => (text::TOO_LARGE, ""),
         ClusterStatus::Stale => ("No live data from ZooKeeper", text::NO_ANSWER_CAUSE),
         ClusterStatus::ReadOnly => ("ZooKeeper is read-only", text::READ_ONLY_CAUSE),
     };

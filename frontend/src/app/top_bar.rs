@@ -200,7 +200,8 @@ fn ConnectionIndicator() -> impl IntoView {
         ConnectionStatus::Stale { .. } | ConnectionStatus::ReadOnly => "state warn",
         ConnectionStatus::Offline
         | ConnectionStatus::Disconnected(_)
-        | ConnectionStatus::Failed(_) => "state critical",
+        | ConnectionStatus::Failed(_)
+        | ConnectionStatus::TooLarge(_) => "state critical",
     };
 
     let hint = move || {

@@ -17,7 +17,7 @@ use self::form::cluster_form;
 use crate::api;
 use crate::components::{
     CopyButton, Icon, Submission, button, card_dialog, dynamic, empty_state, environment_label,
-    error_message, form_footer, icon, level_mark, prose, skeleton, when,
+    error_message, form_footer, icon, level_mark, prose, skeleton, when, wrapping_code,
 };
 use crate::format::Level;
 use crate::router::{Page, Route};
@@ -174,6 +174,9 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
             _ if !is_used => ("pill", "Not used"),
             Some(summary) if summary.status == ClusterStatus::Live => ("pill ok", "Live"),
             Some(summary) if summary.is_unreachable() => ("pill critical", "Not connected"),
+            Some(summary) if summary.status == ClusterStatus::TooLarge => {
+                ("pill critical", "Too large")
+            }
             Some(summary)
                 if matches!(
                     summary.status,
@@ -215,7 +218,36 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
             <span class="cluster-address mono soft">{format!("{address}{chroot}")}</span>
             {tools}
             {dynamic(error)}
+            {accepted_patterns(cluster, clusters)}
         </li>
+    }
+    .into_any()
+}
+
+fn accepted_patterns(cluster: &ListedCluster, clusters: Clusters) -> AnyView {
+    if cluster.accepted_patterns.is_empty() {
+        return ().into_any();
+    }
+
+    let name = cluster.settings.name.clone();
+    let submission = Submission::default();
+    let remove = move || {
+        let name = name.clone();
+        submission.send(async move {
+            api::remove_accepted_patterns(&name).await?;
+            clusters.refetch();
+            Ok(())
+        });
+    };
+
+    let patterns = cluster.accepted_patterns.iter();
+    let patterns = patterns.map(|pattern| view! { <code>{wrapping_code(pattern)}</code> });
+    view! {
+        <div class="cluster-accepted" data-testid="accepted-patterns">
+            <p class="grow"><span class="soft">"Left out to fit into memory:"</span> {patterns.collect_view()}</p>
+            {button("mirror-again", "Mirror again", remove)}
+            <div role="alert">{submission.error_view()}</div>
+        </div>
     }
     .into_any()
 }

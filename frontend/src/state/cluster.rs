@@ -105,6 +105,11 @@ impl ClusterState {
         !self.has_evidence.get() && self.thinned().is_none()
     }
 
+    /// Whether the page shows the present of a tree that does not fit into the console's memory. Reactive.
+    pub(crate) fn is_too_large(self) -> bool {
+        matches!(*self.status.read(), ConnectionStatus::TooLarge(_))
+    }
+
     pub(crate) fn is_stale(self) -> bool {
         self.is_outdated() && !self.unavailable.get()
     }
@@ -205,5 +210,6 @@ fn connection_status(
         },
         ClusterStatus::ReadOnly => ConnectionStatus::ReadOnly,
         ClusterStatus::Failed => ConnectionStatus::Failed(error.unwrap_or_default()),
+        ClusterStatus::TooLarge => ConnectionStatus::TooLarge(error.unwrap_or_default()),
     }
 }

@@ -193,6 +193,10 @@ impl VisibleRevisions {
         visible
     }
 
+    pub fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     pub fn drop_unused(&self) {
         let mut revisions = self.0.lock();
         revisions.retain(|_, (_, used)| used.elapsed() < Self::UNUSED_LIFETIME);

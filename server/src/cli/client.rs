@@ -344,7 +344,9 @@ impl Client {
         loop {
             let info = self.status(name).await?.info;
             let timeout = match info.status {
-                ClusterStatus::Live | ClusterStatus::Failed => Duration::ZERO,
+                ClusterStatus::Live | ClusterStatus::Failed | ClusterStatus::TooLarge => {
+                    Duration::ZERO
+                }
                 ClusterStatus::Scanning => Duration::MAX,
                 ClusterStatus::ReadOnly => RETRY_TIMEOUT,
                 ClusterStatus::Connecting if info.error.is_some() => RETRY_TIMEOUT,

@@ -214,7 +214,10 @@ impl Source {
                 "The console is still reading the znodes."
             }
             DataStatus::Mirror(
-                ClusterStatus::Live | ClusterStatus::Stale | ClusterStatus::Failed,
+                ClusterStatus::Live
+                | ClusterStatus::Stale
+                | ClusterStatus::Failed
+                | ClusterStatus::TooLarge,
             )
             | DataStatus::Files
             | DataStatus::Thinned

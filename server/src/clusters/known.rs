@@ -7,6 +7,7 @@ use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
 use zooscope_protocol::cluster_settings::{ClusterForm, ClusterOrigin};
 use zooscope_protocol::fact::Verbatim;
 
+use super::accepted::AcceptedPatterns;
 use super::saved::{self, LoadError, SavedCluster};
 use crate::config::{self, Config};
 
@@ -16,6 +17,7 @@ const MAX_SAVED: u32 = 32;
 pub struct KnownClusters {
     configured: Vec<config::Cluster>,
     pub(super) saved: Vec<SavedCluster>,
+    pub(super) accepted: AcceptedPatterns,
     pub(super) editing: Result<(), ClusterRefusal>,
 }
 
@@ -33,13 +35,22 @@ impl KnownClusters {
             cluster.is_hidden = config.hides_saved_clusters();
         }
 
-        Self::new(config, saved)
+        Self::new(config, saved, AcceptedPatterns::load(&config.data_dir))
     }
 
-    pub(super) fn new(config: &Config, saved: Vec<SavedCluster>) -> Result<Self, LoadError> {
+    pub(super) fn reconfigured(&self, config: &Config) -> Result<Self, LoadError> {
+        Self::new(config, self.saved.clone(), self.accepted.clone())
+    }
+
+    fn new(
+        config: &Config,
+        saved: Vec<SavedCluster>,
+        accepted: AcceptedPatterns,
+    ) -> Result<Self, LoadError> {
         let known = Self {
             configured: config.clusters.clone(),
             saved,
+            accepted,
             editing: config.check_cluster_editing(),
         };
 
@@ -112,6 +123,9 @@ impl KnownClusters {
         if wanted.is_empty() {
             wanted.clone_from(&self.configured);
         }
+        wanted
+            .iter_mut()
+            .for_each(|cluster| self.accepted.apply(cluster));
         (wanted, unused)
     }
 

@@ -13,6 +13,7 @@ use super::{Error, invalid, parse_pattern};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
+    pub memory_mib: Option<u64>,
     pub journal_events: usize,
     pub values_mib: usize,
     pub upload_mib: usize,
@@ -28,6 +29,7 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
+            memory_mib: None,
             journal_events: 20_000,
             values_mib: 16,
             upload_mib: 512,
@@ -43,7 +45,14 @@ impl Default for Limits {
 }
 
 impl Limits {
+    pub fn memory_bytes(&self) -> Option<u64> {
+        self.memory_mib.map(|mib| mib * 1024 * 1024)
+    }
+
     pub(super) fn check(&self) -> Result<(), Error> {
+        if let Some(mib) = self.memory_mib {
+            check_range("limits.memory_mib", mib, 64..=10_000_000)?;
+        }
         check_range(
             "limits.journal_events",
             self.journal_events,

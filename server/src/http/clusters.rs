@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use zooscope_protocol::cluster_settings::{ClusterForm, ClusterList};
 use zooscope_protocol::connection_test::ConnectionTest;
+use zooscope_protocol::memory::AcceptedPatterns;
 
 use super::HttpError;
 use super::extractors::Body;
@@ -57,5 +58,26 @@ pub(super) async fn remove(
     Path(name): Path<String>,
 ) -> Result<StatusCode, HttpError> {
     clusters.edit(principal, Edit::Remove { name }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn accept_patterns(
+    Extension(clusters): Manager,
+    principal: Principal,
+    Path(name): Path<String>,
+    Body(AcceptedPatterns { patterns }): Body<AcceptedPatterns>,
+) -> Result<StatusCode, HttpError> {
+    let edit = Edit::AcceptPatterns { name, patterns };
+    clusters.edit(principal, edit).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) async fn remove_accepted_patterns(
+    Extension(clusters): Manager,
+    principal: Principal,
+    Path(name): Path<String>,
+) -> Result<StatusCode, HttpError> {
+    let edit = Edit::RemoveAcceptedPatterns { name };
+    clusters.edit(principal, edit).await?;
     Ok(StatusCode::NO_CONTENT)
 }

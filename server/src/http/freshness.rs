@@ -102,6 +102,7 @@ impl Observation {
             | ClusterStatus::Failed
             | ClusterStatus::Connecting
             | ClusterStatus::Scanning
+            | ClusterStatus::TooLarge
             | ClusterStatus::ReadOnly => None,
         };
 

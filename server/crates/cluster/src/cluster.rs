@@ -15,6 +15,7 @@ use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
 use crate::demand::Demand;
 use crate::ensemble::{EnsembleWatcher, Outage};
 use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
+use crate::memory::MemoryBudget;
 use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
 use crate::problems::{IncidentListener, Monitor};
@@ -34,6 +35,7 @@ pub struct Services {
     /// Decides when recorded data expires.
     pub retention: Arc<RetentionClock>,
     pub recordings: Arc<Recordings>,
+    pub memory: Arc<MemoryBudget>,
     /// With `None`, incidents stay unannounced, so a listener after the next start hears of the open ones.
     pub incident_listener: Option<Arc<dyn IncidentListener>>,
     pub session_queries: Arc<QueryCounts>,
@@ -114,6 +116,7 @@ impl Cluster {
         tasks.spawn(mirror::follow(
             options.clone(),
             writer,
+            services.memory.clone(),
             demand.clone(),
             session_reports,
             Some(recording.clone()),

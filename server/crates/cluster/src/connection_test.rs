@@ -18,6 +18,7 @@ use zooscope_protocol::view::{ApplicationsQuery, OverviewQuery};
 use zooscope_protocol::{AclEntry, ClusterStatus, ZnodePath};
 
 use crate::demand::Demand;
+use crate::memory::MemoryBudget;
 use crate::mirror;
 use crate::options::Options;
 use crate::zookeeper::{
@@ -45,6 +46,7 @@ struct Probe {
 pub async fn test_connection(
     mut options: Options,
     digest_id: Option<&str>,
+    memory: Arc<MemoryBudget>,
     clock: Clock,
 ) -> Vec<ConnectionCheck> {
     let (probes, mut checks) = probe_servers(&options.access).await;
@@ -75,7 +77,7 @@ pub async fn test_connection(
 
     let (login, revision, clients) = tokio::join!(
         check_login(&nearest.session, &options.access, digest_id),
-        scan(options.clone(), clock),
+        scan(options.clone(), memory, clock),
         nearest.session.ask_server("cons"),
     );
 
@@ -232,7 +234,7 @@ fn proves_password(acl: &[AclEntry], digest_id: &str) -> bool {
     readers.clone().all(is_digest) && readers.any(|entry| entry.id.strip_suffix(":x") == user)
 }
 
-async fn scan(options: Arc<Options>, clock: Clock) -> Arc<Revision> {
+async fn scan(options: Arc<Options>, memory: Arc<MemoryBudget>, clock: Clock) -> Arc<Revision> {
     let (writer, mirror) = mirror::create(&options, clock);
     let (_reporter, reports) = watch::channel(Arc::default());
 
@@ -241,6 +243,7 @@ async fn scan(options: Arc<Options>, clock: Clock) -> Arc<Revision> {
     tokio::spawn(mirror::follow(
         options,
         writer,
+        memory,
         Demand::default(),
         reports,
         None,

@@ -5,6 +5,7 @@ mod connection_test;
 mod demand;
 mod ensemble;
 mod files;
+mod memory;
 mod mirror;
 mod options;
 mod problems;
@@ -19,6 +20,7 @@ pub use connection_test::test_connection;
 pub use demand::Demand;
 pub use ensemble::{EnsembleWatcher, HostReport, hard_quotas};
 pub use files::{Files, FilesReader, OpenFilesError};
+pub use memory::MemoryBudget;
 pub use mirror::{
     ChangeReceiver, EarlierValues, Journal, Landmark, Mirror, MirrorStats, NoAnswer, Reader,
     Reread, find_ensemble,

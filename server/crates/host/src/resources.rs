@@ -1,4 +1,4 @@
-//! How much memory and disk this process can still use. An amount that the system does not report is `u64::MAX`.
+//! The memory and the disk of this process. A free amount that the system does not report is `u64::MAX`.
 
 use std::fs;
 use std::path::Path;
@@ -17,28 +17,89 @@ pub fn is_in_memory(folder: &Path) -> bool {
 
 /// In bytes: Linux's `MemAvailable`, or the limit of a control group if that is lower.
 pub fn available_memory() -> u64 {
-    let machine = field("/proc/meminfo", "MemAvailable:")
-        .and_then(|text| text.trim_end_matches(" kB").parse::<u64>().ok());
+    let limits = [size("/proc/meminfo", "MemAvailable:"), container_memory()];
+    limits.into_iter().flatten().min().unwrap_or(u64::MAX)
+}
 
-    let group = field("/proc/self/cgroup", "0::/").unwrap_or_default();
-    let groups = Path::new(&group)
-        .ancestors()
-        .map(|group| group.join("memory.max"));
-    let files = groups.chain(["memory/memory.limit_in_bytes".into()]);
-    let limits = files.filter_map(|file| {
-        field(Path::new("/sys/fs/cgroup").join(file), "")?
-            .parse()
-            .ok()
+/// Linux's `MemTotal` in bytes.
+pub fn machine_memory() -> Option<u64> {
+    size("/proc/meminfo", "MemTotal:")
+}
+
+/// The resident set of this process in bytes, on Linux.
+pub fn resident_memory() -> Option<u64> {
+    size("/proc/self/status", "VmRSS:")
+}
+
+/// The lowest limit in bytes of this process's control group and of those above it. Version 1 reports a huge number for no limit.
+pub fn container_memory() -> Option<u64> {
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    lowest_limit(Path::new("/sys/fs/cgroup"), &groups)
+}
+
+/// `groups` has lines such as `0::/a/b` for version 2, and `4:memory:/a/b` for version 1. A container may see the path on its host,
+/// and have its own group mounted at the top.
+fn lowest_limit(mount: &Path, groups: &str) -> Option<u64> {
+    let group_of = |controller: &str| {
+        let group = groups.lines().find_map(|line| {
+            let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+            let mut names = controllers.split(',');
+            names.any(|name| name == controller).then_some(group)
+        });
+        Path::new(group.unwrap_or_default())
+    };
+
+    let unified = group_of("").ancestors();
+    let unified = unified.map(|group| mount.join(group).join("memory.max"));
+    let legacy = group_of("memory").ancestors();
+    let legacy = legacy.map(|group| {
+        mount
+            .join("memory")
+            .join(group)
+            .join("memory.limit_in_bytes")
     });
 
-    limits
-        .chain(machine.map(|kib| kib * 1024))
-        .min()
-        .unwrap_or(u64::MAX)
+    let files = unified.chain(legacy);
+    files.filter_map(|file| field(file, "")?.parse().ok()).min()
+}
+
+fn size(file: &str, prefix: &str) -> Option<u64> {
+    let kib: u64 = field(file, prefix)?.trim_end_matches(" kB").parse().ok()?;
+    Some(kib * 1024)
 }
 
 fn field(file: impl AsRef<Path>, prefix: &str) -> Option<String> {
     let text = fs::read_to_string(file).ok()?;
     let value = text.lines().find_map(|line| line.strip_prefix(prefix))?;
     Some(value.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lowest_limit_above_the_own_group_counts() {
+        let mount = tempfile::tempdir().unwrap();
+        for (file, limit) in [
+            ("pods/memory.max", "500\n"),
+            ("pods/own/memory.max", "max\n"),
+            ("pods/other/memory.max", "100\n"),
+            ("memory/memory.limit_in_bytes", "900\n"),
+            ("memory/jobs/own/memory.limit_in_bytes", "700\n"),
+        ] {
+            let file = mount.path().join(file);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, limit).unwrap();
+        }
+
+        for (groups, expected) in [
+            ("0::/pods/own", 500),
+            ("5:cpu,cpuacct:/\n4:memory:/jobs/own\n0::/", 700),
+            ("4:memory:/docker/on-the-host", 900),
+        ] {
+            assert_eq!(lowest_limit(mount.path(), groups), Some(expected));
+        }
+        assert_eq!(lowest_limit(&mount.path().join("none"), "0::/"), None);
+    }
 }

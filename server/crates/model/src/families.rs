@@ -214,7 +214,7 @@ pub fn family_pattern(lock: &ZnodePath) -> ZnodePath {
 }
 
 /// Replaces each UUID, id and number by `*`.
-fn without_ids(name: &str) -> String {
+pub(crate) fn without_ids(name: &str) -> String {
     const UUID_LENGTH: usize = 36;
 
     let mut result = String::with_capacity(name.len());

@@ -8,6 +8,7 @@ mod directory_findings;
 mod estimated_holds;
 mod families;
 mod findings;
+mod footprint;
 mod holders;
 mod limits;
 mod locations;
@@ -15,6 +16,7 @@ mod lock_candidates;
 mod members;
 mod observations;
 mod out_of_turn;
+mod outline;
 mod plan;
 mod private_znodes;
 mod queue_items;
@@ -36,9 +38,11 @@ pub use catalog::Catalog;
 pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
 pub use families::family_pattern;
 pub use findings::left_over_locks;
+pub use footprint::Footprint;
 pub use limits::{HardQuota, RequestLimit};
 pub use locations::ClientAddress;
 pub use members::{DeclarationError, Declarations, DeclaredRecipe};
+pub use outline::{Outline, OutlineBuilder, PendingDirectory};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,
     check_mirrored, check_reserved, deletable_tree, enclosing_lock, is_item_away, is_item_free,

@@ -107,15 +107,28 @@ impl Revision {
         }
     }
 
+    /// The next revision, as before the first scan. Unlike [`Self::next`] with an empty tree, it takes no memory for the deleted znodes.
+    /// It keeps the settings, the usual holds and the released holders.
+    pub fn without_tree(&self, info: ClusterInfo, at: Timestamp) -> Self {
+        let revision = RevisionId(self.id.0 + 1);
+        let mut next = Self::first(ClusterInfo { revision, ..info }, at);
+
+        let state = &mut next.state;
+        state.catalog.declarations = self.declarations().clone();
+        state.thresholds = self.thresholds.clone();
+        state.leave_out = self.leave_out.clone();
+        state.observations.usual_holds = self.usual_holds().clone();
+        state.released_holders = self.released_holders.clone();
+        state.locations = self.locations.clone();
+        next
+    }
+
     /// The next revision, with this tree. Processes only the differences between the trees.
     pub fn next(&self, tree: Tree, mut info: ClusterInfo, at: Timestamp) -> Self {
         let is_complete =
             self.info.status == ClusterStatus::Live && info.status == ClusterStatus::Live;
 
-        if !matches!(
-            info.status,
-            ClusterStatus::Connecting | ClusterStatus::Scanning
-        ) {
+        if !info.status.is_without_tree() {
             info.znodes = tree.len();
         }
         info.has_left_out_subtrees = tree.root().is_partial();

@@ -17,6 +17,7 @@ mod restricted;
 mod sharing;
 
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
+pub(crate) use left_out::ALWAYS_MIRRORED;
 pub use left_out::{Coverage, LeaveOut, LeaveOutError, Place};
 pub use restricted::TreeRules;
 

@@ -133,6 +133,10 @@ fact!(
         Rescanning,
         /// The tree changes faster than the read rate allows.
         FallingBehind,
+        /// `limit_bytes` is the memory limit of the whole console.
+        TreeTooLarge {
+            limit_bytes: u64,
+        },
         /// The shown moment of the past has no recording.
         RecordingGap {
             cause: Statement<GapCause>,
@@ -240,9 +244,16 @@ pub enum ClusterStatus {
     ReadOnly,
     /// The configuration is wrong: the credentials, their permissions or the chroot.
     Failed,
+    /// The tree does not fit into the console's memory, so there is nothing to show.
+    TooLarge,
 }
 
 impl ClusterStatus {
+    /// Whether the mirror is empty. After `Failed` it may still have its last tree.
+    pub fn is_without_tree(self) -> bool {
+        matches!(self, Self::Connecting | Self::Scanning | Self::TooLarge)
+    }
+
     pub fn allows_actions(self) -> bool {
         self == Self::Live
     }

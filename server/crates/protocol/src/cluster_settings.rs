@@ -88,6 +88,8 @@ pub struct ListedCluster {
     pub settings: ClusterSettings,
     /// Why a saved cluster is not used. `None` for a cluster that runs.
     pub unused: Option<Refusal>,
+    /// Suggestions that an administrator has accepted. They are left out in addition to those of the settings.
+    pub accepted_patterns: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,6 +10,8 @@ fact!(
         BeforeRecording,
         ConsoleNotRunning,
         Disconnected,
+        /// The mirror has dropped its tree.
+        MemoryShort,
         /// A data directory lacks transactions, or its tree may never have existed.
         FilesNotExact,
         /// The console is still reading a data directory.

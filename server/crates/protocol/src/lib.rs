@@ -30,6 +30,7 @@ pub mod kind;
 pub mod link;
 pub mod location;
 pub mod lock;
+pub mod memory;
 pub mod moment;
 pub mod notice;
 pub mod operation;

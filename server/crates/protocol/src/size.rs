@@ -1,5 +1,15 @@
 //! Formats sizes for the frontend and the command line.
 
+/// `0.4 MiB`, `512 MiB` or `1.5 GiB`: the units of memory limits.
+pub fn format_memory(bytes: u64) -> String {
+    let mib = bytes as f64 / 1024.0 / 1024.0;
+    match mib {
+        ..9.95 => format!("{mib:.1} MiB"),
+        ..1023.5 => format!("{mib:.0} MiB"),
+        _ => format!("{:.1} GiB", mib / 1024.0),
+    }
+}
+
 /// `512 B`, `1.5 kB`, `2.0 MB` or `38.4 GB`.
 pub fn format_size(bytes: u64) -> String {
     match bytes {

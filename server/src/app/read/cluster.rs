@@ -7,8 +7,9 @@ use zooscope_model::views::NamedHostsQuery;
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
 use zooscope_protocol::ensemble::{ClientHosts, Ensemble};
+use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::request::{
-    ClientHostsRequest, EnsembleRequest, EventsRequest, PermissionsRequest,
+    ClientHostsRequest, EnsembleRequest, EventsRequest, OversizeRequest, PermissionsRequest,
 };
 use zooscope_protocol::{Event, Refusal};
 
@@ -42,6 +43,16 @@ impl Read for ClientHostsRequest {
             clients: &clients,
             sessions: &report.sessions,
         }))
+    }
+}
+
+impl Read for OversizeRequest {
+    async fn answer(self, source: Source) -> Result<Option<Oversize>, Refusal> {
+        let oversize = source.unredacted.mirror().oversize();
+        if source.visible.visibility.hides_znodes() {
+            return Ok(oversize.map(|_| Oversize::Withheld));
+        }
+        Ok(oversize)
     }
 }
 

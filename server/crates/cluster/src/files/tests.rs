@@ -43,6 +43,7 @@ fn open(name: &str, server: &str) -> Fixture {
         recordings: Arc::new(crate::Recordings::new(folder.path(), clock.clone())),
         retention: Arc::new(RetentionClock::open(folder.path(), clock.clone())),
         clock,
+        memory: Arc::new(crate::MemoryBudget::new(None)),
         incident_listener: None,
         session_queries: Arc::default(),
         tasks: TaskTracker::new(),

@@ -14,23 +14,27 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 use zooscope_host::clock::ClockReading;
-use zooscope_model::{SessionReport, Tree, diff};
+use zooscope_model::{Footprint, SessionReport, Tree, diff};
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::event::{EventNote, ZxidRollback};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::{
     Capabilities, ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp,
     ZnodePath, Zxid,
 };
 
 use super::health::{Health, probe_health, sync_server};
-use super::reader::{Reader, retry_throttled, scan};
+use super::oversize::{StopCause, StoppedMirror};
+use super::reader::{Reader, ScanError, retry_throttled, scan};
 use super::rollback::has_older_znode;
 use super::throttle::ReadLimits;
+use super::tree_memory::{EarlierTree, LiveMemory, NoRoom, ScanMemory};
 use super::updater::{Interruption, Updater};
 use super::{Mirror, SessionState, Writer};
 use crate::demand::Demand;
+use crate::memory::{MemoryBudget, MemoryShare};
 use crate::options::Options;
 use crate::zookeeper::{
     ConnectionState, Error, Reaction, ServerKind, SessionHandle, Watch, WatchEvent,
@@ -54,6 +58,7 @@ pub(crate) trait TreeCheck: std::fmt::Debug + Send + Sync {
 pub(crate) async fn follow(
     options: Arc<Options>,
     writer: Writer,
+    memory: Arc<MemoryBudget>,
     demand: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
     check: Option<Arc<dyn TreeCheck>>,
@@ -62,6 +67,9 @@ pub(crate) async fn follow(
     let mut follower = Follower {
         options,
         writer,
+        memory: Arc::new(memory.share()),
+        stopped: None,
+        is_retrying: false,
         demand,
         session_reports,
         check,
@@ -79,6 +87,11 @@ pub(crate) async fn follow(
 struct Follower {
     options: Arc<Options>,
     writer: Writer,
+    memory: Arc<MemoryShare>,
+    /// Set while the tree does not fit into memory.
+    stopped: Option<StoppedMirror>,
+    /// Whether no scan has completed since the tree last did not fit.
+    is_retrying: bool,
     demand: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
     check: Option<Arc<dyn TreeCheck>>,
@@ -112,11 +125,8 @@ impl Follower {
         let mut attempt = 0_u32;
         loop {
             let started = self.writer.mirror.clock().read();
-            match self.connect().await {
-                Ok(active) => {
-                    attempt = 0;
-                    self.follow_session(active).await;
-                }
+            match self.run_session().await {
+                Ok(()) => attempt = 0,
                 Err(error) => {
                     self.warn("cannot connect to ZooKeeper", &error);
                     self.report_error(&error, started);
@@ -133,12 +143,24 @@ impl Follower {
         }
     }
 
-    /// Opens a session and sets its watch. [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
-    async fn connect(&mut self) -> Result<ActiveSession, Error> {
+    /// Fails only if it cannot connect.
+    async fn run_session(&mut self) -> Result<(), Error> {
+        let (reader, first_zxid) = self.connect().await?;
+
+        if self.stopped.is_some() {
+            self.wait_for_room(&reader).await;
+        } else {
+            let active = self.activate(reader, first_zxid).await?;
+            self.follow_session(active).await;
+        }
+        Ok(())
+    }
+
+    /// Opens a session, and returns it with the ensemble's last transaction. [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
+    async fn connect(&mut self) -> Result<(Arc<Reader>, Zxid), Error> {
         self.writer.set_reader(None);
         let session =
             SessionHandle::open(&self.options.access, self.options.session_timeout).await?;
-        let disconnected = session.disconnected();
         retry_throttled(|| sync_server(&session)).await?;
 
         self.writer
@@ -154,7 +176,18 @@ impl Follower {
         let limits = ReadLimits::new(self.options.read_rate);
         let clock = self.writer.mirror.clock().clone();
         let leave_out = self.options.leave_out.clone();
-        let reader = Arc::new(Reader::new(session.clone(), limits, leave_out, clock));
+        let reader = Reader::new(session, limits, leave_out, clock);
+        Ok((Arc::new(reader), first_zxid))
+    }
+
+    /// Sets the watch, and lets other parts use the session.
+    async fn activate(
+        &mut self,
+        reader: Arc<Reader>,
+        first_zxid: Zxid,
+    ) -> Result<ActiveSession, Error> {
+        let session = reader.session.clone();
+        let disconnected = session.disconnected();
 
         let mut tasks = Vec::new();
         let fallback = match self.set_watch(&session).await? {
@@ -217,16 +250,20 @@ impl Follower {
     /// zookeeper-client 0.11.2).
     async fn follow_session(&mut self, active: ActiveSession) {
         let started = Instant::now();
+        let share = self.memory.clone();
+        let mut memory = ScanMemory::new(&share, self.earlier_tree());
         let scanned = tokio::select! {
-            scanned = self.scan(&active) => scanned,
-            error = active.reader.dirty.incomplete() => Err(error),
+            scanned = self.scan(&active, &mut memory) => scanned,
+            error = active.reader.dirty.incomplete() => Err(error.into()),
         };
         let interruption = match scanned {
             Ok(private_parents) => {
+                let memory = LiveMemory::new(&share, &self.writer.tree, memory.total_bytes());
                 let updater = Updater::new(
                     &mut self.writer,
                     &active.reader,
                     &self.demand,
+                    memory,
                     private_parents,
                     started,
                 );
@@ -238,7 +275,11 @@ impl Follower {
 
                 interruption
             }
-            Err(error) => Interruption::Failed(error),
+            Err(ScanError::Failed(error)) => Interruption::Failed(error),
+            Err(ScanError::NoRoom(no_room)) => {
+                drop(active);
+                return self.stop_scan(no_room).await;
+            }
         };
 
         match interruption {
@@ -246,6 +287,7 @@ impl Follower {
                 self.warn("lost the connection to ZooKeeper", &error);
                 self.report_error(&error, self.writer.mirror.clock().read());
             }
+            Interruption::NoRoom(no_room) => self.stop(StopCause::Growth, no_room),
             Interruption::WentBack => {
                 self.has_seen_rollback = true;
                 self.writer
@@ -265,8 +307,91 @@ impl Follower {
         }
     }
 
+    fn earlier_tree(&self) -> Option<EarlierTree> {
+        self.has_tree.then(|| EarlierTree {
+            bytes: Footprint::rough_bytes(&self.writer.tree),
+            znodes: self.writer.tree.len(),
+            zxid: self.last_zxid,
+        })
+    }
+
+    /// After a second scan, the new tree may still fit without the old one.
+    async fn stop_scan(&mut self, no_room: NoRoom) {
+        if self.has_tree {
+            info!(
+                cluster = self.options.name,
+                "memory is short, so the tree is dropped before the next scan"
+            );
+            self.drop_tree(ClusterStatus::Scanning, None);
+            self.memory.wait_for_release().await;
+        } else if self.is_retrying {
+            self.stop(StopCause::RepeatedScan, no_room);
+        } else {
+            self.stop(StopCause::Scan, no_room);
+        }
+    }
+
+    fn stop(&mut self, cause: StopCause, NoRoom { capacity }: NoRoom) {
+        let Some(limit) = self.memory.limit() else {
+            return;
+        };
+        let limit_bytes = limit.bytes;
+        tracing::error!(
+            cluster = self.options.name,
+            limit_bytes,
+            "the tree does not fit into memory, so it is not mirrored"
+        );
+
+        self.stopped = Some(StoppedMirror::new(limit, cause, capacity));
+        self.is_retrying = true;
+        self.writer.set_oversize(Oversize::Measuring { znodes: 0 });
+        let error = MirrorError::TreeTooLarge { limit_bytes };
+        self.drop_tree(ClusterStatus::TooLarge, Some(error));
+    }
+
+    fn drop_tree(&mut self, status: ClusterStatus, error: Option<MirrorError>) {
+        self.has_tree = false;
+        self.failed_scans = 0;
+        self.writer.set_reader(None);
+        self.writer.drop_tree(status, error);
+        self.memory.release(status == ClusterStatus::TooLarge);
+    }
+
+    /// The session has no watch. Other parts don't get it: without a tree, nobody knows which znodes hold the secrets of applications.
+    async fn wait_for_room(&mut self, reader: &Reader) {
+        let Some(stopped) = &mut self.stopped else {
+            return;
+        };
+        let limit_bytes = stopped.limit().bytes;
+        let error = MirrorError::TreeTooLarge { limit_bytes };
+        self.writer.set_status(ClusterStatus::TooLarge, Some(error));
+
+        let max_reply_bytes = self.options.access.max_reply_bytes;
+        let waited = tokio::select! {
+            waited = stopped.wait_for_room(reader, &mut self.writer, &self.memory, max_reply_bytes) => waited,
+            error = reader.session.disconnected() => Err(error),
+        };
+
+        match waited {
+            Ok(()) => {
+                self.stopped = None;
+                self.memory.release(false);
+                self.writer.set_status(ClusterStatus::Scanning, None);
+            }
+            Err(error) => {
+                self.warn("lost the connection to ZooKeeper", &error);
+                self.report_error(&error, self.writer.mirror.clock().read());
+                tokio::time::sleep(RECONNECT_PAUSES.end).await;
+            }
+        }
+    }
+
     /// Reads and publishes the whole tree. Returns the directories with children that may not be read.
-    async fn scan(&mut self, active: &ActiveSession) -> Result<BTreeSet<ZnodePath>, Error> {
+    async fn scan(
+        &mut self,
+        active: &ActiveSession,
+        memory: &mut ScanMemory<'_>,
+    ) -> Result<BTreeSet<ZnodePath>, ScanError> {
         let has_tree = self.has_tree;
         if has_tree {
             self.writer
@@ -286,16 +411,21 @@ impl Follower {
         let failed_scans = self.failed_scans;
         self.failed_scans += 1;
 
-        let (tree, private_parents) =
-            scan(&active.reader, failed_scans, &before, |znodes, expected| {
+        let (tree, private_parents) = scan(
+            &active.reader,
+            failed_scans,
+            &before,
+            memory,
+            |znodes, expected| {
                 if !has_tree && reported_at.elapsed() >= PROGRESS_INTERVAL {
                     reported_at = Instant::now();
                     writer.info.znodes = znodes;
                     writer.info.expected = expected;
                     writer.publish();
                 }
-            })
-            .await?;
+            },
+        )
+        .await?;
 
         let clock = self.writer.mirror.clock();
         let lost_at = self
@@ -315,6 +445,7 @@ impl Follower {
 
         let znodes = tree.len();
         self.has_tree = true;
+        self.is_retrying = false;
         self.last_warning = None;
         self.failed_scans = 0;
         self.writer.tree = tree;
@@ -340,7 +471,9 @@ impl Follower {
 
     /// Records in the journal what an interruption has hidden, and whether the ensemble went back in the meantime.
     fn report_gap(&mut self, active: &ActiveSession, before: &Tree, after: &Tree, since: Instant) {
-        let differences = diff(before, after);
+        // A tree that was dropped differs in each znode, and their list would be large.
+        let differences = self.has_tree.then(|| diff(before, after));
+        let is_older = |differences: &Vec<_>| has_older_znode(before, after, differences);
 
         // A read-only server may just be behind the quorum.
         let has_quorum = active.reader.session.connection_state() == ConnectionState::Connected;
@@ -351,7 +484,7 @@ impl Follower {
         let is_transaction = from.0 as u32 != 0;
         let went_back = std::mem::take(&mut self.has_seen_rollback)
             || has_quorum
-                && ((is_transaction && to < from) || has_older_znode(before, after, &differences));
+                && ((is_transaction && to < from) || differences.as_ref().is_some_and(is_older));
         if went_back {
             tracing::warn!(cluster = self.options.name, %from, %to, "ZooKeeper went back to an earlier state");
 
@@ -364,7 +497,7 @@ impl Follower {
 
         let note = EventNote::Gap {
             duration_ms: u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX),
-            changed_znodes: Some(differences.len() as u64),
+            changed_znodes: differences.map(|differences| differences.len() as u64),
             rollback: went_back.then_some(ZxidRollback { from, to }),
         };
         self.writer.mirror.journal().record(None, note);

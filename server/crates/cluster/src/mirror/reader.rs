@@ -21,6 +21,7 @@ use super::child_watches::ChildWatches;
 use super::listings::ChildEvents;
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
 use super::transactions::Transactions;
+use super::tree_memory::{NoRoom, ScanMemory};
 use crate::zookeeper::{ChildWatch, Error, Reaction, Read, ReadResult, SessionHandle};
 
 /// The maximum number of reads in one batch.
@@ -28,7 +29,7 @@ const MAX_READS: usize = 1_000;
 /// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
 const MAX_REQUEST_BYTES: usize = 256 * 1024;
 /// The expected length of a child's name: a sequential name with a GUID.
-const NAME_BYTES: usize = 56;
+pub(super) const NAME_BYTES: usize = 56;
 /// The size of a stat and the framing around it.
 const STAT_BYTES: usize = 88;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -185,7 +186,7 @@ impl Reader {
         self.is_throttled.load(Ordering::Relaxed)
     }
 
-    async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
+    pub(super) async fn read(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
         let results = self.send_batch(reads).await?;
         self.sizer.lock().learn(&results);
         Ok(results)
@@ -398,7 +399,7 @@ impl Reader {
     }
 
     /// Counts the requests of other clients from time to time. Scans are not throttled while the server is idle.
-    async fn detect_other_clients(&self) {
+    pub(super) async fn detect_other_clients(&self) {
         if self.throttle.lock().needs_count(Instant::now()) {
             let count = self.session.count_other_requests().await;
             self.throttle.lock().record_count(Instant::now(), count);
@@ -406,7 +407,7 @@ impl Reader {
     }
 
     /// `None` if the znode is missing.
-    async fn to_record(
+    pub(super) async fn to_record(
         &self,
         path: &ZnodePath,
         result: ReadResult,
@@ -592,14 +593,28 @@ impl DirtyPaths {
     }
 }
 
+#[derive(Debug)]
+pub(super) enum ScanError {
+    /// The first failed request.
+    Failed(Error),
+    NoRoom(NoRoom),
+}
+
+impl From<Error> for ScanError {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
 /// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. Returns the tree and the directories
-/// with children that may not be read. `progress` gets the number of znodes that were read and that are known. Errors: the first failed request.
+/// with children that may not be read. `progress` gets the number of znodes that were read and that are known.
 pub(super) async fn scan(
     reader: &Arc<Reader>,
     failed_scans: u32,
     before: &Tree,
+    memory: &mut ScanMemory<'_>,
     mut progress: impl FnMut(u64, u64),
-) -> Result<(Tree, BTreeSet<ZnodePath>), Error> {
+) -> Result<(Tree, BTreeSet<ZnodePath>), ScanError> {
     let mut tree = TreeBuilder::new(before);
     let mut private_parents = BTreeSet::new();
     let mut pending = PendingReads::default();
@@ -608,6 +623,7 @@ pub(super) async fn scan(
     let mut in_flight = FuturesOrdered::new();
     let mut known = 1;
     loop {
+        memory.check_reading().await.map_err(ScanError::NoRoom)?;
         reader.detect_other_clients().await;
         // The last scan may have failed because an answer was too long.
         let batch_bytes = reader.batch_bytes() >> failed_scans.min(5);
@@ -628,6 +644,7 @@ pub(super) async fn scan(
 
         let Some((reads, purposes, results)) = in_flight.next().await else {
             reader.throttle.lock().stop_counting();
+            memory.check_publishing().await.map_err(ScanError::NoRoom)?;
             return Ok((tree.finish(), private_parents));
         };
 
@@ -646,49 +663,52 @@ pub(super) async fn scan(
                     drop(tree.list(open, Vec::new()));
                     reader.dirty.mark(path);
                 }
-                (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error),
+                (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error.into()),
                 (ReadPurpose::Children(_), ReadResult::Data(..) | ReadResult::Stat(_)) => {}
-                (ReadPurpose::Data(slot), result) => match reader.to_record(&path, result).await? {
-                    Some(mut record) if !record.readable => {
-                        let earlier = before.get(&path);
-                        if !record.stat.is_known() {
-                            record = Record::private(
-                                &path,
-                                earlier.map(Znode::record),
-                                record.stat.ctime,
-                            );
+                (ReadPurpose::Data(slot), result) => {
+                    match reader.to_record(&path, result).await?.inspect(|record| {
+                        memory.add_znode(path.name(), record, tree.siblings(slot));
+                    }) {
+                        Some(record) if !record.readable => {
+                            private_parents.extend(path.parent());
+                            let (record, names) = continue_private(&path, record, before);
+                            let record = reader.leave_out.apply(&path, record);
+
+                            let open = tree.open(slot, path, record);
+                            pending.znodes.extend(tree.list(open, names));
                         }
-                        let record = reader.leave_out.apply(&path, record);
-
-                        private_parents.extend(path.parent());
-
-                        // It cannot be listed, but events may have shown readable children.
-                        let names = earlier
-                            .into_iter()
-                            .flat_map(Znode::children)
-                            .map(|(name, _)| name.to_owned());
-                        let open = tree.open(slot, path, record);
-                        pending.znodes.extend(tree.list(open, names.collect()));
+                        Some(record) if reader.leave_out.place(&path) == Place::Top => {
+                            tree.leaf(slot, reader.leave_out.apply(&path, record));
+                        }
+                        Some(record) if record.stat.num_children > 0 => {
+                            let count = record.stat.num_children as usize;
+                            memory.expect_children(count);
+                            pending.listings.push_back((
+                                tree.open(slot, path.clone(), record),
+                                path,
+                                count,
+                            ));
+                        }
+                        Some(record) => tree.leaf(slot, record),
+                        None => tree.missing(slot),
                     }
-                    Some(record) if reader.leave_out.place(&path) == Place::Top => {
-                        tree.leaf(slot, reader.leave_out.apply(&path, record));
-                    }
-                    Some(record) if record.stat.num_children > 0 => {
-                        let count = record.stat.num_children as usize;
-                        pending.listings.push_back((
-                            tree.open(slot, path.clone(), record),
-                            path,
-                            count,
-                        ));
-                    }
-                    Some(record) => tree.leaf(slot, record),
-                    None => tree.missing(slot),
-                },
+                }
             }
         }
 
         progress(tree.count(), known);
     }
+}
+
+/// The record of a private znode, and the names of its children. It cannot be listed, but events may have shown readable children.
+fn continue_private(path: &ZnodePath, mut record: Record, before: &Tree) -> (Record, Vec<String>) {
+    let earlier = before.get(path);
+    if !record.stat.is_known() {
+        record = Record::private(path, earlier.map(Znode::record), record.stat.ctime);
+    }
+
+    let children = earlier.into_iter().flat_map(Znode::children);
+    (record, children.map(|(name, _)| name.to_owned()).collect())
 }
 
 /// The place of a read's result in the tree.
@@ -816,7 +836,7 @@ impl BatchSizer {
 }
 
 impl Batch {
-    fn try_add_data(&mut self, path: &ZnodePath) -> bool {
+    pub(super) fn try_add_data(&mut self, path: &ZnodePath) -> bool {
         self.try_add_stat(path, self.data_bytes)
     }
 
@@ -824,7 +844,7 @@ impl Batch {
         self.try_add(data_bytes + STAT_BYTES, path)
     }
 
-    fn try_add_children(&mut self, path: &ZnodePath, count: usize) -> bool {
+    pub(super) fn try_add_children(&mut self, path: &ZnodePath, count: usize) -> bool {
         self.try_add(count.saturating_mul(NAME_BYTES), path)
     }
 

@@ -16,6 +16,7 @@ use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::location::Location;
+use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::{
     Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, PathPattern, RevisionId, SessionId,
     Stat, Timestamp, ZnodePath, Zxid,
@@ -51,6 +52,7 @@ struct MirrorState {
     files: OnceLock<Arc<FilesReader>>,
     last_answer: Mutex<Option<Timestamp>>,
     scan_duration: Mutex<Option<Duration>>,
+    oversize: Mutex<Option<Oversize>>,
 }
 
 /// The result of the mirror's attempts to open a session.
@@ -94,7 +96,7 @@ pub struct MirrorStats {
     pub is_live: bool,
     /// How long ago the mirror was last known to be up to date; `None` before ZooKeeper's first answer.
     pub stale_ms: Option<u64>,
-    /// How long the last scan took, from its first request until the tree was published; `None` before the first scan.
+    /// How long the last scan took, from its first request until the tree was published; `None` without a tree.
     pub scan_ms: Option<u64>,
 }
 
@@ -143,6 +145,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         files: OnceLock::new(),
         last_answer: Mutex::default(),
         scan_duration: Mutex::default(),
+        oversize: Mutex::default(),
         clock,
     };
     let mirror = Mirror {
@@ -234,6 +237,13 @@ impl Mirror {
     /// Reads from ZooKeeper no faster than the cluster's limits allow. `None` while there is no session.
     pub fn reader(&self) -> Option<Arc<Reader>> {
         self.state.reader.lock().clone()
+    }
+
+    /// `None` unless the status is [`ClusterStatus::TooLarge`]. Each change comes with a new revision.
+    pub fn oversize(&self) -> Option<Oversize> {
+        let is_too_large = self.current().info.status == ClusterStatus::TooLarge;
+        let oversize = self.state.oversize.lock().clone();
+        oversize.filter(|_| is_too_large)
     }
 
     /// Takes constant time.
@@ -460,9 +470,40 @@ impl Writer {
 
     /// Publishes the status if it has changed.
     pub(super) fn set_status(&mut self, status: ClusterStatus, error: Option<MirrorError>) {
+        if self.change_status(status, error) {
+            self.publish();
+        }
+    }
+
+    /// Publishes an empty mirror with this status. The memory is free when the readers of earlier revisions have followed.
+    pub(super) fn drop_tree(&mut self, status: ClusterStatus, error: Option<MirrorError>) {
+        self.change_status(status, error);
+        self.info.znodes = 0;
+        self.info.expected = 0;
+        self.info.fallback = None;
+        self.info.has_private_znodes = false;
+        self.packing = PackingPolicy::default();
+        self.mirror.state.values.clear();
+        *self.mirror.state.scan_duration.lock() = None;
+
+        let info = self.info.clone();
+        let now = self.mirror.clock().now();
+        let published = self
+            .mirror
+            .publish(|newest| Some(newest.without_tree(info, now)));
+        self.tree = published.tree.clone();
+    }
+
+    pub(super) fn set_oversize(&mut self, oversize: Oversize) {
+        *self.mirror.state.oversize.lock() = Some(oversize);
+        self.publish();
+    }
+
+    /// Returns whether it has changed.
+    fn change_status(&mut self, status: ClusterStatus, error: Option<MirrorError>) -> bool {
         let statement = error.clone().map(Statement::from);
         if self.info.status == status && self.info.error == statement {
-            return;
+            return false;
         }
 
         if self.info.status != status {
@@ -474,7 +515,7 @@ impl Writer {
 
         self.info.status = status;
         self.info.error = statement;
-        self.publish();
+        true
     }
 
     pub(super) fn set_reader(&mut self, reader: Option<Arc<Reader>>) {

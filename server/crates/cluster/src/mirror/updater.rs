@@ -20,6 +20,7 @@ use super::lock_poller::LockPoller;
 use super::poller::Poller;
 use super::reader::{Listing, Reader};
 use super::rollback::went_back;
+use super::tree_memory::{LiveMemory, NoRoom};
 use super::tree_poller::TreePoller;
 use crate::demand::Demand;
 use crate::zookeeper::{ConnectionState, Error};
@@ -39,6 +40,7 @@ pub(super) struct Updater<'a> {
     writer: &'a mut Writer,
     reader: &'a Arc<Reader>,
     demand: &'a Demand,
+    memory: LiveMemory<'a>,
     health: Health,
     /// The directories with children that the console may not read.
     private_parents: BTreeSet<ZnodePath>,
@@ -61,6 +63,7 @@ pub(super) enum Interruption {
     /// The server has returned an earlier state of a znode. The AdminServer's `restore` replaces the tree and drops all watches, but
     /// keeps the connections (observed with 3.9.6).
     WentBack,
+    NoRoom(NoRoom),
 }
 
 enum Answer {
@@ -74,6 +77,7 @@ impl<'a> Updater<'a> {
         writer: &'a mut Writer,
         reader: &'a Arc<Reader>,
         demand: &'a Demand,
+        memory: LiveMemory<'a>,
         private_parents: BTreeSet<ZnodePath>,
         scan_started: Instant,
     ) -> Self {
@@ -81,6 +85,7 @@ impl<'a> Updater<'a> {
             writer,
             reader,
             demand,
+            memory,
             health: Health::Healthy,
             private_parents,
             needs_owners: false,
@@ -106,8 +111,15 @@ impl<'a> Updater<'a> {
         let mut status_ticks = clock::ticks(STATUS_INTERVAL);
         let mut seconds = clock::ticks(Duration::from_secs(1));
         loop {
+            let has_room = match self.memory.check(&self.writer.tree) {
+                Ok(has_room) => has_room,
+                Err(no_room) => return Interruption::NoRoom(no_room),
+            };
+            if has_room && reading.is_none() {
+                reading = self.next_read();
+            }
+
             self.health = *health.borrow();
-            reading = reading.or_else(|| self.next_read());
             self.update_status();
             if self.is_live() && std::mem::take(&mut self.has_withheld_watches) {
                 session_reports.mark_changed();
@@ -124,7 +136,7 @@ impl<'a> Updater<'a> {
                         return Interruption::Failed(error);
                     }
                 }
-                () = dirty.changed(), if reading.is_none() => {}
+                () = dirty.changed(), if has_room && reading.is_none() => {}
                 _ = listing_ticks.tick(), if !self.listings.is_empty() => {
                     self.listings.verify(&self.reader.child_events, &self.writer.tree, Instant::now());
                 }
@@ -191,12 +203,15 @@ impl<'a> Updater<'a> {
             ((path, needs_watch), reason)
         };
 
-        let (directories, reasons) = self
-            .listings
-            .take_due(MAX_LISTINGS_AT_ONCE, now)
-            .into_iter()
-            .map(with_watch)
-            .unzip();
+        let due = self.listings.take_due(MAX_LISTINGS_AT_ONCE, now);
+        if !self.has_room_to_list(&due) {
+            for (path, reason) in due {
+                self.listings.request(path, reason, now);
+            }
+            return None;
+        }
+
+        let (directories, reasons) = due.into_iter().map(with_watch).unzip();
 
         Some(
             reader
@@ -204,6 +219,16 @@ impl<'a> Updater<'a> {
                 .map_ok(|listings| Answer::Listings(reasons, listings))
                 .boxed(),
         )
+    }
+
+    /// If not, the checks that follow go on counting these listings.
+    fn has_room_to_list(&mut self, directories: &[(ZnodePath, Reason)]) -> bool {
+        let tree = &self.writer.tree;
+        let known = directories.iter().filter_map(|(path, _)| tree.get(path));
+        let counts = known.map(|directory| directory.stat().num_children.unsigned_abs() as usize);
+
+        self.memory.expect_children(counts.sum());
+        self.memory.check(tree).unwrap_or(false)
     }
 
     fn is_older_than_tree(&self, answer: &Answer) -> bool {

@@ -77,6 +77,11 @@ impl EarlierValues {
         }
     }
 
+    /// Without a tree, the console would not notice that it may no longer read a znode.
+    pub(super) fn clear(&self) {
+        *self.values.lock() = Values::default();
+    }
+
     /// The earlier values of a znode, the newest first.
     pub fn get(&self, path: &ZnodePath) -> Vec<Record> {
         let values = self.values.lock();

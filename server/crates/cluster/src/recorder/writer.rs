@@ -223,6 +223,7 @@ impl RecordingThread {
         let newest = self.newest.clone();
         let at = self.seen_until;
         self.check_rollback();
+        self.check_dropped_tree();
 
         let Some(recording) = &mut self.recording else {
             return self.resume();
@@ -552,6 +553,22 @@ impl RecordingThread {
             recording.file.commit(recording.until).ok();
             self.cause = Some(GapCause::Rollback);
         }
+    }
+
+    /// Ends the file if the mirror has dropped its tree, because the recorded revision would keep it in memory.
+    fn check_dropped_tree(&mut self) {
+        let is_dropped = self.newest.info.status.is_without_tree();
+        let Some(mut recording) = self.recording.take_if(|_| is_dropped) else {
+            return;
+        };
+
+        recording.file.commit(recording.until).ok();
+        self.cause = Some(GapCause::MemoryShort);
+        self.recorder.periods.lock().open_gap = Some(RecordingGap {
+            since: recording.until,
+            until: None,
+            cause: GapCause::MemoryShort.into(),
+        });
     }
 
     /// Begins a new file if the clock was set: the times in one file never decrease.

@@ -82,6 +82,14 @@ impl TreeBuilder {
             .ok()
     }
 
+    /// The number of listed children in the directory of a slot.
+    pub fn siblings(&self, slot: TreeSlot) -> usize {
+        let directory = slot
+            .directory
+            .and_then(|OpenDirectory(index)| self.directories.get(index as usize)?.as_ref());
+        directory.map_or(1, |directory| directory.children.len())
+    }
+
     /// The number of znodes that were read.
     pub fn count(&self) -> u64 {
         self.count

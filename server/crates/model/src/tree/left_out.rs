@@ -8,7 +8,7 @@ use zooscope_protocol::{LeftOut, PathPattern, ZnodePath};
 use super::{Record, Tree, Znode};
 
 /// The console needs their znodes: the members and quotas of the ensemble, and the markers of its own actions.
-const ALWAYS_MIRRORED: [&str; 2] = ["zookeeper", "zooscope"];
+pub(crate) const ALWAYS_MIRRORED: [&str; 2] = ["zookeeper", "zooscope"];
 
 /// The patterns of `leave_out`. A clone is cheap.
 ///

@@ -125,6 +125,14 @@ fact!(
         ClusterRemoved {
             cluster: AuditedCluster,
         },
+        /// The patterns of a suggestion, which are redacted like paths.
+        PatternsAccepted {
+            cluster: Verbatim,
+            patterns: Vec<FactPath>,
+        },
+        AcceptedPatternsRemoved {
+            cluster: Verbatim,
+        },
         /// `hash` identifies the content of the configuration.
         ConfigurationReloaded {
             hash: Verbatim,

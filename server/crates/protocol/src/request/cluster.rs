@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Request;
 use crate::api::{JournalPage, PermissionsBody};
 use crate::ensemble::{ClientHosts, Ensemble, HostSort};
+use crate::memory::Oversize;
 use crate::redact::{Reader, Redact};
 use crate::{Timestamp, ZnodePath};
 
@@ -40,6 +41,17 @@ pub struct ClientHostsRequest {
 impl Request for ClientHostsRequest {
     const PATH: &str = "/clusters/{cluster}/ensemble/clients";
     type Answer = ClientHosts;
+}
+
+/// The sizes of a tree that does not fit into the console's memory, and what to leave out. `null` for any other tree.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct OversizeRequest {}
+
+impl Request for OversizeRequest {
+    const PATH: &str = "/clusters/{cluster}/oversize";
+    type Answer = Option<Oversize>;
 }
 
 /// A page of events, the oldest first.

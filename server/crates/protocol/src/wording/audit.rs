@@ -2,7 +2,7 @@
 
 use super::Wording;
 use crate::audit::{AuditDetail, AuditedCluster};
-use crate::fact::Verbatim;
+use crate::fact::{FactPath, Verbatim};
 
 impl Wording for AuditDetail {
     fn sentence(&self) -> String {
@@ -114,6 +114,8 @@ impl Wording for AuditDetail {
             Self::ClusterAdded { cluster } => cluster_change("add", cluster),
             Self::ClusterChanged { cluster } => cluster_change("change", cluster),
             Self::ClusterRemoved { cluster } => cluster_change("remove", cluster),
+            Self::PatternsAccepted { cluster, patterns } => leave_out(cluster, patterns),
+            Self::AcceptedPatternsRemoved { cluster } => mirror_again(cluster),
             Self::ConfigurationReloaded { hash } => reload(hash),
             Self::SignedIn { mode } => format!("signed in ({mode})"),
             Self::AuthenticatedAgain => "authenticated again".to_owned(),
@@ -186,6 +188,21 @@ fn cluster_change(verb: &str, cluster: &AuditedCluster) -> String {
         cluster.read_only.then_some("read-only"),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join(", ")
+}
+
+fn leave_out(cluster: &Verbatim, patterns: &[FactPath]) -> String {
+    let quoted = patterns
+        .iter()
+        .map(|pattern| format!("`{}`", pattern.text()));
+    let patterns = quoted.collect::<Vec<_>>().join(", ");
+    format!("leave out {patterns} in the cluster `{}`", cluster.text())
+}
+
+fn mirror_again(cluster: &Verbatim) -> String {
+    format!(
+        "remove the accepted patterns of the cluster `{}`",
+        cluster.text()
+    )
 }
 
 fn reload(hash: &Verbatim) -> String {

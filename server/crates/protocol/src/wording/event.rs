@@ -119,6 +119,7 @@ fn status_name(status: ClusterStatus) -> &'static str {
         ClusterStatus::Stale => "stale",
         ClusterStatus::ReadOnly => "the server is read-only",
         ClusterStatus::Failed => "failed",
+        ClusterStatus::TooLarge => "the tree is too large",
     }
 }
 

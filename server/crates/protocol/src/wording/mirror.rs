@@ -3,6 +3,7 @@
 use super::Wording;
 use crate::cluster::MirrorError;
 use crate::fact::Verbatim;
+use crate::size::format_memory;
 
 impl Wording for MirrorError {
     // A table with one line for each error.
@@ -17,6 +18,7 @@ impl Wording for MirrorError {
             Self::Throttled => "ZooKeeper is overloaded and throttles the console's requests.".into(),
             Self::Rescanning => "The console is catching up after a lost connection.".into(),
             Self::FallingBehind => "Updates are delayed by a high write rate. Catching up.".into(),
+            Self::TreeTooLarge { limit_bytes } => tree_too_large(*limit_bytes),
             Self::RecordingGap { cause } => cause.to_string(),
         }
     }
@@ -27,6 +29,14 @@ fn chroot_unreadable(chroot: &Verbatim) -> String {
         "The console may not read `{}`: give it READ permission there, set [cluster.auth] in the configuration, or add a readable \
          chroot to the connect string.",
         chroot.text()
+    )
+}
+
+fn tree_too_large(limit_bytes: u64) -> String {
+    format!(
+        "The tree does not fit into the console's memory limit of {}, so its locks and queues are not watched. Leave out subtrees as \
+         the Overview suggests, or raise the limit.",
+        format_memory(limit_bytes)
     )
 }
 

@@ -15,7 +15,7 @@ reasons! {
         #[refusal(
             TooLarge,
             "the upload memory limit was reached at line {line} of the file; try again later, export a smaller subtree, or raise \
-             `limits.upload_mib` in the configuration"
+             `limits.upload_mib` or the memory limit of the console"
         )]
         UploadMemoryFull { line: u64 },
 

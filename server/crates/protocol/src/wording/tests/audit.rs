@@ -168,6 +168,13 @@ fn clusters() -> Vec<AuditDetail> {
         ClusterAdded { cluster: plain() },
         ClusterChanged { cluster: changed },
         ClusterRemoved { cluster: plain() },
+        PatternsAccepted {
+            cluster: plain().name,
+            patterns: vec![(&crate::ZnodePath::parse("/tables/*/parts/**").unwrap()).into()],
+        },
+        AcceptedPatternsRemoved {
+            cluster: plain().name,
+        },
     ]
 }
 

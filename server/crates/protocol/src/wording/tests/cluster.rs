@@ -45,6 +45,7 @@ fn cluster_refusals() {
             cluster: text("prod"),
         },
         ClustersChanged,
+        SuggestionChanged,
         ClusterIsReadOnly,
     ];
     assert_refusals("cluster_refusals", examples);

@@ -8,6 +8,7 @@ fn gap_causes() {
         GapCause::BeforeRecording,
         GapCause::ConsoleNotRunning,
         GapCause::Disconnected,
+        GapCause::MemoryShort,
         GapCause::FilesNotExact,
         GapCause::NotComputedYet,
         GapCause::DiskTooSlow { revisions: 12 },

@@ -23,6 +23,9 @@ fn mirror_errors() {
         MirrorError::Throttled,
         MirrorError::Rescanning,
         MirrorError::FallingBehind,
+        MirrorError::TreeTooLarge {
+            limit_bytes: 512 * 1024 * 1024,
+        },
         MirrorError::RecordingGap {
             cause: GapCause::ConsoleNotRunning.into(),
         },

@@ -1,0 +1,358 @@
+//! Shares the console's memory limit among the mirrors of all clusters.
+//!
+//! The resident set of the process decides when memory is short. Estimates only decide which mirror gives way, and how much of its tree
+//! would fit.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use zooscope_host::resources::{container_memory, machine_memory, resident_memory};
+use zooscope_protocol::memory::{LimitSource, MemoryLimit, MemoryUse};
+
+/// A first scan leaves room for the journal, the earlier values and the browsers, which come later.
+const SCAN_PERCENT: u64 = 75;
+const LIVE_PERCENT: u64 = 85;
+/// Above this, a mirror does not wait for memory to be freed.
+const EMERGENCY_PERCENT: u64 = 92;
+/// If all mirrors together are smaller, they are not the cause of a shortage.
+const NEGLIGIBLE_PERCENT: u64 = 2;
+/// A shorter shortage may be a large answer to a request, or memory that the allocator has not returned yet.
+const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long it may take until the memory of a dropped tree is back at the system.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The memory limit of the process, and the mirrors that share it.
+#[derive(Debug)]
+pub struct MemoryBudget {
+    limit: Option<MemoryLimit>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    next_id: u64,
+    mirrors: BTreeMap<u64, MirrorSize>,
+    /// When a large tree was last dropped.
+    released_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct MirrorSize {
+    bytes: u64,
+    /// `bytes` at the end of its last scan.
+    scanned_bytes: u64,
+    is_stopped: bool,
+    short_since: Option<Instant>,
+}
+
+/// One mirror's part of the budget.
+#[derive(Debug)]
+pub(crate) struct MemoryShare {
+    budget: Arc<MemoryBudget>,
+    id: u64,
+}
+
+/// What a mirror has and wants, as estimates in bytes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct MemoryNeed {
+    pub(crate) bytes: u64,
+    /// Not allocated yet.
+    pub(crate) upcoming_bytes: u64,
+    pub(crate) is_first_scan: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Continue,
+    /// Memory is short, but that may pass.
+    Wait,
+    /// The mirror must drop its tree.
+    Stop,
+}
+
+impl MemoryBudget {
+    /// The limit is the lowest of `setting_bytes`, the limit of the control group, and the memory of the machine.
+    pub fn new(setting_bytes: Option<u64>) -> Self {
+        let limits = [
+            (setting_bytes, LimitSource::Setting),
+            (container_memory(), LimitSource::Container),
+            (machine_memory(), LimitSource::Machine),
+        ];
+        let known = limits
+            .into_iter()
+            .filter_map(|(bytes, source)| bytes.map(|bytes| MemoryLimit { bytes, source }));
+
+        Self {
+            limit: known.min_by_key(|limit| limit.bytes),
+            state: Mutex::default(),
+        }
+    }
+
+    /// Reads one small file of `/proc`.
+    pub fn usage(&self) -> MemoryUse {
+        MemoryUse {
+            used_bytes: resident_memory(),
+            limit: self.limit,
+        }
+    }
+
+    /// Whether optional work, such as an upload, would take memory that the mirrors need.
+    pub fn is_tight(&self) -> bool {
+        let ceiling = self.percent(SCAN_PERCENT.midpoint(LIVE_PERCENT));
+        resident_memory().is_some_and(|used| used > ceiling)
+    }
+
+    pub(crate) fn share(self: &Arc<Self>) -> MemoryShare {
+        let mut state = self.state.lock();
+        let id = state.next_id;
+        state.next_id += 1;
+        state.mirrors.insert(id, MirrorSize::default());
+
+        MemoryShare {
+            budget: self.clone(),
+            id,
+        }
+    }
+
+    fn percent(&self, percent: u64) -> u64 {
+        self.limit
+            .map_or(u64::MAX, |limit| limit.bytes / 100 * percent)
+    }
+}
+
+impl State {
+    fn total_bytes(&self) -> u64 {
+        self.mirrors.values().map(|mirror| mirror.bytes).sum()
+    }
+
+    /// The mirror that has grown most since its scan, so that a new cluster does not push out one that works. Small mirrors are
+    /// skipped, because they would free too little. `upcoming_bytes` belong to the mirror `asking`.
+    fn first_to_stop(&self, asking: u64, upcoming_bytes: u64) -> Option<u64> {
+        let sizes = self.mirrors.iter().map(|(&id, mirror)| {
+            let bytes = mirror.bytes + if id == asking { upcoming_bytes } else { 0 };
+            (bytes.saturating_sub(mirror.scanned_bytes), bytes, id)
+        });
+
+        let largest = sizes.clone().map(|(_, bytes, _)| bytes).max()?;
+        let candidates = sizes.filter(|(_, bytes, _)| *bytes >= largest / 10);
+        candidates.max().map(|(.., id)| id)
+    }
+}
+
+impl MemoryShare {
+    pub(crate) fn limit(&self) -> Option<MemoryLimit> {
+        self.budget.limit
+    }
+
+    /// Notes the size of the mirror, and decides whether it may go on.
+    pub(crate) fn check(&self, need: MemoryNeed) -> Verdict {
+        match resident_memory() {
+            Some(used) => self.judge(need, used, Instant::now()),
+            None => Verdict::Continue,
+        }
+    }
+
+    fn judge(&self, need: MemoryNeed, used: u64, now: Instant) -> Verdict {
+        let budget = &self.budget;
+        let mut state = budget.state.lock();
+        state.mirrors.entry(self.id).or_default().bytes = need.bytes;
+
+        let ceiling = match need.is_first_scan {
+            true => budget.percent(SCAN_PERCENT),
+            false => budget.percent(LIVE_PERCENT),
+        };
+        let must_give_way = used + need.upcoming_bytes > ceiling
+            && state.total_bytes() + need.upcoming_bytes > budget.percent(NEGLIGIBLE_PERCENT)
+            && state.first_to_stop(self.id, need.upcoming_bytes) == Some(self.id);
+        let is_releasing = state
+            .released_at
+            .is_some_and(|at| now < at + RELEASE_TIMEOUT);
+
+        let own = state.mirrors.entry(self.id).or_default();
+        if !must_give_way {
+            own.short_since = None;
+            return Verdict::Continue;
+        }
+
+        let has_lasted = now >= *own.short_since.get_or_insert(now) + SHORTAGE_TIMEOUT;
+        let is_emergency = used > budget.percent(EMERGENCY_PERCENT);
+        if (has_lasted || is_emergency) && !is_releasing {
+            Verdict::Stop
+        } else {
+            Verdict::Wait
+        }
+    }
+
+    /// Growth counts from this size on.
+    pub(crate) fn finish_scan(&self, bytes: u64) {
+        let mut state = self.budget.state.lock();
+        let own = state.mirrors.entry(self.id).or_default();
+        own.bytes = bytes;
+        own.scanned_bytes = bytes;
+    }
+
+    /// The estimate with which the trees of all mirrors together just pass a scan. Call it while this mirror still has the znodes
+    /// that `own_bytes` stands for: the comparison with the resident set then corrects most of the error of the estimates.
+    pub(crate) fn measure_capacity(&self, own_bytes: u64) -> u64 {
+        let ceiling = self.budget.percent(SCAN_PERCENT);
+        let used = resident_memory().unwrap_or_default();
+        let estimated = own_bytes + self.others_bytes();
+
+        ceiling.saturating_sub(used.saturating_sub(estimated))
+    }
+
+    /// This mirror's part of a [capacity](Self::measure_capacity). Stopped mirrors share what the others leave.
+    pub(crate) fn room(&self, capacity: u64) -> u64 {
+        let free = capacity.saturating_sub(self.others_bytes());
+        let state = self.budget.state.lock();
+        let stopped = state.mirrors.values().filter(|mirror| mirror.is_stopped);
+
+        free / stopped.count().max(1) as u64
+    }
+
+    /// By how much the limit must rise, so that a scan has `bytes` more.
+    pub(crate) fn limit_for(bytes: u64) -> u64 {
+        bytes / SCAN_PERCENT * 100
+    }
+
+    /// Notes that the tree was dropped. `is_stopped` says whether the mirror now waits for room, instead of scanning again.
+    pub(crate) fn release(&self, is_stopped: bool) {
+        let mut state = self.budget.state.lock();
+        let empty = MirrorSize {
+            is_stopped,
+            ..MirrorSize::default()
+        };
+
+        let before = state.mirrors.insert(self.id, empty).unwrap_or_default();
+        if before.bytes > self.budget.percent(NEGLIGIBLE_PERCENT) {
+            state.released_at = Some(Instant::now());
+        }
+    }
+
+    /// Waits until a dropped tree has left the resident set, or should have.
+    pub(crate) async fn wait_for_release(&self) {
+        let started = Instant::now();
+        let is_full = |used| used > self.budget.percent(SCAN_PERCENT * 2 / 3);
+
+        while resident_memory().is_some_and(is_full) && started.elapsed() < RELEASE_TIMEOUT {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    fn others_bytes(&self) -> u64 {
+        let state = self.budget.state.lock();
+        let others = state.mirrors.iter().filter(|(id, _)| **id != self.id);
+        others.map(|(_, mirror)| mirror.bytes).sum()
+    }
+}
+
+impl Drop for MemoryShare {
+    fn drop(&mut self) {
+        self.release(false);
+        self.budget.state.lock().mirrors.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use Verdict::{Continue, Stop, Wait};
+
+    use super::*;
+
+    const LATER: Duration = Duration::from_secs(60);
+
+    fn budget() -> Arc<MemoryBudget> {
+        Arc::new(MemoryBudget::new(Some(1_000)))
+    }
+
+    fn scan(bytes: u64, upcoming_bytes: u64) -> MemoryNeed {
+        MemoryNeed {
+            bytes,
+            upcoming_bytes,
+            is_first_scan: true,
+        }
+    }
+
+    fn live(bytes: u64) -> MemoryNeed {
+        MemoryNeed {
+            is_first_scan: false,
+            ..scan(bytes, 0)
+        }
+    }
+
+    /// The verdict when the same need has lasted.
+    fn lasting(share: &MemoryShare, need: MemoryNeed, used: u64) -> Verdict {
+        let now = Instant::now();
+        share.judge(need, used, now);
+        share.judge(need, used, now + LATER)
+    }
+
+    #[test]
+    fn lowest_limit_counts() {
+        let source = |setting| MemoryBudget::new(setting).limit.map(|limit| limit.source);
+
+        assert_eq!(source(Some(1_000)), Some(LimitSource::Setting));
+        assert_eq!(source(Some(u64::MAX)), source(None));
+        assert!(source(None).is_some());
+    }
+
+    #[test]
+    fn scan_stops_before_a_live_mirror_would() {
+        for (need, used, expected) in [
+            (scan(600, 0), 740, Continue),
+            (scan(600, 0), 760, Stop),
+            (scan(10, 700), 100, Stop),
+            (live(600), 840, Continue),
+            (live(600), 860, Stop),
+            (live(10), 990, Continue),
+        ] {
+            let verdict = lasting(&budget().share(), need, used);
+            assert_eq!(verdict, expected, "{need:?} with {used}");
+        }
+    }
+
+    #[test]
+    fn brief_shortage_stops_only_in_an_emergency() {
+        let share = budget().share();
+        let now = Instant::now();
+
+        assert_eq!(share.judge(live(600), 900, now), Wait);
+        assert_eq!(share.judge(live(600), 700, now), Continue);
+        assert_eq!(share.judge(live(600), 900, now + LATER), Wait);
+        assert_eq!(share.judge(live(600), 930, now + LATER), Stop);
+    }
+
+    #[test]
+    fn growing_mirror_gives_way_to_a_larger_one() {
+        let budget = budget();
+        let [settled, growing, tiny] = [(); 3].map(|()| budget.share());
+        settled.finish_scan(500);
+
+        assert_eq!(lasting(&growing, scan(300, 0), 900), Stop);
+        assert_eq!(lasting(&settled, live(510), 900), Continue);
+        assert_eq!(lasting(&tiny, scan(5, 0), 900), Continue);
+
+        growing.release(true);
+        assert_eq!(
+            settled.judge(live(510), 950, Instant::now()),
+            Wait,
+            "the memory is about to come back"
+        );
+    }
+
+    #[test]
+    fn stopped_mirrors_share_the_room_that_is_left() {
+        let budget = budget();
+        let [running, first, second] = [(); 3].map(|()| budget.share());
+        running.finish_scan(100);
+
+        first.release(true);
+        assert_eq!(first.room(700), 600);
+        second.release(true);
+        assert_eq!(first.room(700), 300);
+        drop((running, second));
+        assert_eq!(first.room(700), 700);
+    }
+}
