@@ -264,6 +264,7 @@ impl Recorder {
             session: None,
             expected: 0,
             fallback: None,
+            has_left_out_subtrees: !file.leave_out.is_empty(),
             rollback: newest.info.rollback.filter(|rollback| rollback.at <= at),
             ..newest.info.clone()
         };
@@ -350,6 +351,7 @@ impl Recorder {
         self.wait_until_written(Timestamp::default()).await;
         let files = self.periods.lock().readable_files(self.clock.now());
 
+        let directory = lock.clone();
         let records = self.read(move |periods| {
             let mut records = LockRecords::new(lock.clone(), from, to);
             let mut until = from;
@@ -376,10 +378,28 @@ impl Recorder {
         let mut records = records.await?.ok_or(ReadRefusal::TooManyClients)?;
 
         // Reading may have found a damaged file.
-        records.gaps = self.gaps(from, to);
+        records.gaps = self.gaps_of(&directory, from, to);
         records.thinned = self.thinned(from, to);
         records.known_until = to.min(self.clock.now());
         Ok(records)
+    }
+
+    /// The gaps of one lock or queue, which include the times when it was left out.
+    fn gaps_of(&self, directory: &ZnodePath, from: Timestamp, to: Timestamp) -> Vec<RecordingGap> {
+        let end = |gap: &RecordingGap| gap.until.unwrap_or(Timestamp(i64::MAX));
+        let mut left_out = self.periods.lock().left_out_gaps(directory);
+        left_out.retain(|gap| gap.since < to && end(gap) > from);
+
+        let mut gaps = self.gaps(from, to);
+        gaps.retain(|gap| {
+            let contains =
+                |outer: &RecordingGap| outer.since <= gap.since && end(gap) <= end(outer);
+            !left_out.iter().any(contains)
+        });
+
+        gaps.extend(left_out);
+        gaps.sort_by_key(|gap| gap.since);
+        gaps
     }
 
     /// Waits a few seconds for the writer, which commits once a second. Returns whether it has reached this time.

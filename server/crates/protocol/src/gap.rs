@@ -27,6 +27,8 @@ fact!(
         ContentionMapDamaged,
         /// An upgrade of the console has discarded the recording of this time.
         OlderFormat,
+        /// Only in the history of one lock or queue.
+        LeftOut,
         /// ZooKeeper went back to an earlier state.
         Rollback,
         /// `drift_ms` is negative if the console's clock was set back.

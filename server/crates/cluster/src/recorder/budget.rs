@@ -256,6 +256,7 @@ mod tests {
             gaps: Vec::new(),
             is_damaged: false,
             kept: *kept,
+            leave_out: zooscope_model::LeaveOut::default(),
         };
         let files: Vec<RecordedFile> = files.iter().map(file).collect();
         next_step(&files, |_| 1, max_bytes, Timestamp(0))

@@ -14,7 +14,7 @@ use rusqlite::{Connection, params};
 use serde::Serialize;
 use zooscope_host::schema::DatabaseSchema;
 use zooscope_host::storage::{FileError, private_file};
-use zooscope_model::{MissedCount, RecordedZnode, ZnodeChange};
+use zooscope_model::{LeaveOut, MissedCount, RecordedZnode, ZnodeChange};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
@@ -39,7 +39,7 @@ const MAX_SHORT_ROW_MS: u64 = 180_000;
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS],
+    steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS, LEAVE_OUT],
 };
 
 /// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
@@ -89,6 +89,9 @@ CREATE TABLE block (
 ) STRICT;
 CREATE TABLE cause (znode INTEGER PRIMARY KEY, code INTEGER NOT NULL, deleter INTEGER NOT NULL) STRICT;
 "#;
+
+/// The patterns of `leave_out` as JSON. A change of them starts a new file.
+const LEAVE_OUT: &str = "ALTER TABLE period ADD COLUMN leave_out TEXT;";
 
 /// A file that is being written. All writes since the last commit are one transaction.
 #[derive(Debug)]
@@ -400,6 +403,11 @@ impl RecordingFile {
             "INSERT INTO declaration (since, recipes) VALUES (?, ?)",
             params![since.0, recipes],
         )
+    }
+
+    pub(super) fn set_leave_out(&self, leave_out: &LeaveOut) -> rusqlite::Result<()> {
+        let patterns = to_json(&leave_out.patterns());
+        self.execute("UPDATE period SET leave_out = ?", [patterns])
     }
 
     pub(super) fn add_client(&self, session: SessionId, address: &str) -> rusqlite::Result<()> {

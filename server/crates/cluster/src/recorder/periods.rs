@@ -10,9 +10,10 @@ use serde::de::DeserializeOwned;
 use zooscope_host::resources::free_bytes;
 use zooscope_host::schema::database_version;
 use zooscope_host::storage::open_read_only;
-use zooscope_protocol::Timestamp;
+use zooscope_model::LeaveOut;
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::{KeptHolds, RecordingGap, ThinnedPeriod};
+use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::file::SCHEMA;
 use super::thinned_copy;
@@ -51,6 +52,8 @@ pub(super) struct RecordedFile {
     pub(super) is_damaged: bool,
     /// `None` if it has every hold. It is set before the file is thinned out, so check it after a read.
     pub(super) kept: Option<KeptHolds>,
+    /// The subtrees that it lacks.
+    pub(super) leave_out: LeaveOut,
 }
 
 impl Periods {
@@ -176,6 +179,19 @@ impl Periods {
             between.chain(within).chain(self.open_gap.clone()).collect();
         gaps.sort_by_key(|gap| gap.since);
         gaps
+    }
+
+    /// The times in which the children of a directory were left out. The gap of the newest file has no end.
+    pub(super) fn left_out_gaps(&self, directory: &ZnodePath) -> Vec<RecordingGap> {
+        let gap = |(index, file): (usize, &RecordedFile)| {
+            file.leave_out.top_of(directory)?;
+            Some(RecordingGap {
+                since: file.since,
+                until: (index + 1 < self.files.len()).then_some(file.until),
+                cause: GapCause::LeftOut.into(),
+            })
+        };
+        self.files.iter().enumerate().filter_map(gap).collect()
     }
 
     /// The gap between a file and the one before it. After a jump of the clock, other files may cover a part of that time.
@@ -329,7 +345,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile>
 
     let gaps = gaps.collect::<rusqlite::Result<_>>()?;
     file.query_row(
-        "SELECT since, until, cause, thinned FROM period",
+        "SELECT since, until, cause, thinned, leave_out FROM period",
         [],
         |row| {
             let since = time(row, 0)?;
@@ -337,6 +353,8 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile>
             let cause: Option<String> = row.get(2)?;
             let cause = cause.as_deref().map(parse_json).transpose()?;
             let kept: Option<String> = row.get(3)?;
+            let patterns: Option<String> = row.get(4)?;
+            let patterns: Vec<String> = parse_json(patterns.as_deref().unwrap_or("[]"))?;
             Ok(RecordedFile {
                 path: path.to_owned(),
                 since,
@@ -345,6 +363,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile>
                 gaps,
                 is_damaged: false,
                 kept: kept.as_deref().map(parse_json).transpose()?,
+                leave_out: LeaveOut::parse(&patterns).unwrap_or_default(),
             })
         },
     )

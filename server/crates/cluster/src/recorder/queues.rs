@@ -63,10 +63,10 @@ impl Recorder {
         from: Timestamp,
         to: Timestamp,
     ) -> Result<QueueHistory, Refusal> {
-        let mut columns = QueueColumns::new(from, to, self.gaps(from, to));
         let Some(queue) = queue else {
-            return Ok(columns.finish());
+            return Ok(QueueColumns::new(from, to, self.gaps(from, to)).finish());
         };
+        let mut columns = QueueColumns::new(from, to, self.gaps_of(&queue, from, to));
 
         let now = self.clock.now();
         let mut files = self.periods.lock().readable_files(now);

@@ -442,6 +442,7 @@ fn file(since: i64, until: i64, cause: Option<GapCause>) -> RecordedFile {
         gaps: Vec::new(),
         is_damaged: false,
         kept: None,
+        leave_out: zooscope_model::LeaveOut::default(),
     }
 }
 

@@ -463,6 +463,7 @@ impl RecordingThread {
         }
 
         file.add_declarations(since, revision.declarations().iter())?;
+        file.set_leave_out(&revision.leave_out)?;
         self.clients
             .retain(|session, _| revision.owns_znodes(*session));
         for (session, address) in &self.clients {
@@ -496,6 +497,7 @@ impl RecordingThread {
             gaps: Vec::new(),
             is_damaged: false,
             kept: None,
+            leave_out: self.newest.leave_out.clone(),
         });
 
         Ok(())

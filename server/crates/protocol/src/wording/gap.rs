@@ -19,6 +19,7 @@ impl Wording for GapCause {
             Self::FileDamaged => "A file of the recording is missing or damaged.".into(),
             Self::ContentionMapDamaged => "The file with the contention map was damaged.".into(),
             Self::OlderFormat => "An earlier version of Zooscope recorded this time, in a format that this one cannot read.".into(),
+            Self::LeftOut => "This path was in a subtree that the console left out.".into(),
             Self::Rollback => "ZooKeeper went back to an earlier state.".into(),
             Self::ClockSet { drift_ms } => clock_set(*drift_ms),
         }

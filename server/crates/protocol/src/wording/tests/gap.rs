@@ -18,6 +18,7 @@ fn gap_causes() {
         GapCause::FileDamaged,
         GapCause::ContentionMapDamaged,
         GapCause::OlderFormat,
+        GapCause::LeftOut,
         GapCause::Rollback,
         GapCause::ClockSet {
             drift_ms: 3_600_000,
