@@ -442,10 +442,11 @@ fn detect_built_in(
         .or_else(|| Some((None, RECIPES.iter().find_map(|recipe| apply(recipe))?)))
         .or_else(|| {
             let shape = SHAPES.iter().find_map(|recipe| apply(recipe))?;
-            applications
-                .owner(directory.path)
-                .is_none()
-                .then_some((None, shape))
+            let may_have_owner = applications.owner(directory.path).is_some()
+                || applications
+                    .possible_owner(directory.tree, directory.path)
+                    .is_some();
+            (!may_have_owner).then_some((None, shape))
         })
         .filter(|(_, detected)| detected.is_visible(directory))
 }

@@ -169,11 +169,11 @@ impl ApplicationRoots {
         let left_out = znode
             .filter(|_| !is_root)
             .and_then(|znode| APPLICATIONS[application].left_out_marks(path, znode));
-        self.set_possible(path, application, left_out);
+        let has_changed = self.set_possible(path, application, left_out);
 
         let known = self.all.get(path);
         if is_root == known.is_some_and(|applications| applications.contains(&application)) {
-            return false;
+            return has_changed;
         }
 
         let mut applications = known.cloned().unwrap_or_default();
@@ -191,10 +191,16 @@ impl ApplicationRoots {
         true
     }
 
-    fn set_possible(&mut self, root: &ZnodePath, application: usize, left_out: Option<ZnodePath>) {
+    /// Returns whether the index has changed.
+    fn set_possible(
+        &mut self,
+        root: &ZnodePath,
+        application: usize,
+        left_out: Option<ZnodePath>,
+    ) -> bool {
         let known = self.possible.get(root);
         if known.and_then(|applications| applications.get(&application)) == left_out.as_ref() {
-            return;
+            return false;
         }
 
         let mut applications = known.cloned().unwrap_or_default();
@@ -205,6 +211,7 @@ impl ApplicationRoots {
 
         let applications = (!applications.is_empty()).then_some(applications);
         set_entry(&mut self.possible, root, applications);
+        true
     }
 
     /// The roots at or below a path.
