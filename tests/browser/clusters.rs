@@ -12,6 +12,7 @@ use crate::appearance::check_appearance;
 use crate::helpers::{sign_in, wait_until_live};
 
 const ERROR: &str = "[data-testid=cluster-error]";
+const LEFT_OUT: &str = "[data-testid=left-out]";
 const RESULT: &str = "[data-testid=test-result]";
 const VERDICT: &str = "[data-testid=test-verdict]";
 
@@ -83,8 +84,38 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
         .wait_for_text("main", ProtectedZooKeeper::DATA)
         .await;
 
+    leave_out_shop(&browser, &console).await;
     change_and_remove(&browser).await;
     browser.close().await;
+}
+
+async fn leave_out_shop(browser: &Browser, console: &Console) {
+    browser.open(&console.url("/c/shop/clusters")).await;
+    browser.click("cluster-edit").await;
+    browser.fill("cluster-leave-out", "/*").await;
+    browser.click("cluster-save").await;
+    browser.wait_for_text(ERROR, "the whole tree").await;
+    browser.clear_console_errors().await;
+
+    browser.fill("cluster-leave-out", "/shop").await;
+    browser.click("cluster-save").await;
+    browser
+        .wait_until_gone("[data-testid=cluster-cancel]")
+        .await;
+
+    browser
+        .open(&console.url("/c/shop/tree?path=/shop/settings"))
+        .await;
+    browser
+        .wait_for_text(LEFT_OUT, "cannot tell what exists")
+        .await;
+    browser.wait_for_text(".t-tree", "1 · left out").await;
+    check_appearance(browser, "left-out").await;
+
+    browser
+        .open(&console.url("/c/shop/tree?path=/shop&tab=children"))
+        .await;
+    browser.wait_for_text(LEFT_OUT, "1 child left out").await;
 }
 
 async fn change_and_remove(browser: &Browser) {

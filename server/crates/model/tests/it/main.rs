@@ -25,6 +25,7 @@ mod kafka;
 mod late_console;
 mod layout_tree;
 mod layouts;
+mod left_out;
 mod lock_plans;
 mod missed_contenders;
 mod private_members;
