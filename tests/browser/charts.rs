@@ -11,6 +11,7 @@ use harness::{Console, Fixture};
 use crate::helpers::open_screen;
 
 const CHART: &str = "[data-testid=chart]";
+const COSTS: &str = "[data-testid=console-costs]";
 const HEALTH: &str = "[data-testid=health]";
 const RESET_ZOOM: &str = "[data-testid=reset-zoom]";
 
@@ -118,6 +119,12 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
     browser
         .wait_for_text("[data-testid=watches]", "1 watch of 1 session on 1 server")
         .await;
+    browser
+        .wait_for_texts(
+            COSTS,
+            &["B/s", "MiB", "For all clusters", "Expected history"],
+        )
+        .await;
     assert_eq!(browser.accessibility_problems().await, [""; 0]);
 
     let worker = zookeeper::client(&server.connect()).await;
@@ -158,6 +165,7 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
         .wait_for_texts(CHART, &["Watches", "Znodes", "File sizes"])
         .await;
     assert_eq!(browser.count("[data-testid=client-hosts]").await, 0);
+    assert_eq!(browser.count(COSTS).await, 0);
     browser.close().await;
 }
 

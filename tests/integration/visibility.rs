@@ -175,11 +175,19 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
     );
 
     let ensemble = "/clusters/test/ensemble";
-    let has_count = |body: &serde_json::Value| body["servers"][0]["znodes"].is_u64();
-    bob.wait_for_json(ensemble, has_count).await;
-    assert!(!has_count(
-        &vic.get_json::<serde_json::Value>(ensemble).await
-    ));
+    let sizes = |body: &serde_json::Value| {
+        let console = &body["console"];
+        [
+            &body["servers"][0]["znodes"],
+            &console["traffic"]["received_bytes"],
+            &console["traffic"]["sent_bytes_per_second"],
+            &console["memory"]["used_bytes"],
+        ]
+        .map(serde_json::Value::as_u64)
+    };
+    let has_sizes = |body: &serde_json::Value| sizes(body).iter().all(|size| *size > Some(0));
+    bob.wait_for_json(ensemble, has_sizes).await;
+    assert_eq!(sizes(&vic.get_json(ensemble).await), [None; 4]);
 
     let history = "/clusters/test/history/ensemble";
     assert!(bob.get(history).await.text.contains("znodes"));

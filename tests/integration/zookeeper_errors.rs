@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, CreateOptions, Permission};
 use zooscope_cluster::zookeeper::{
-    Authorities, ConnectOptions, ConnectString, Error, SessionHandle, TlsOptions,
+    Authorities, ConnectOptions, ConnectString, Error, SessionHandle, TlsOptions, TrafficCounter,
 };
 use zooscope_protocol::{Action, Outcome, Refusal, RefusalCode};
 
@@ -25,6 +25,7 @@ async fn open_error(connect: &str, tls: Option<TlsOptions>) -> Error {
         tls,
         credentials: None,
         max_reply_bytes: 1024 * 1024,
+        traffic: TrafficCounter::default(),
     };
     SessionHandle::open(&options, SESSION_TIMEOUT)
         .await

@@ -1,6 +1,7 @@
 //! The health of ZooKeeper's servers: their page, and a panel for the overview.
 
 mod clients;
+mod costs;
 mod health;
 mod load;
 mod servers;
@@ -52,6 +53,7 @@ pub(crate) fn ensemble_page() -> AnyView {
                 {when(move || has_sample.get(), move || checks(health))}
                 {load::load_panel(health)}
                 {when(move || !router.is_rewound(), clients::client_panels)}
+                {when(move || !router.is_rewound(), move || costs::costs_panel(health))}
                 {when(move || has_sample.get(), move || servers::details(health))}
             </div>
         </section>

@@ -189,6 +189,10 @@ impl VisibleCluster {
             for server in &mut ensemble.servers {
                 server.znodes = None;
             }
+
+            // Both grow with the size of the whole tree.
+            ensemble.console.traffic = None;
+            ensemble.console.memory = None;
         }
         ensemble
     }

@@ -261,9 +261,19 @@ fn notes(ensemble: &Ensemble) -> String {
 
     let whitelist = ensemble.whitelist.as_deref().map(whitelist_note);
 
-    let figures = ensemble.console.figures();
-    let figures = figures.map(|(name, value)| format!("{name}: {}", cell(value)));
-    let load = paragraph(&format!("Load of this console. {}.", figures.join(". ")));
+    let figures = ensemble.console.figures().map(|figure| {
+        let notes = figure.notes.iter().map(|note| format!(" {note}."));
+        let notes: String = notes.collect();
+        let line = format!(
+            "{}: {}.{notes}",
+            figure.name,
+            figure.value.as_deref().unwrap_or("unknown")
+        );
+
+        // Scripts search for plain spaces.
+        paragraph(&line.replace('\u{a0}', " "))
+    });
+    let load = paragraph("Cost of this console:") + &figures.concat();
 
     let notes = findings.chain(blind_spots).chain(whitelist);
     notes.chain([load]).collect()

@@ -95,18 +95,11 @@ fn row(ensemble: &Ensemble, server: &EnsembleServer, key: ServerKey) -> AnyView 
 /// Folded.
 pub(super) fn details(health: Health) -> AnyView {
     let servers = move || health.with(|ensemble| each_server(ensemble, figures));
-    let console = move || {
-        let figures = health.with(|ensemble| ensemble.console.figures())?;
-        figures.iter().any(|(_, value)| value.is_some()).then(|| {
-            let figures = figures.map(|(name, value)| figure(name, None, or_unknown(value)));
-            view! { <div><h3>"Load of this console"</h3> <dl>{Vec::from(figures)}</dl></div> }
-        })
-    };
 
     view! {
         <details class="panel server-details" data-testid="server-details">
             <summary>"Server details"</summary>
-            <div class="panel-body">{dynamic(servers)} {dynamic(console)}</div>
+            <div class="panel-body">{dynamic(servers)}</div>
         </details>
     }
     .into_any()

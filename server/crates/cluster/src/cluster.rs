@@ -109,6 +109,7 @@ impl Cluster {
             demand.clone(),
             monitor.last_ensemble(),
             Outage::resume(recording.has_seen_tree(), monitor.open_outage()),
+            services.memory.clone(),
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
 

@@ -17,6 +17,7 @@ mod slow_writes;
 mod split;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod unlisted;
 mod watches;
 mod zxid;
@@ -35,9 +36,11 @@ use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
 use self::disk::DiskWatch;
 use self::evaluation::Evaluation;
 use self::round::{OwnSession, Round};
+use self::traffic::TrafficMeter;
 use self::unlisted::UnlistedZnodes;
 use self::watches::WatchCounter;
 use crate::demand::Demand;
+use crate::memory::MemoryBudget;
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::servers::{DetailsRequest, Sample, Sampler};
@@ -131,12 +134,13 @@ impl EnsembleWatcher {
         demand: Demand,
         recorded: Ensemble,
         outage: Outage,
+        memory: Arc<MemoryBudget>,
     ) {
         let disks = DiskWatch::new(options.thresholds.unpurged, &recorded);
         let watches = self.0.lock().watches.clone();
 
         tokio::join!(
-            self.watch_servers(&options, &mirror, Evaluation::new(disks, outage)),
+            self.watch_servers(&options, &mirror, &memory, Evaluation::new(disks, outage)),
             watches.run(options.access.connect.chroot(), &mirror),
             self.watch_quotas(options.access.connect.chroot(), &mirror),
             self.watch_listings(&mirror, &demand)
@@ -147,9 +151,11 @@ impl EnsembleWatcher {
         &self,
         options: &Arc<Options>,
         mirror: &Mirror,
+        memory: &MemoryBudget,
         mut evaluation: Evaluation,
     ) {
         let mut sampler = Sampler::new(options);
+        let mut traffic = TrafficMeter::start(options.access.traffic.clone(), Instant::now());
         let mut ticks = clock::ticks(INTERVAL);
 
         loop {
@@ -171,7 +177,7 @@ impl EnsembleWatcher {
 
             let quotas = self.0.lock().quotas.clone();
             let unlisted = self.0.lock().unlisted.clone();
-            let (ensemble, marks) = evaluation.step(Round {
+            let (mut ensemble, marks) = evaluation.step(Round {
                 now,
                 samples,
                 are_distinct: sampler.are_servers_distinct(),
@@ -185,6 +191,9 @@ impl EnsembleWatcher {
                 quotas,
                 unlisted: unlisted.unwrap_or(Err(CheckGap::Pending)),
             });
+
+            ensemble.console.traffic = traffic.read(Instant::now());
+            ensemble.console.memory = Some(memory.usage());
 
             let ensemble = Arc::new(ensemble);
             let mut state = self.0.lock();

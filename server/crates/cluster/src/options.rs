@@ -158,6 +158,7 @@ impl Options {
                 tls: None,
                 credentials: None,
                 max_reply_bytes: ConnectOptions::DEFAULT_MAX_REPLY_BYTES,
+                traffic: crate::zookeeper::TrafficCounter::default(),
             },
             has_unencrypted_password: false,
             read_only: false,

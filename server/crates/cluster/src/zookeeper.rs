@@ -10,6 +10,7 @@ mod route;
 mod server;
 mod session;
 mod srvr;
+mod traffic;
 mod write;
 
 pub use connect::{
@@ -20,6 +21,7 @@ pub use kerberos::KerberosLogin;
 pub use route::SocksProxy;
 pub use server::Server;
 pub use session::{CommitError, SessionHandle};
+pub use traffic::TrafficCounter;
 pub use write::Write;
 
 pub(crate) use dialer::{DialError, Dialer, Endpoint, Stream, tls_error};

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::memory::MemoryUse;
 use crate::redact::{Reader, Redact};
 use crate::{Finding, Timestamp};
 
@@ -174,16 +175,45 @@ pub enum BlindSpot {
     TlsFailed,
 }
 
-/// The load that the console puts on the ensemble, since the previous query.
+/// The console's own costs. They are not recorded, so all values of the past are unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ConsoleLoad {
-    /// The requests of the mirror's session.
+    /// The requests of the mirror's session since the previous query.
     pub requests_per_second: Option<u64>,
     /// Their share of all requests that its server has received.
     pub percent_of_server: Option<u64>,
     /// Four-letter words and AdminServer commands for this answer, to all servers together.
     pub queries_per_minute: Option<u64>,
+    /// `None` in the first seconds, and if the user may not see all znodes.
+    pub traffic: Option<ConsoleTraffic>,
+    /// `None` if the user may not see all znodes.
+    pub memory: Option<MemoryUse>,
+}
+
+/// The console's traffic with all servers of a cluster: sessions, events, four-letter words and the AdminServer, without the overhead
+/// of TLS and TCP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ConsoleTraffic {
+    /// The mean of the last minute.
+    pub received_bytes_per_second: u64,
+    /// The mean of the last minute.
+    pub sent_bytes_per_second: u64,
+    /// The total of `counted_ms`, including the first scan.
+    pub received_bytes: u64,
+    /// The time since the console started this cluster.
+    pub counted_ms: u64,
+}
+
+/// One of the console's costs, in words.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CostFigure {
+    pub name: &'static str,
+    /// `None` if it is unknown.
+    pub value: Option<String>,
+    /// Short lines without a full stop.
+    pub notes: Vec<String>,
 }
 
 /// An election, an outage or a slow period, for the time axis of a chart.

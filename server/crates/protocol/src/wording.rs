@@ -7,6 +7,7 @@ mod advice;
 mod audit;
 mod connection_test;
 mod console;
+mod costs;
 mod detection;
 mod effect;
 mod ensemble;

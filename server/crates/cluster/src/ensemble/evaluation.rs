@@ -447,6 +447,7 @@ impl Evaluation {
             requests_per_second,
             percent_of_server: percent.map(|percent| percent.min(100)),
             queries_per_minute: per_second(queries.saturating_mul(60), period),
+            ..ConsoleLoad::default()
         }
     }
 }

@@ -14,7 +14,7 @@ use zooscope_host::secret::Secret;
 use zooscope_protocol::ZnodePath;
 
 use super::route::{Route, SocksProxy};
-use super::{KerberosLogin, Server};
+use super::{KerberosLogin, Server, TrafficCounter};
 
 /// Everything that is needed to open a session.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +25,8 @@ pub struct ConnectOptions {
     pub credentials: Option<Credentials>,
     /// The connection is closed if a reply is longer.
     pub max_reply_bytes: usize,
+    /// Counts all connections that are opened with these options or their clones.
+    pub traffic: TrafficCounter,
 }
 
 impl ConnectOptions {

@@ -20,7 +20,7 @@ use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::session::QueryError;
 
 use super::route::{Route, RouteError};
-use super::{ConnectOptions, Server, TlsOptions};
+use super::{ConnectOptions, Server, TlsOptions, TrafficCounter};
 
 /// When the files are read again, because certificates are renewed while the console runs.
 const CERTIFICATES_MAX_AGE: Duration = Duration::from_secs(60);
@@ -31,6 +31,7 @@ pub(crate) struct Dialer {
     route: Route,
     certificates: Option<Arc<Certificates>>,
     awaits_proxy: Arc<AtomicBool>,
+    traffic: TrafficCounter,
 }
 
 /// A client port, and the way to it.
@@ -42,7 +43,10 @@ pub(crate) struct Endpoint {
 
 /// A connection to a server. With TLS, it may end without `close_notify`, which some proxies don't send.
 #[derive(Debug)]
-pub(crate) struct Stream(Either<TcpStream, Box<TlsStream<TcpStream>>>);
+pub(crate) struct Stream {
+    transport: Either<TcpStream, Box<TlsStream<TcpStream>>>,
+    traffic: TrafficCounter,
+}
 
 #[derive(Debug)]
 struct Certificates {
@@ -82,6 +86,7 @@ impl Dialer {
     pub(crate) fn new(options: &ConnectOptions) -> Self {
         let plain = Self {
             route: options.connect.route.clone(),
+            traffic: options.traffic.clone(),
             ..Self::default()
         };
         plain.with_tls(options.tls.as_ref())
@@ -157,15 +162,20 @@ impl Dialer {
         };
         let stream = self.route.connect(server, on_route_step).await?;
 
+        let counted = |transport| Stream {
+            transport,
+            traffic: self.traffic.clone(),
+        };
+
         on_step(DialError::Silent);
         let Some(config) = config else {
-            return Ok(Stream(Either::Left(stream)));
+            return Ok(counted(Either::Left(stream)));
         };
 
         let name = ServerName::try_from(server.host.clone());
         let name = name.map_err(|_| DialError::InvalidServerName)?;
         match TlsConnector::from(config).connect(name, stream).await {
-            Ok(stream) => Ok(Stream(Either::Right(Box::new(stream)))),
+            Ok(stream) => Ok(counted(Either::Right(Box::new(stream)))),
             Err(error) => Err(match tls_error(&error) {
                 Some(rustls::Error::InvalidCertificate(_)) => {
                     DialError::UntrustedCertificate(error)
@@ -291,7 +301,7 @@ pub(crate) fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rust
 impl Stream {
     /// The server's own address. `None` with TLS, which needs its name, and behind a proxy.
     pub(super) fn plain_peer(&self, route: &Route) -> Option<Server> {
-        match (&self.0, route) {
+        match (&self.transport, route) {
             (Either::Right(_), _) | (_, Route::Proxy(_)) => None,
             (Either::Left(stream), _) => stream.peer_addr().ok().map(Server::at),
         }
@@ -304,7 +314,10 @@ impl AsyncRead for Stream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let read = Pin::new(&mut self.0).poll_read(context, buffer);
+        let before = buffer.filled().len();
+        let read = Pin::new(&mut self.transport).poll_read(context, buffer);
+        self.traffic.add_received(buffer.filled().len() - before);
+
         read.map(|result| match result {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
             result => result,
@@ -318,14 +331,18 @@ impl AsyncWrite for Stream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes)
+        let written = Pin::new(&mut self.transport).poll_write(context, bytes);
+        if let Poll::Ready(Ok(count)) = written {
+            self.traffic.add_sent(count);
+        }
+        written
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
+        Pin::new(&mut self.transport).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        Pin::new(&mut self.transport).poll_shutdown(context)
     }
 }

@@ -4,8 +4,8 @@ use super::counted;
 use super::session::failed_queries;
 use crate::duration::format_duration;
 use crate::ensemble::{
-    CheckGap, CheckResult, ClientHost, ClientHosts, ConsoleLoad, Ensemble, EnsembleHealth,
-    EnsembleServer, HealthCheck, MissingServer, ServerCount, ServerRole, WatchCount,
+    CheckGap, CheckResult, ClientHost, ClientHosts, Ensemble, EnsembleHealth, EnsembleServer,
+    HealthCheck, MissingServer, ServerCount, ServerRole, WatchCount,
 };
 use crate::finding::{CheckTopic, FindingFact};
 use crate::session::QueryError;
@@ -285,20 +285,6 @@ impl EnsembleServer {
             files,
             self.version.clone(),
             self.serving_ms.map(format_duration),
-        ]
-    }
-}
-
-impl ConsoleLoad {
-    /// Each value with its label, `None` if it is unknown.
-    pub fn figures(&self) -> [(&'static str, Option<String>); 3] {
-        let number = |value: u64| value.to_string();
-        let share = self.percent_of_server.map(|share| format!("{share} %"));
-
-        [
-            ("Requests/s", self.requests_per_second.map(number)),
-            ("Share of its server's requests", share),
-            ("Health queries/min", self.queries_per_minute.map(number)),
         ]
     }
 }

@@ -37,6 +37,7 @@ async fn open_session(misbehavior: Misbehavior) -> (SessionHandle, Arc<AtomicU64
         tls: None,
         credentials: None,
         max_reply_bytes: 4 * 1024 * 1024,
+        traffic: crate::zookeeper::TrafficCounter::default(),
     };
 
     (
@@ -55,6 +56,7 @@ async fn read_only_server_without_local_sessions_is_named() {
         tls: None,
         credentials: None,
         max_reply_bytes: 1024,
+        traffic: crate::zookeeper::TrafficCounter::default(),
     };
     tokio::spawn(async move {
         // Recorded from 3.9.6.
