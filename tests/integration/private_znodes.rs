@@ -256,6 +256,58 @@ async fn lock_follows_after_its_acls_are_tightened() {
     wait_for_order(console, "/lock", &[last]).await;
 }
 
+/// Waits until the server has this many watches beside the console's recursive one.
+async fn wait_for_child_watches(fixture: &Fixture, expected: usize) {
+    let line = format!("zk_watch_count\t{}", expected + 1);
+    eventually(&line, TIMEOUT, async || {
+        let report = fixture.zookeeper.four_letter_word("mntr").await.unwrap();
+        let found = report.lines().find(|line| line.contains("zk_watch_count"));
+        if found == Some(line.as_str()) {
+            Ok(())
+        } else {
+            Err(found.map(str::to_owned))
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn many_locks_get_watches_that_survive_a_new_acl() {
+    const POLLED: usize = 100;
+    const WATCHED: usize = 20;
+
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+    let lock = |number: usize| format!("/locks/n{number:06}");
+    let member = |number, position| format!("{}/{}", lock(number), kazoo_contender(position));
+
+    zookeeper::create_children(&owner, "/locks", "n", POLLED + WATCHED, b"").await;
+    let mut holders = owner.new_multi_writer();
+    for number in 0..POLLED + WATCHED {
+        let holder = member(number, 0);
+        holders.add_create(&holder, b"", &EPHEMERAL).unwrap();
+    }
+    holders.commit().await.unwrap();
+    wait_for_child_watches(&fixture, WATCHED).await;
+
+    // The server uses up the watch, and sends no event.
+    tighten(&owner, &lock(0)).await;
+    owner.create(&member(0, 1), b"", &EPHEMERAL).await.unwrap();
+    loosen(&owner, &lock(0)).await;
+    wait_for_order(console, &lock(0), &[member(0, 0), member(0, 1)]).await;
+    wait_for_child_watches(&fixture, WATCHED).await;
+
+    // An event explains the zxid, and the count of znodes stays the same.
+    tighten(&owner, &member(1, 0)).await;
+    let secret = private::options(CreateMode::Ephemeral);
+    let mut hand_over = owner.new_multi_writer();
+    hand_over.add_set_data("/locks", b"visible", None).unwrap();
+    hand_over.add_delete(&member(1, 0), None).unwrap();
+    hand_over.add_create(&member(1, 1), b"", &secret).unwrap();
+    hand_over.commit().await.unwrap();
+    wait_for_order(console, &lock(1), &[member(1, 1)]).await;
+}
+
 #[tokio::test]
 async fn data_leaves_the_console_when_read_is_taken_away() {
     let (fixture, owner) = start(zookeeper::options()).await;

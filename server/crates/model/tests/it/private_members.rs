@@ -198,3 +198,23 @@ fn reusable_name_keeps_nothing_of_an_earlier_znode() {
         );
     }
 }
+
+#[test]
+fn changes_add_up_to_the_paths_that_are_polled() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/freed", &[1]);
+    zk.kazoo("/removed", &[2]);
+    let first = zk.revision();
+
+    zk.delete(&zk.nth_child("/freed", 0));
+    zk.delete("/removed");
+    zk.semaphore("/s", &[3], &[4]);
+    let second = zk.after(&first);
+
+    let from_nothing = first.coordination_changes(&Revision::default());
+    assert!(from_nothing.into_keys().eq(first.coordination_paths()));
+    assert_eq!(
+        Vec::from_iter(second.coordination_changes(&first)),
+        [(at("/removed"), -1), (at("/s"), 1), (at("/s-__lock__"), 1)]
+    );
+}
