@@ -8,6 +8,7 @@ mod demo;
 mod demo_files;
 mod figures;
 mod full_disk;
+mod hidden_changes;
 mod history;
 mod interrupted_moves;
 mod large_subtree;

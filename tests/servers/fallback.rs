@@ -92,6 +92,7 @@ async fn assert_works_with_actions(options: Options, cause: FallbackCause) {
     let base = Fixture::start_with(options, "").await;
     let client = private::client(&base.zookeeper.connect()).await;
     assert_mirror_follows(&base.console, &client, cause).await;
+    assert_idle_tree_is_not_read(&base).await;
     assert_copies_see_writes(&base.console, &client, 10).await;
 
     let fixture = LockFixture {
@@ -161,6 +162,46 @@ async fn assert_mirror_follows(console: &Console, client: &Client, cause: Fallba
             }
         },
     )
+    .await;
+}
+
+/// The scan stays new without reads. Before 3.6 only the number of requests shows that, and later only the size of the replies.
+async fn assert_idle_tree_is_not_read(fixture: &Fixture) {
+    let scanned_at = async || {
+        let info = fixture.console.cluster_info().await.info;
+        info.fallback.unwrap().scanned_at
+    };
+    let traffic = async || {
+        let answer = fixture.zookeeper.four_letter_word("mntr").await.unwrap();
+        let counter = |name: &str| {
+            let value = answer.lines().find_map(|line| line.strip_prefix(name));
+            value.map_or(0, |value| value.trim().parse::<u64>().unwrap())
+        };
+        (
+            counter("zk_packets_received\t"),
+            counter("zk_response_bytes\t"),
+        )
+    };
+
+    let mut has_seen_scan = false;
+    let mut last = (scanned_at().await, traffic().await);
+    eventually("a scan is confirmed without reads", TIMEOUT, async || {
+        let at = scanned_at().await;
+        if at == last.0 {
+            return Err(None);
+        }
+
+        let now = traffic().await;
+        let (_, before) = std::mem::replace(&mut last, (at, now));
+        let (requests, bytes) = (now.0 - before.0, now.1 - before.1);
+        // A pass has more than 120 znodes and 10,000 bytes. It may also have ended just before the first look.
+        let is_whole_interval = std::mem::replace(&mut has_seen_scan, true);
+        if is_whole_interval && requests < 100 && bytes < 8_000 {
+            Ok(())
+        } else {
+            Err(Some((requests, bytes)))
+        }
+    })
     .await;
 }
 

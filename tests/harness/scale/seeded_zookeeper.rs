@@ -75,7 +75,11 @@ pub fn server_options(heap_mib: u32) -> Options {
 
 impl SeededZooKeeper {
     pub async fn start(size: TreeSize, heap_mib: u32) -> Result<Self, Error> {
-        let zookeeper = PrivateZooKeeper::start(server_options(heap_mib)).await?;
+        Self::start_with(size, server_options(heap_mib)).await
+    }
+
+    pub async fn start_with(size: TreeSize, options: Options) -> Result<Self, Error> {
+        let zookeeper = PrivateZooKeeper::start(options).await?;
         let seeded = Self { zookeeper, size };
         let client = seeded.client().await;
         let mut paths = vec![ROOT.to_owned()];
