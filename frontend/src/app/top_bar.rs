@@ -91,7 +91,11 @@ fn FallbackButton() -> impl IntoView {
             let no_actions = (!capabilities().actions).then_some(notice::KEEPER_ACTIONS);
             let content = view! {
                 <p>{prose(explanation)} " " {notice::FALLBACK_EFFECT}</p>
-                <p>"The last scan is " {scan_age()} " old. " {no_actions}</p>
+                <p>
+                    "The last scan is " {scan_age()} " old. "
+                    "While nothing is written to ZooKeeper, it counts as new and is not repeated. "
+                    {no_actions}
+                </p>
             };
 
             card_dialog(

@@ -149,7 +149,8 @@ fact!(
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Fallback {
     pub cause: FallbackCause,
-    /// When the last complete scan started. Later changes outside known locks and queues may be missing.
+    /// When the last complete scan started, or when the zxid last showed that nothing has been written since. Later changes outside
+    /// known locks and queues may be missing.
     pub scanned_at: Timestamp,
 }
 
