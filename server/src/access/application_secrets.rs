@@ -73,8 +73,13 @@ impl ClusterSecrets {
         };
 
         // A znode can be read from ZooKeeper before the scan has found its application, and from files before they are all replayed.
+        // A tree that is too large stays unknown, while the audit log has data from it.
         let info = &mirror.current().info;
-        if info.status == ClusterStatus::Scanning || info.opening.is_some() {
+        let is_unknown = matches!(
+            info.status,
+            ClusterStatus::Scanning | ClusterStatus::TooLarge
+        );
+        if is_unknown || info.opening.is_some() {
             return ClusterState::possible_secrets().collect();
         }
 
