@@ -23,7 +23,7 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Refusal, Role, ZnodePath};
 
 use crate::access::visibility::redact_acl;
-use crate::app::{ClusterContext, VisibleCluster, read_refusal};
+use crate::app::{ClusterContext, VisibleCluster, left_out_refusal, read_refusal};
 use crate::quota::SharedPermit;
 use crate::tree_file::TreeFile;
 
@@ -205,12 +205,10 @@ pub fn check_complete(tree: &Tree, top: &ZnodePath) -> Result<(), Refusal> {
 }
 
 fn check_not_left_out(tree: &Tree, path: &ZnodePath) -> Result<(), ReadRefusal> {
-    let Some(top) = tree.left_out_above(path) else {
-        return Ok(());
-    };
-
-    let path = Verbatim::new(top.path.as_str());
-    Err(ReadRefusal::LeftOut { path })
+    match tree.left_out_above(path) {
+        Some(top) => Err(left_out_refusal(&top)),
+        None => Ok(()),
+    }
 }
 
 async fn open_source(context: &ClusterContext, source: &TreeSource) -> Result<Side, Refusal> {

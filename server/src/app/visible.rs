@@ -454,7 +454,8 @@ pub fn missing_znode(path: &ZnodePath) -> ReadRefusal {
     ReadRefusal::NoSuchZnode { path }
 }
 
-fn left_out_refusal(top: &LeftOut) -> ReadRefusal {
+/// The refusal for a read below the top of a left-out subtree.
+pub fn left_out_refusal(top: &LeftOut) -> ReadRefusal {
     let path = Verbatim::new(top.path.as_str());
     ReadRefusal::LeftOut { path }
 }

@@ -7,10 +7,10 @@ use zooscope_cluster::{Reread, WATCHES_INTERVAL};
 use zooscope_model::{Revision, Tree, is_item_away, unchecked_locks, views};
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal, ReadRefusal};
-use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Action, Refusal, Timestamp, ZnodePath};
 
 use crate::actions::caller::Caller;
+use crate::app::left_out_refusal;
 use crate::clock;
 
 /// How long to wait for an item that is about to return to its queue.
@@ -142,12 +142,10 @@ pub(in crate::actions) fn check_children_mirrored(
     tree: &Tree,
     directory: &ZnodePath,
 ) -> Result<(), Refusal> {
-    let Some(top) = tree.left_out_at(directory) else {
-        return Ok(());
-    };
-
-    let path = Verbatim::new(top.path.as_str());
-    Err(ReadRefusal::LeftOut { path }.into())
+    match tree.left_out_at(directory) {
+        Some(top) => Err(left_out_refusal(&top).into()),
+        None => Ok(()),
+    }
 }
 
 pub(in crate::actions) fn check_live(revision: &Revision) -> Result<(), Refusal> {
