@@ -16,7 +16,7 @@ use zooscope_protocol::{Action, Bytes, RefusalCode, Zxid};
 use crate::moves::{put_all, values};
 
 /// Runs a command, and checks its exit code and a part of its output, which it returns.
-async fn expect(console: &Console, command: &str, code: i32, text: &str) -> String {
+pub(crate) async fn expect(console: &Console, command: &str, code: i32, text: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
     let (actual, output) =
         run_command_with_env(&arguments, &[("ZOOSCOPE_URL", &console.url(""))]).await;

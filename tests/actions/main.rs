@@ -11,6 +11,7 @@ mod item_actions;
 mod job;
 mod job_approvals;
 mod job_reviews;
+mod left_out;
 mod masked_plans;
 mod moves;
 mod plans;

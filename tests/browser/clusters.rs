@@ -116,6 +116,18 @@ async fn leave_out_shop(browser: &Browser, console: &Console) {
         .open(&console.url("/c/shop/tree?path=/shop&tab=children"))
         .await;
     browser.wait_for_text(LEFT_OUT, "1 child left out").await;
+
+    browser.click("export").await;
+    browser
+        .wait_for_text("[data-testid=export-left-out]", "not a complete backup")
+        .await;
+
+    browser
+        .open(&console.url("/c/shop/search?q=settings"))
+        .await;
+    browser
+        .wait_for_text("[data-testid=search-left-out]", "were not searched")
+        .await;
 }
 
 async fn change_and_remove(browser: &Browser) {

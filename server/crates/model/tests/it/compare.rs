@@ -32,7 +32,7 @@ fn tree<'a>(znodes: impl IntoIterator<Item = (&'a str, Record)>) -> Tree {
 }
 
 /// The listed znodes, and the number of the others.
-fn compare(source: (&Tree, &str), target: (&Tree, &str)) -> (Listed, u64) {
+pub(crate) fn compare(source: (&Tree, &str), target: (&Tree, &str)) -> (Listed, u64) {
     let sides = [source, target].map(|(tree, top)| (tree, ZnodePath::parse(top).unwrap()));
     let [source, target] = sides.each_ref().map(|(tree, top)| Subtree { tree, top });
 

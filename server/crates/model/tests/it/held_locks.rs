@@ -38,7 +38,7 @@ impl Hold {
     }
 }
 
-fn recorded_trees() -> Vec<(String, Revision)> {
+pub(crate) fn recorded_trees() -> Vec<(String, Revision)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/applications");
     let of_applications = std::fs::read_dir(folder).unwrap().map(|file| {
         let name = file

@@ -17,7 +17,7 @@ use crate::support::{
 use crate::test_tree::TestTree;
 
 /// The tree of a mirror with these patterns.
-fn mirrored(whole: &Tree, patterns: &[&str]) -> Tree {
+pub(crate) fn mirrored(whole: &Tree, patterns: &[&str]) -> Tree {
     let leave_out = LeaveOut::parse(patterns).unwrap();
     let mut tree = Tree::default();
     for (path, znode) in whole.walk() {

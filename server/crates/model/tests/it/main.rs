@@ -26,6 +26,7 @@ mod late_console;
 mod layout_tree;
 mod layouts;
 mod left_out;
+mod left_out_plans;
 mod lock_plans;
 mod missed_contenders;
 mod private_members;

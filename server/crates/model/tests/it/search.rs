@@ -65,11 +65,11 @@ fn walk(tree: &Tree, matches: Matches) -> Vec<ZnodePath> {
         .collect()
 }
 
-fn paths(page: &SearchPage) -> Vec<ZnodePath> {
+pub(crate) fn paths(page: &SearchPage) -> Vec<ZnodePath> {
     page.items.iter().map(|found| found.path.clone()).collect()
 }
 
-fn search_all(tree: &Tree, query: &str) -> SearchPage {
+pub(crate) fn search_all(tree: &Tree, query: &str) -> SearchPage {
     search(
         tree,
         &SearchQuery::parse(query).unwrap(),
