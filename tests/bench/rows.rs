@@ -6,6 +6,7 @@ mod demo;
 mod files;
 mod fleet;
 mod large_files;
+mod oversize;
 mod screens;
 mod stream;
 mod tree;
@@ -39,6 +40,7 @@ pub(crate) const ROWS: &[&str] = &[
     "fleet",
     "fleet-3.8",
     "fleet-speed",
+    "oversize",
     "scan",
     "rescan",
     "search",
@@ -122,6 +124,10 @@ pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Err
     }
     if is_selected("fleet-speed") {
         add(fleet::speed().await?);
+    }
+
+    if is_selected("oversize") {
+        add(oversize::rows().await?);
     }
 
     if ["scan", "rescan", "search", "compare", "impact", "memory"]

@@ -30,6 +30,7 @@ mod keyboard;
 mod late_responses;
 mod locks;
 mod outages;
+mod oversize;
 mod overview;
 mod problems;
 mod queues;

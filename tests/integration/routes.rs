@@ -44,6 +44,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/ensemble",
     "/api/v1/clusters/{cluster}/ensemble/clients",
     "/api/v1/clusters/{cluster}/history/ensemble",
+    "/api/v1/clusters/{cluster}/oversize",
     "/api/v1/clusters/{cluster}/waits",
     "/api/v1/clusters/{cluster}/findings",
     "/api/v1/clusters/{cluster}/history/contention",
@@ -178,6 +179,7 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
         (("GET", "/readyz"), (Public, Value::Null)),
     ]);
 
+    let accepted = "/api/v1/cluster-settings/{name}/accepted-patterns";
     let invitation = json!({"guest": "eve", "minutes": 5});
     let form = || json!({"settings": {"name": "new", "address": "127.0.0.1:1"}});
     for (method, path, access, body) in [
@@ -190,6 +192,8 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
             admin,
             Value::Null,
         ),
+        ("POST", accepted, admin, json!({"patterns": []})),
+        ("DELETE", accepted, admin, Value::Null),
         ("POST", "/api/v1/connection-tests", admin, form()),
         ("GET", "/api/v1/invitations", admin, Value::Null),
         ("POST", "/api/v1/invitations", admin, invitation),

@@ -147,6 +147,7 @@ async fn folder_of_an_unknown_version_is_refused_unchanged() {
         ("format", 999, "a newer version"),
         ("audit.db", 999, "a newer version"),
         ("clusters.json", 999, "a newer version"),
+        ("accepted-patterns.json", 999, "a newer version"),
         ("recipes.toml", 999, "a newer version"),
         ("frozen.json", 999, "a newer version"),
         ("history/test/summary.db", 999, "a newer version"),

@@ -142,6 +142,7 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/sources",
         "/clusters/test/ensemble",
         "/clusters/test/history/ensemble",
+        "/clusters/test/oversize",
         "/clusters/test/waits",
         "/clusters/test/findings",
         "/clusters/test/problems",

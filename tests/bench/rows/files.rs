@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, stream};
 use harness::console::binary;
+use harness::scale::memory::read_peak_kib;
 use harness::scale::seeded_zookeeper::{self, server_options};
 use harness::transaction_log::toolkit_command;
 use harness::wait::env_count;
@@ -167,13 +168,4 @@ fn measure(mut command: Command, output: &Path, min_lines: usize) -> Result<Usag
         took,
         peak_bytes: peak_kib.ok_or(NO_MEMORY_REPORT)? * 1_024,
     })
-}
-
-/// `None` once the process has exited.
-pub(super) fn read_peak_kib(pid: u32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:"))?;
-    line.trim().trim_end_matches(" kB").parse().ok()
 }

@@ -9,6 +9,7 @@ use harness::Console;
 use harness::console::{FILES_CLUSTER, run_command};
 use harness::random::Random;
 use harness::requirements::zookeeper_home;
+use harness::scale::memory::read_peak_kib;
 use harness::scale::seeded_zookeeper::server_options;
 use harness::wait::env_count;
 use harness::zookeeper::{Options, PrivateZooKeeper};
@@ -16,7 +17,6 @@ use serde_json::Value;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::files::FilesSummary;
 
-use super::files::read_peak_kib;
 use super::tree::duration_row;
 use super::{NO_MEMORY_REPORT, format_count, format_mebibytes, format_seconds, znode_count};
 use crate::table::Row;

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use zooscope_protocol::ClusterStatus;
+
 use crate::Console;
 
 /// Allocators return memory with a delay.
@@ -24,6 +26,27 @@ pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64
     }
 
     console.resident_kib().map(|kib| kib * 1_024)
+}
+
+/// The largest resident set that a process has had. `None` if the operating system does not report it.
+pub fn read_peak_kib(pid: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))?;
+    line.trim().trim_end_matches(" kB").parse().ok()
+}
+
+pub async fn wait_for_status(console: &Console, status: ClusterStatus, limit: Duration) {
+    crate::eventually(&format!("the mirror is {status:?}"), limit, async || {
+        let info = console.cluster_info().await.info;
+        if info.status == status {
+            Ok(())
+        } else {
+            Err((info.status, info.znodes, info.error))
+        }
+    })
+    .await;
 }
 
 pub async fn wait_for_znodes(console: &Console, znodes: u64, limit: Duration) {

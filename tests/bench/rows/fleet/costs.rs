@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use harness::console::cpu_time;
+use harness::scale::memory::read_peak_kib;
 use harness::{Console, eventually};
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::load::{JOBS_PER_SECOND, Load};
 use super::server::Server;
-use crate::rows::files::read_peak_kib;
 use crate::rows::tree::SCAN_TIMEOUT;
 use crate::rows::{NO_MEMORY_REPORT, measurement_time};
 

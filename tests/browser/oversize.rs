@@ -1,0 +1,205 @@
+//! A tree that does not fit into the console's memory: the mirror stops, and an administrator accepts the suggestion.
+
+use std::time::Duration;
+
+use harness::browser::Browser;
+use harness::console::CLUSTER;
+use harness::proxy::Proxy;
+use harness::scale::memory::{read_peak_kib, wait_for_status};
+use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, create_children};
+use harness::{Console, private};
+use serde_json::{Value, json};
+use zookeeper_client::Client;
+use zooscope_protocol::{ClusterStatus, RefusalCode};
+
+use crate::appearance::check_appearance;
+use crate::helpers::{CONNECTION_STATE, open_screen};
+
+const MIB: u64 = 1024 * 1024;
+/// What a scan may take beyond an idle console.
+const ROOM_MIB: u64 = 40;
+/// Each table takes more than a MiB in the console.
+const PARTS_PER_TABLE: usize = 240;
+const PART_BYTES: usize = 4_096;
+const PATTERN: &str = "/tables/*/parts/**";
+const LOCK: &str = "/tables/0/merge";
+const ACCEPTED: &str = "/cluster-settings/test/accepted-patterns";
+/// Only stops a test that hangs.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(120);
+
+struct Scene {
+    console: Console,
+    client: Client,
+    limit_mib: u64,
+    tables: u64,
+}
+
+impl Scene {
+    async fn fill(&self) {
+        for table in 0..self.tables {
+            let parts = format!("/tables/{table}/parts");
+            create_children(&self.client, &parts, "p", PARTS_PER_TABLE, &[7; PART_BYTES]).await;
+        }
+    }
+
+    async fn empty(&self) {
+        for table in 0..self.tables {
+            let mut writer = self.client.new_multi_writer();
+            for part in 0..PARTS_PER_TABLE {
+                let path = format!("/tables/{table}/parts/p{part:06}");
+                writer.add_delete(&path, None).unwrap();
+            }
+            writer.commit().await.unwrap();
+        }
+    }
+
+    /// Also checks that the console has stayed below its limit, and that the other cluster has not suffered.
+    async fn wait_for(&self, status: ClusterStatus) {
+        wait_for_status(&self.console, status, SCAN_TIMEOUT).await;
+
+        let peak_mib = read_peak_kib(self.console.pid()).unwrap() / 1_024;
+        assert!(
+            peak_mib < self.limit_mib,
+            "{peak_mib} of {}",
+            self.limit_mib
+        );
+
+        let is_live = |clusters: &Value| clusters[1]["status"] == "live";
+        self.console.wait_for_json("/clusters", is_live).await;
+    }
+
+    async fn accept(&self, patterns: &[&str]) -> RefusalCode {
+        let body = json!({"patterns": patterns});
+        let reply = self.console.post(ACCEPTED, &body).await;
+        reply.error_response().code
+    }
+}
+
+#[tokio::test]
+async fn large_tree_stops_until_its_suggestion_is_accepted() {
+    let options = Options {
+        // The server also keeps its last 500 transactions.
+        heap_mib: 1_024,
+        ..zookeeper::long_session_options()
+    };
+    let server = zookeeper::start(options).await;
+    let proxy = Proxy::start(&server.connect()).await;
+    let top = zookeeper::client(&server.connect()).await;
+    for path in [format!("/large{LOCK}"), "/small".to_owned()] {
+        zookeeper::put(&top, &path, b"").await;
+    }
+    let client = top.chroot("/large").unwrap();
+    let holder = private::contend(&client, LOCK, &EPHEMERAL_SEQUENTIAL).await;
+
+    // The size of an idle console depends on the build.
+    let cluster =
+        |name, connect| format!("[[cluster]]\nname = '{name}'\nzookeeper = '{connect}'\n");
+    let clusters = cluster(CLUSTER, format!("{}/large", proxy.connect()))
+        + &cluster("small", format!("{}/small", server.connect()));
+    let mut console = Console::start_configured(&clusters).await;
+    let browser = Browser::start().await;
+    open_screen(&browser, &console, "overview").await;
+    browser.open("about:blank").await;
+    let idle_mib = console.resident_kib().unwrap() * 1_024 / MIB;
+
+    let limit_mib = (idle_mib + ROOM_MIB) * 4 / 3;
+    let config = format!("[limits]\nmemory_mib = {limit_mib}\n{clusters}");
+    console.write_config(&config);
+    console.restart().await;
+    let mut scene = Scene {
+        console,
+        client,
+        limit_mib,
+        tables: limit_mib * 9 / 10 - idle_mib,
+    };
+    scene.wait_for(ClusterStatus::Live).await;
+
+    // The tree grows while it is mirrored.
+    scene.fill().await;
+    scene.wait_for(ClusterStatus::TooLarge).await;
+    let unmirrored = scene.console.get("/clusters/test/node?path=/tables").await;
+    assert_ne!(
+        unmirrored.status, 200,
+        "the masks of applications are unknown"
+    );
+
+    scene.empty().await;
+    scene.wait_for(ClusterStatus::Live).await;
+
+    // It grows while the console is disconnected.
+    proxy.cut();
+    scene.wait_for(ClusterStatus::Stale).await;
+    scene.fill().await;
+    proxy.heal();
+    scene.wait_for(ClusterStatus::TooLarge).await;
+
+    assert_hidden_znodes_withhold_sizes(&scene, &config).await;
+    accept_in_browser(&scene, &browser).await;
+    assert_eq!(
+        scene.console.wait_for_holder(LOCK).await.path.as_str(),
+        holder
+    );
+
+    scene.console.restart().await;
+    scene.wait_for(ClusterStatus::Live).await;
+
+    // The first scan stops as well.
+    open_screen(&browser, &scene.console, "clusters").await;
+    browser
+        .wait_for_text("[data-testid=accepted-patterns]", PATTERN)
+        .await;
+    browser.click("mirror-again").await;
+    scene.wait_for(ClusterStatus::TooLarge).await;
+    browser.close().await;
+}
+
+async fn assert_hidden_znodes_withhold_sizes(scene: &Scene, config: &str) {
+    let console = &scene.console;
+    let has_state = |state: &'static str| move |answer: &Value| answer["state"] == state;
+    console
+        .wait_for_json("/clusters/test/oversize", has_state("measured"))
+        .await;
+    assert_eq!(scene.accept(&["/tables/**"]).await, RefusalCode::Busy);
+
+    console
+        .add_rules("[[policy]]\npath = '/tables/1'\ndeny = { admin = ['view'] }\n")
+        .await;
+    console
+        .wait_for_json("/clusters/test/oversize", has_state("withheld"))
+        .await;
+    assert_eq!(scene.accept(&[PATTERN]).await, RefusalCode::Busy);
+
+    console.reload_config(config);
+    console
+        .wait_for_json("/clusters/test/oversize", has_state("measured"))
+        .await;
+}
+
+async fn accept_in_browser(scene: &Scene, browser: &Browser) {
+    browser.open(&scene.console.url("/c/test/locks")).await;
+    browser
+        .wait_for_text("[data-testid=suggestion]", PATTERN)
+        .await;
+    browser
+        .wait_for_text("[data-testid=largest-subtrees]", "/tables")
+        .await;
+    assert_eq!(
+        browser
+            .count("[data-testid=suggestion] [data-testid=size-row]")
+            .await,
+        1
+    );
+    assert_eq!(browser.count("[data-testid=loses-locks]").await, 0);
+    check_appearance(browser, "oversize").await;
+
+    browser.click("accept-patterns").await;
+    scene.wait_for(ClusterStatus::Live).await;
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "live")
+        .await;
+    browser.wait_until_gone("[data-testid=oversize]").await;
+    browser.open("about:blank").await;
+
+    let audit = scene.console.get("/audit").await.text;
+    assert!(audit.contains(PATTERN), "{audit}");
+}
