@@ -113,7 +113,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: Zooscope cannot follow prod
-              description: ZooKeeper does not answer, or has no quorum.
+              description: ZooKeeper does not answer or has no quorum, or its tree is too large for the console.
               runbook_url: https://zk.example/ops/c/prod/ensemble
       - eval_time: 3m
         alertname: ZooscopeAuditLogDamaged

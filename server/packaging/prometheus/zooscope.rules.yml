@@ -54,7 +54,7 @@ groups:
           severity: critical
         annotations:
           summary: Zooscope cannot follow {{ $labels.cluster }}
-          description: ZooKeeper does not answer, or has no quorum.
+          description: ZooKeeper does not answer or has no quorum, or its tree is too large for the console.
           runbook_url: >-
             {{ with printf "zooscope_console_info and on (instance) zooscope_live{cluster=%q}" $labels.cluster | query -}}
             {{ . | first | label "url" }}/c/{{ $labels.cluster }}/ensemble{{ end }}
