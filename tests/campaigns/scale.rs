@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
-use harness::requirements::require;
+use harness::console::binary;
+use harness::requirements::{require, zookeeper_home};
+use harness::scale::fleet::{self, Fleet};
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
-use harness::scale::{caches, many_browsers, memory, rescan, scan};
+use harness::scale::{Quantiles, caches, many_browsers, memory, rescan, scan};
+use harness::wait::{env_count, env_seconds};
 use harness::zookeeper::long_session_options;
-use harness::{Fixture, eventually};
+use harness::{Fixture, eventually, print_line};
+use zooscope_protocol::ensemble::Ensemble;
 
 /// Only stops a test that hangs.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -109,4 +113,50 @@ async fn library_caches_match_mirror() {
     let scanned = scan::measure(&seeded, Budget::Default, SCAN_TIMEOUT).await;
     assert!(scanned.scan_duration < scanned.since_start, "{scanned:?}");
     memory::wait_for_znodes(&scanned.console, 1_006 + 4, SCAN_TIMEOUT).await;
+}
+
+/// It takes the sizes of `make bench` from the same variables, and prints the costs.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn console_reports_the_traffic_of_its_server() {
+    let znodes = env_count("ZOOSCOPE_BENCH_ZNODES", 10_000) as usize;
+    let sessions = env_count("ZOOSCOPE_BENCH_SESSIONS", 20) as usize;
+    let server = &require(fleet::Server::start(zookeeper_home(), znodes, sessions).await);
+    live_through_a_day(server, env_seconds("ZOOSCOPE_BENCH_SECONDS", 1)).await;
+
+    let before = server.sent_bytes().unwrap();
+    let console = fleet::start_console(&binary(), server).await;
+    let scanned = server.sent_bytes().unwrap() - before;
+    assert!(scanned > 200 * znodes as u64, "{scanned}");
+
+    // The server also writes to the other clients.
+    let received = |ensemble: &Ensemble| Some(ensemble.console.traffic?.received_bytes);
+    let has_scan = |ensemble: &Ensemble| received(ensemble) > Some(scanned * 9 / 10);
+    let ensemble = console
+        .wait_for_json("/clusters/test/ensemble", has_scan)
+        .await;
+    let sent = server.sent_bytes().unwrap() - before;
+    assert!(received(&ensemble) <= Some(sent), "{sent}: {ensemble:?}");
+}
+
+/// Fails if a client's request does not go as planned.
+async fn live_through_a_day(server: &fleet::Server, span: Duration) {
+    let console = &fleet::start_console(&binary(), server).await;
+    let fleet = Fleet {
+        server,
+        console,
+        span,
+    };
+
+    let idle = fleet.measure_idle(span).await.unwrap();
+    let waiters = fleet::time_waiters(server, console, span / 15).await;
+    let waiters = Quantiles::of(waiters.unwrap()).percentile(50.0);
+    print_line(&format!("idle: {idle:.1?}; a new waiter: {waiters:?}"));
+
+    let (busy, load) = fleet.measure_busy(span * 3).await.unwrap();
+    let churn = fleet.measure_churn(&load).await.unwrap();
+    let rewind = fleet.rewind(&load, 20).await;
+    print_line(&format!("busy: {busy:.2?}\nchurn: {churn:.2?}\n{rewind:?}"));
+
+    assert!(rewind.right_holders > 0, "{rewind:?}");
+    console.assert_no_panic();
 }

@@ -5,6 +5,7 @@ pub mod browser_speed;
 pub mod busy_pages;
 pub mod caches;
 pub mod first_screen;
+pub mod fleet;
 pub mod latency;
 pub mod many_browsers;
 pub mod memory;

@@ -1,26 +1,25 @@
 //! An ordinary day: what the console costs beside a production ZooKeeper in small, while no browser is open.
 
-mod costs;
-mod load;
-mod server;
-mod session;
-mod speed;
-
 use std::error::Error;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use harness::console::{CLUSTER, binary};
-use harness::requirements::DEFAULT_VERSION;
-use serde_json::Value;
+use harness::console::binary;
+use harness::requirements::{DEFAULT_VERSION, installed};
+use harness::scale::Quantiles;
+use harness::scale::fleet::{Costs, Fleet, RewindResult, Server, start_console, time_waiters};
+use harness::scale::quantiles::format_millis;
+use harness::wait::env_count;
 
-use self::costs::{Costs, Run};
+use super::tree::duration_row;
 use super::{format_count, format_mebibytes, format_seconds, measurement_time, znode_count};
 use crate::table::Row;
 
 /// Its events have no zxid.
 const PREVIOUS_VERSION: &str = "3.8.6";
 const MOMENTS: usize = 20;
+const SPEED_ROUNDS: usize = 5;
+const MIN_LOAD_SHARE: f64 = 0.97;
 /// The default limit of the container.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
 
@@ -60,19 +59,11 @@ struct Phase {
 }
 
 pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
-    let (idle, busy) = (measurement_time(), measurement_time() * 3);
-
-    let run = Run::start(&binary(), DEFAULT_VERSION, idle, busy).await?;
-    let churn = run.measure_churn().await?;
-    let rewind = rewind_rows(&run).await;
-    let costs = [run.idle, run.busy, churn];
-    drop(run);
-
-    let mut older = [None; 3];
-    if let Some(reference) = reference()? {
-        let run = Run::start(&reference, DEFAULT_VERSION, idle, busy).await?;
-        older = [run.idle, run.busy, run.measure_churn().await?].map(Some);
-    }
+    let (costs, rewind) = measure_day(&binary(), MOMENTS).await?;
+    let older = match reference()? {
+        Some(reference) => measure_day(&reference, 0).await?.0.map(Some),
+        None => [None; 3],
+    };
 
     let [idle, busy, churn] = std::array::from_fn(|index| {
         let state = ["idle", "busy", "busy with churn"][index];
@@ -86,7 +77,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
         churn.limit_row(SENT, 2_466),
         memory_row(churn.costs.peak_bytes),
     ];
-    rows.extend(rewind);
+    rows.extend(rewind_rows(rewind));
 
     let comparisons = [
         idle.ratio_row(REPLIES, 20),
@@ -106,15 +97,9 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
 
 /// Shorter, and without the recording, which needs three minutes and does not depend on the server.
 pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
-    let measure = async |binary: PathBuf| {
-        let (idle, busy) = (measurement_time() / 2, measurement_time());
-        let run = Run::start(&binary, PREVIOUS_VERSION, idle, busy).await?;
-        Ok::<_, Box<dyn Error>>([run.idle, run.busy])
-    };
-
-    let [idle, busy] = measure(binary()).await?;
+    let [idle, busy] = measure_short_day(&binary()).await?;
     let [older_idle, older_busy] = match reference()? {
-        Some(reference) => measure(reference).await?.map(Some),
+        Some(reference) => measure_short_day(&reference).await?.map(Some),
         None => [None; 2],
     };
 
@@ -131,11 +116,93 @@ pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(rows)
 }
 
-/// Empty without an older console.
+/// The consoles take turns at one server, so that both meet the same noise. Empty without an older console.
 pub(super) async fn speed() -> Result<Vec<Row>, Box<dyn Error>> {
-    match reference()? {
-        Some(reference) => speed::rows(&reference).await,
-        None => Ok(Vec::new()),
+    let Some(reference) = reference()? else {
+        return Ok(Vec::new());
+    };
+    let binaries = [binary(), reference];
+    let server = start_server(DEFAULT_VERSION).await?;
+
+    let mut scans = [Duration::MAX; 2];
+    let mut changes = [Vec::new(), Vec::new()];
+    for _ in 0..SPEED_ROUNDS {
+        for (index, binary) in binaries.iter().enumerate() {
+            let start = Instant::now();
+            let console = start_console(binary, &server).await;
+            scans[index] = scans[index].min(start.elapsed());
+
+            changes[index].extend(time_waiters(&server, &console, measurement_time() / 15).await?);
+        }
+    }
+
+    let changes = changes.map(|times| Quantiles::of(times).percentile(50.0));
+    let row = |name: &str, [took, older]: [Duration; 2], format: fn(Duration) -> String| {
+        let name = format!("fleet: {name}; against the older console");
+        duration_row(name, took, older, 1.1, format).against_other_build()
+    };
+
+    Ok(vec![
+        row("first scan until live", scans, format_seconds),
+        row("a new waiter until its frame, p50", changes, format_millis),
+    ])
+}
+
+/// Idle, busy, and busy with churn. Each console gets a new server, so that it meets no leftovers of another.
+async fn measure_day(
+    binary: &Path,
+    moments: usize,
+) -> Result<([Costs; 3], RewindResult), Box<dyn Error>> {
+    let span = measurement_time();
+    let server = &start_server(DEFAULT_VERSION).await?;
+    let console = &start_console(binary, server).await;
+    let fleet = Fleet {
+        server,
+        console,
+        span,
+    };
+
+    let idle = fleet.measure_idle(span).await?;
+    let (busy, load) = fleet.measure_busy(span * 3).await?;
+    let churn = fleet.measure_churn(&load).await?;
+    Ok(([idle, busy, churn], fleet.rewind(&load, moments).await))
+}
+
+async fn measure_short_day(binary: &Path) -> Result<[Costs; 2], Box<dyn Error>> {
+    let span = measurement_time();
+    let server = &start_server(PREVIOUS_VERSION).await?;
+    let console = &start_console(binary, server).await;
+    let fleet = Fleet {
+        server,
+        console,
+        span,
+    };
+
+    let idle = fleet.measure_idle(span / 2).await?;
+    let (busy, _load) = fleet.measure_busy(span).await?;
+    Ok([idle, busy])
+}
+
+async fn start_server(version: &str) -> Result<Server, Box<dyn Error>> {
+    let home = installed("zookeeper").join(version);
+    Server::start(home, znode_count(), session_count()).await
+}
+
+fn session_count() -> usize {
+    env_count("ZOOSCOPE_BENCH_SESSIONS", 3_000) as usize
+}
+
+/// Why the costs of a period do not count.
+fn flaw(costs: &Costs) -> Option<String> {
+    if costs.load_share < MIN_LOAD_SHARE {
+        Some(format!(
+            "only {:.0} % of the load",
+            costs.load_share * 100.0
+        ))
+    } else if !costs.is_live {
+        Some("not live".to_owned())
+    } else {
+        None
     }
 }
 
@@ -146,9 +213,14 @@ fn reference() -> std::io::Result<Option<PathBuf>> {
 
 impl Quantity {
     fn format(self, costs: &Costs) -> String {
-        match (self.value)(costs) {
-            value @ ..100.0 => format!("{value:.1} {}", self.unit),
-            value => format!("{} {}", format_count(value.round() as usize), self.unit),
+        let number = match (self.value)(costs) {
+            value @ ..100.0 => format!("{value:.1}"),
+            value => format_count(value.round() as usize),
+        };
+
+        match flaw(costs) {
+            Some(flaw) => format!("{number} {}, but {flaw}", self.unit),
+            None => format!("{number} {}", self.unit),
         }
     }
 }
@@ -168,7 +240,7 @@ impl Phase {
             format!("{}: {}", self.name, quantity.name),
             quantity.format(&self.costs),
             format!("at most {} {}", format_count(limit), quantity.unit),
-            (quantity.value)(&self.costs) <= limit as f64,
+            flaw(&self.costs).is_none() && (quantity.value)(&self.costs) <= limit as f64,
         )
     }
 
@@ -181,7 +253,7 @@ impl Phase {
             format!("{}: {}; against ZooKeeper's", self.name, PROCESSOR.name),
             PROCESSOR.format(&self.costs),
             "at most 1",
-            ratio <= 1.0,
+            flaw(&self.costs).is_none() && ratio <= 1.0,
         )
         .with_reference(format!("{server:.1} {}", PROCESSOR.unit), Some(ratio))
     }
@@ -190,6 +262,7 @@ impl Phase {
     fn ratio_row(&self, quantity: Quantity, divisor: u32) -> Option<Row> {
         let older = self.older.as_ref()?;
         let (value, older_value) = ((quantity.value)(&self.costs), (quantity.value)(older));
+        let is_valid = flaw(&self.costs).or(flaw(older)).is_none();
         let target = match divisor {
             1 => "at most 1".to_owned(),
             _ => format!("at most 1/{divisor}"),
@@ -202,7 +275,7 @@ impl Phase {
             ),
             quantity.format(&self.costs),
             target,
-            value * f64::from(divisor) <= older_value,
+            is_valid && value * f64::from(divisor) <= older_value,
         );
         let row = row.with_reference(quantity.format(older), Some(value / older_value));
         Some(row.against_other_build())
@@ -211,7 +284,7 @@ impl Phase {
 
 fn memory_row(peak_bytes: u64) -> Row {
     let znodes = format_count(znode_count());
-    let sessions = format_count(server::session_count());
+    let sessions = format_count(session_count());
 
     Row::new(
         format!("fleet of {znodes} znodes and {sessions} sessions: peak memory"),
@@ -221,31 +294,11 @@ fn memory_row(peak_bytes: u64) -> Row {
     )
 }
 
-/// Rewinds to the middle of holds from the whole run, the newest first, while the load goes on.
-async fn rewind_rows(run: &Run) -> [Row; 2] {
-    let holds = run.load.holds();
-    let sample = (0..MOMENTS)
-        .rev()
-        .map(|index| &holds[index * holds.len() / MOMENTS]);
-
-    let mut slowest = Duration::ZERO;
-    let mut right = 0;
-    for hold in sample {
-        let locks = format!("/clusters/{CLUSTER}/locks");
-        let at = hold.middle;
-
-        let start = Instant::now();
-        let _: Value = run.console.get_json(&format!("{locks}?at={at}")).await;
-        slowest = slowest.max(start.elapsed());
-
-        let url = format!("{locks}/at?path={}&at={at}", hold.lock);
-        let lock: Value = run.console.get(&url).await.json();
-        if lock["holders"][0]["path"] == hold.contender.as_str() {
-            right += 1;
-        } else {
-            eprintln!("Rewind does not show {hold:?}, but {lock}");
-        }
-    }
+fn rewind_rows(rewind: RewindResult) -> [Row; 2] {
+    let RewindResult {
+        slowest,
+        right_holders,
+    } = rewind;
 
     [
         Row::new(
@@ -256,9 +309,9 @@ async fn rewind_rows(run: &Run) -> [Row; 2] {
         ),
         Row::new(
             "the same: the right holder of a lock that was held for 200 ms",
-            format!("{right} of {MOMENTS}"),
+            format!("{right_holders} of {MOMENTS}"),
             "all",
-            right == MOMENTS,
+            right_holders == MOMENTS,
         ),
     ]
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use harness::random::Random;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use zooscope::clock;
@@ -12,6 +11,7 @@ use zooscope_protocol::Timestamp;
 
 use super::server::{DIRECTORIES, Server, hex, service_member, uuid};
 use super::session::{ANY_VERSION, Error, Mode, Session};
+use crate::random::Random;
 
 const HOLDS_PER_SECOND: usize = 150;
 const WRITES_PER_SECOND: usize = 700;
@@ -25,7 +25,8 @@ const VISIT_TIME: Duration = Duration::from_secs(5);
 const STATUS_BYTES: usize = 300;
 
 /// Runs until it is dropped. The server's sessions are unusable afterwards.
-pub(super) struct Load {
+#[derive(Debug)]
+pub struct Load {
     _task: JoinSet<()>,
     clients: Arc<Clients>,
 }
@@ -38,6 +39,7 @@ pub(super) struct Hold {
     pub(super) middle: Timestamp,
 }
 
+#[derive(Debug)]
 struct Clients {
     connect: String,
     sessions: Arc<[Session]>,

@@ -2,18 +2,17 @@
 
 use std::error::Error;
 use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness::random::Random;
-use harness::scale::seeded_zookeeper::{self, server_options};
-use harness::wait::env_count;
-use harness::zookeeper::{self, Options, PERSISTENT, PrivateZooKeeper};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::task::JoinSet;
 
 use super::session::{Mode, SESSION_TIMEOUT, Session};
-use crate::rows::znode_count;
+use crate::random::Random;
+use crate::scale::seeded_zookeeper::{self, server_options};
+use crate::zookeeper::{Options, PERSISTENT, PrivateZooKeeper};
 
 /// The number of tables, of services and of status znodes.
 pub(super) const DIRECTORIES: usize = 100;
@@ -23,25 +22,27 @@ const ZNODES_PER_DIRECTORY: usize = 1_000;
 const DATA_BYTES: usize = 200;
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 
-pub(super) struct Server {
+#[derive(Debug)]
+pub struct Server {
     _pings: JoinSet<()>,
     pub(super) sessions: Arc<[Session]>,
     pub(super) pid: u32,
     zookeeper: PrivateZooKeeper,
 }
 
-pub(super) fn session_count() -> usize {
-    env_count("ZOOSCOPE_BENCH_SESSIONS", 3_000) as usize
-}
-
 impl Server {
-    pub(super) async fn start(version: &str) -> Result<Self, Box<dyn Error>> {
+    /// `home` is an unpacked ZooKeeper. The znodes are rounded down to thousands.
+    pub async fn start(
+        home: PathBuf,
+        znodes: usize,
+        session_count: usize,
+    ) -> Result<Self, Box<dyn Error>> {
         let mut open_files = getrlimit(Resource::Nofile);
         open_files.current = open_files.maximum;
         setrlimit(Resource::Nofile, open_files)?;
 
         let mut options = Options {
-            home: zookeeper::version(version).home,
+            home: Some(home),
             ..server_options(HEAP_MIB)
         };
         let timeout_ms = SESSION_TIMEOUT.as_millis();
@@ -52,10 +53,10 @@ impl Server {
         let connect = zookeeper.connect();
 
         let mut random = Random::seeded("fleet");
-        fill(&connect, &mut random).await?;
+        fill(&connect, znodes, &mut random).await?;
 
         let mut sessions = Vec::new();
-        for number in 0..session_count() {
+        for number in 0..session_count {
             let session = Session::open(&connect).await?;
             let (path, data) = service_member(number, &mut random);
             session.create(&path, &data, Mode::Ephemeral).await?;
@@ -87,7 +88,7 @@ impl Server {
     }
 
     /// All that the process has written, without its transaction log. Java's wake-ups add about 20 bytes for each request.
-    pub(super) fn sent_bytes(&self) -> Result<u64, Box<dyn Error>> {
+    pub fn sent_bytes(&self) -> Result<u64, Box<dyn Error>> {
         let read = |file: &str| fs::read_to_string(format!("/proc/{}/{file}", self.pid));
 
         for descriptor in fs::read_dir(format!("/proc/{}/fd", self.pid))? {
@@ -126,7 +127,7 @@ pub(super) fn hex(digits: usize, random: &mut Random) -> String {
     text
 }
 
-async fn fill(connect: &str, random: &mut Random) -> Result<(), Box<dyn Error>> {
+async fn fill(connect: &str, znodes: usize, random: &mut Random) -> Result<(), Box<dyn Error>> {
     let client = seeded_zookeeper::client(connect).await;
     client.mkdir("/locks", &PERSISTENT).await?;
     for top in ["tables", "status", "services"] {
@@ -136,7 +137,7 @@ async fn fill(connect: &str, random: &mut Random) -> Result<(), Box<dyn Error>> 
         }
     }
 
-    for part in 0..znode_count() / ZNODES_PER_DIRECTORY {
+    for part in 0..znodes / ZNODES_PER_DIRECTORY {
         let directory = format!("/tables/{}/parts_{part}", part % DIRECTORIES);
         let first = part * ZNODES_PER_DIRECTORY;
         let children = (first + 1..first + ZNODES_PER_DIRECTORY)

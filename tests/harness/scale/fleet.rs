@@ -1,0 +1,209 @@
+//! Measures what a console costs beside a production ZooKeeper in small. It expects little of the API, so that older builds can be
+//! measured, too.
+
+mod load;
+mod server;
+mod session;
+mod waiters;
+
+use std::error::Error;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use self::load::JOBS_PER_SECOND;
+use super::memory::read_peak_kib;
+use crate::console::{CLUSTER, cpu_time};
+use crate::{Console, eventually, print_line};
+
+pub use self::load::Load;
+pub use self::server::Server;
+pub use self::waiters::time_waiters;
+
+const SECONDS_PER_DAY: f64 = 86_400.0;
+const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
+const LIVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A console, and the server that it mirrors.
+#[derive(Debug, Clone, Copy)]
+pub struct Fleet<'a> {
+    pub server: &'a Server,
+    pub console: &'a Console,
+    /// The pauses before the measurements are fractions of it.
+    pub span: Duration,
+}
+
+/// The means of one period. The traffic includes that of the clients.
+#[derive(Debug, Clone, Copy)]
+pub struct Costs {
+    pub period: Duration,
+    pub reply_kib_per_second: f64,
+    pub sent_kib_per_second: f64,
+    /// In percent of a core.
+    pub console_cpu: f64,
+    pub server_cpu: f64,
+    /// The growth of the data folder.
+    pub recorded_mib_per_day: f64,
+    /// Since the start of the console.
+    pub peak_bytes: u64,
+    /// The part of the planned jobs that the clients have finished, from 0 to about 1.
+    pub load_share: f64,
+    /// Whether the mirror was live within three seconds after the period.
+    pub is_live: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RewindResult {
+    /// Of the requests for the list of locks.
+    pub slowest: Duration,
+    pub right_holders: usize,
+}
+
+struct Counters {
+    at: Instant,
+    reply_bytes: u64,
+    sent_bytes: u64,
+    console_time: Duration,
+    server_time: Duration,
+    folder_bytes: u64,
+}
+
+/// Waits until the mirror is live.
+pub async fn start_console(binary: &Path, server: &Server) -> Console {
+    let console = Console::start_binary(binary, &server.connect()).await;
+    wait_until_live(&console).await;
+    console
+}
+
+impl Fleet<'_> {
+    pub async fn measure_idle(self, period: Duration) -> Result<Costs, Box<dyn Error>> {
+        sleep(self.span / 3).await;
+        self.measure(period).await
+    }
+
+    /// The load goes on until it is dropped.
+    pub async fn measure_busy(self, period: Duration) -> Result<(Costs, Load), Box<dyn Error>> {
+        let load = Load::start(self.server);
+
+        // Meanwhile, SQLite's write-ahead logs reach their size.
+        sleep(self.span / 2).await;
+        let costs = self.measure_under_load(&load, period).await?;
+        Ok((costs, load))
+    }
+
+    pub async fn measure_churn(self, load: &Load) -> Result<Costs, Box<dyn Error>> {
+        load.add_churn();
+        sleep(self.span / 6).await;
+        self.measure_under_load(load, self.span).await
+    }
+
+    /// Rewinds to the middle of `count` holds from the whole load, the newest first.
+    pub async fn rewind(self, load: &Load, count: usize) -> RewindResult {
+        let locks = format!("/clusters/{CLUSTER}/locks");
+        let holds = load.holds();
+        let positions = (0..count).rev().map(|index| index * holds.len() / count);
+
+        let mut result = RewindResult::default();
+        for hold in positions.filter_map(|position| holds.get(position)) {
+            let at = hold.middle;
+            let start = Instant::now();
+            let _: Value = self.console.get_json(&format!("{locks}?at={at}")).await;
+            result.slowest = result.slowest.max(start.elapsed());
+
+            let url = format!("{locks}/at?path={}&at={at}", hold.lock);
+            let lock: Value = self.console.get(&url).await.json();
+            if lock["holders"][0]["path"] == hold.contender.as_str() {
+                result.right_holders += 1;
+            } else {
+                print_line(&format!("Rewind does not show {hold:?}, but {lock}"));
+            }
+        }
+        result
+    }
+
+    async fn measure_under_load(
+        self,
+        load: &Load,
+        period: Duration,
+    ) -> Result<Costs, Box<dyn Error>> {
+        let start = Instant::now();
+        let before = load.finished_jobs()?;
+        let costs = self.measure(period).await?;
+        let jobs = load.finished_jobs()? - before;
+
+        let planned = JOBS_PER_SECOND as f64 * start.elapsed().as_secs_f64();
+        Ok(Costs {
+            load_share: jobs as f64 / planned,
+            ..costs
+        })
+    }
+
+    async fn measure(self, period: Duration) -> Result<Costs, Box<dyn Error>> {
+        let before = Counters::read(self.server, self.console).await?;
+        sleep(period).await;
+        let after = Counters::read(self.server, self.console).await?;
+        let live = timeout(LIVE_TIMEOUT, wait_until_live(self.console)).await;
+
+        let seconds = (after.at - before.at).as_secs_f64();
+        let kib_per_second =
+            |before: u64, after: u64| (after as f64 - before as f64) / 1_024.0 / seconds;
+        let percent = |time: Duration| time.as_secs_f64() / seconds * 100.0;
+        let growth = kib_per_second(before.folder_bytes, after.folder_bytes);
+        let peak_kib = read_peak_kib(self.console.pid()).ok_or("the memory is unknown")?;
+
+        Ok(Costs {
+            period,
+            reply_kib_per_second: kib_per_second(before.reply_bytes, after.reply_bytes),
+            sent_kib_per_second: kib_per_second(before.sent_bytes, after.sent_bytes),
+            console_cpu: percent(after.console_time - before.console_time),
+            server_cpu: percent(after.server_time - before.server_time),
+            recorded_mib_per_day: growth / 1_024.0 * SECONDS_PER_DAY,
+            peak_bytes: peak_kib * 1_024,
+            load_share: 1.0,
+            is_live: live.is_ok(),
+        })
+    }
+}
+
+async fn wait_until_live(console: &Console) {
+    eventually("the mirror is live", SCAN_TIMEOUT, async || {
+        let clusters: Value = console.get_json("/clusters").await;
+        match clusters[0]["status"].as_str() {
+            Some("live") => Ok(()),
+            _ => Err(clusters),
+        }
+    })
+    .await;
+}
+
+impl Counters {
+    async fn read(server: &Server, console: &Console) -> Result<Self, Box<dyn Error>> {
+        let time_of = |pid| cpu_time(pid).ok_or("the processor time is unknown");
+
+        Ok(Self {
+            reply_bytes: server.reply_bytes().await?,
+            at: Instant::now(),
+            sent_bytes: server.sent_bytes()?,
+            console_time: time_of(console.pid())?,
+            server_time: time_of(server.pid)?,
+            folder_bytes: folder_bytes(&console.data_dir())?,
+        })
+    }
+}
+
+fn folder_bytes(folder: &Path) -> io::Result<u64> {
+    let mut bytes = 0;
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        bytes += match entry.metadata() {
+            Ok(metadata) if metadata.is_dir() => folder_bytes(&entry.path())?,
+            Ok(metadata) => metadata.len(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+            Err(error) => return Err(error),
+        };
+    }
+    Ok(bytes)
+}
