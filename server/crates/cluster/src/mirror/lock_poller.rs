@@ -15,7 +15,7 @@ use zooscope_host::clock;
 use zooscope_model::{Revision, Tree};
 use zooscope_protocol::{ZnodePath, Zxid};
 
-use super::poller::{Detail, Poller};
+use super::poller::Poller;
 use crate::zookeeper::{Error, Progress};
 
 /// How often directories are polled, unless the rate below takes longer.
@@ -144,24 +144,11 @@ impl LockPoller {
         }
     }
 
-    /// Checks the paths in batches, within [`MAX_RATE`] and a share of the read budget.
     async fn check_all(&self, paths: Vec<ZnodePath>) -> Result<(), Error> {
-        let poller = &self.poller;
         let mut paths = paths.into_iter();
-        let mut left_over = None;
-        loop {
-            let started = Instant::now();
-            let reads = poller.next_batch(Detail::Stat, &mut left_over, &mut |_| paths.next());
-            if reads.is_empty() {
-                return Ok(());
-            }
-
-            let (results, cost) = poller.reader.read_in_background(&reads).await?;
-            poller.mark_differences(&reads, &results);
-
-            let pause = cost.max(Duration::from_secs_f64(reads.len() as f64 / MAX_RATE));
-            sleep_until((started + pause).into()).await;
-        }
+        self.poller
+            .check_all(MAX_RATE, |_| paths.next(), drop)
+            .await
     }
 }
 

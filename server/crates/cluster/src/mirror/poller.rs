@@ -4,7 +4,9 @@
 //! about an ACL. Without a recursive watch, this is the only source of changes outside locks and queues.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use tokio::time::sleep_until;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::ZnodePath;
 
@@ -38,6 +40,53 @@ impl Poller {
         let root = ZnodePath::root();
         retry_throttled(|| session.exists(&root)).await?;
         Ok(session.progress())
+    }
+
+    /// Checks the stats in batches, within `znodes_per_second` and a share of the read budget. `found` gets the znodes that differ.
+    pub(super) async fn check_all(
+        &self,
+        znodes_per_second: f64,
+        mut next_path: impl FnMut(&Tree) -> Option<ZnodePath>,
+        mut found: impl FnMut(ZnodePath),
+    ) -> Result<(), Error> {
+        let mut left_over = None;
+        loop {
+            let started = Instant::now();
+            let reads = self.next_batch(Detail::Stat, &mut left_over, &mut next_path);
+            if reads.is_empty() {
+                return Ok(());
+            }
+
+            let cost = self.check(&reads, &mut found).await?;
+            let pause = Duration::from_secs_f64(reads.len() as f64 / znodes_per_second);
+            sleep_until((started + pause.max(cost)).into()).await;
+        }
+    }
+
+    /// Marks the znodes that differ, and passes them to `found`. Returns how long the batch must take to stay within the read budget.
+    pub(super) async fn check(
+        &self,
+        reads: &[Read],
+        mut found: impl FnMut(ZnodePath),
+    ) -> Result<Duration, Error> {
+        if reads.is_empty() {
+            return Ok(Duration::ZERO);
+        }
+
+        let (results, cost) = self.reader.read_in_background(reads).await?;
+        let tree = &self.mirror.current().tree;
+        for (read, result) in reads.iter().zip(&results) {
+            let path = read.path();
+            if tree
+                .get(path)
+                .is_some_and(|znode| !matches_mirror(znode, result))
+            {
+                self.reader.dirty.mark(path.clone());
+                found(path.clone());
+            }
+        }
+
+        Ok(cost)
     }
 
     /// Checks the paths without pauses. Returns those whose stat or number of children differs in the mirror.
@@ -111,27 +160,6 @@ impl Poller {
         } else {
             Read::Data(path)
         }
-    }
-
-    /// Marks the znodes that differ from the mirror, and returns them.
-    pub(super) fn mark_differences(
-        &self,
-        reads: &[Read],
-        results: &[ReadResult],
-    ) -> Vec<ZnodePath> {
-        let tree = &self.mirror.current().tree;
-        let mut different = Vec::new();
-        for (read, result) in reads.iter().zip(results) {
-            if tree
-                .get(read.path())
-                .is_some_and(|znode| !matches_mirror(znode, result))
-            {
-                self.reader.dirty.mark(read.path().clone());
-                different.push(read.path().clone());
-            }
-        }
-
-        different
     }
 }
 

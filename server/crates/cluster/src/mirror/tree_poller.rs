@@ -245,7 +245,10 @@ impl TreePoller {
             lap = Some(current);
 
             let reads = self.take_batch(doubt);
-            let cost = self.check(&reads).await?;
+            let cost = self
+                .poller
+                .check(&reads, |path| self.remember(path))
+                .await?;
             if self.state.lock().pass.path().is_root() {
                 scans.send_modify(|at| *at = current.started_at.max(*at));
             }
@@ -302,7 +305,7 @@ impl TreePoller {
 
             let mut recent = self.recent_paths();
             let mut directory = Some(ZnodePath::root());
-            let mut next_path = |tree: &Tree| {
+            let next_path = |tree: &Tree| {
                 recent.pop_first().or_else(|| {
                     let path = directory.take()?;
                     directory = next_directory(tree, &path);
@@ -310,23 +313,10 @@ impl TreePoller {
                 })
             };
 
-            let search_started = Instant::now();
-            let mut left_over = None;
-            loop {
-                let started = Instant::now();
-                let reads = self
-                    .poller
-                    .next_batch(Detail::Stat, &mut left_over, &mut next_path);
-                if reads.is_empty() {
-                    break;
-                }
-
-                let cost = self.check(&reads).await?;
-                let pause = Duration::from_secs_f64(reads.len() as f64 / SLOW_RATE);
-                sleep_until((started + pause.max(cost)).into()).await;
-            }
-
-            sleep(LAP_INTERVAL.max(search_started.elapsed() * SEARCH_PAUSE_FACTOR)).await;
+            let started = Instant::now();
+            let found = |path| self.remember(path);
+            self.poller.check_all(SLOW_RATE, next_path, found).await?;
+            sleep(LAP_INTERVAL.max(started.elapsed() * SEARCH_PAUSE_FACTOR)).await;
         }
     }
 
@@ -340,19 +330,10 @@ impl TreePoller {
         paths
     }
 
-    /// Marks the znodes that differ. Returns how long the batch must take to stay within the read budget.
-    async fn check(&self, reads: &[Read]) -> Result<Duration, Error> {
-        if reads.is_empty() {
-            return Ok(Duration::ZERO);
-        }
-
-        let (results, cost) = self.poller.reader.read_in_background(reads).await?;
-        let different = self.poller.mark_differences(reads, &results);
-
+    fn remember(&self, changed: ZnodePath) {
         let found = &mut self.state.lock().found;
-        found.extend(different);
-        found.drain(..found.len().saturating_sub(MAX_RECENT_PATHS as usize));
-        Ok(cost)
+        found.push_front(changed);
+        found.truncate(MAX_RECENT_PATHS as usize);
     }
 }
 
