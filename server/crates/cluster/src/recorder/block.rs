@@ -19,7 +19,7 @@ use self::texts::{TextReader, TextWriter};
 /// The most rows in one block.
 pub(super) const MAX_ROWS: usize = 4_096;
 
-const NUMBER_COLUMNS: usize = 19;
+const NUMBER_COLUMNS: usize = 20;
 /// The first columns rise slowly, so they store the difference from the row before.
 const RISING_COLUMNS: usize = 4;
 /// A shorter column does not pay for a Huffman code of its own.
@@ -48,9 +48,15 @@ pub(super) struct Row {
     /// Whether the console saw the znode's creation and its acquisition of the lock.
     pub(super) is_observed: bool,
     pub(super) end: Option<ContenderEnd>,
+    /// If this is not 0, the row describes no znode. It counts the contenders of the lock at `path` that were too short to record.
+    pub(super) missed: u32,
 }
 
 impl Row {
+    pub(super) fn is_znode(&self) -> bool {
+        self.missed == 0
+    }
+
     /// `until`, or the latest of all times if the row has not ended.
     pub(super) fn last_time(&self) -> Timestamp {
         self.until.unwrap_or(Timestamp(i64::MAX))
@@ -94,6 +100,7 @@ impl Row {
             self.name.unwrap_or_default(),
             end,
             deleter,
+            self.missed.into(),
         ]
     }
 
@@ -124,6 +131,7 @@ impl Row {
             name,
             end,
             deleter,
+            missed,
         ] = numbers;
         let has_flag = |bit: u32| flags >> bit & 1 == 1;
         let time = |bit, offset| has_flag(bit).then_some(Timestamp(since.wrapping_add(offset)));
@@ -160,6 +168,7 @@ impl Row {
             held_since: time(4, held_since),
             stalled_since: time(5, stalled_since),
             end: end_of(end, deleter),
+            missed: missed.try_into().ok()?,
         })
     }
 }
@@ -396,6 +405,7 @@ mod tests {
                 stalled_since,
                 is_observed,
                 end: end_of(end, deleter),
+                missed: version.cast_unsigned(),
             }
         })
     }

@@ -66,16 +66,16 @@ const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 const LOCATIONS: &str =
     "CREATE TABLE location (session INTEGER PRIMARY KEY, location TEXT NOT NULL) STRICT;";
 
-/// Replaces `znode`. A file that had its rows there keeps only its period, as a gap.
+/// Replaces `znode` and `missed`. A file that had its rows there keeps only its period, as a gap.
 ///
 /// `znodes` is a compressed block of rows. `block` also has the range of their times, whether they are the znodes of locks, and a filter
 /// of their locks. `cause` has the ends that became known after their row had moved to a block. A value may have several ids.
 /// `period.thinned` is `NULL` while the file has all its rows.
 const BLOCKS: &str = r#"
 DROP TABLE znode;
+DROP TABLE missed;
 DROP TABLE value;
 DELETE FROM queue_sample;
-DELETE FROM missed;
 DELETE FROM client;
 DELETE FROM location;
 DELETE FROM gap;
@@ -284,27 +284,33 @@ impl RecordingFile {
         znode: &RecordedZnode,
         row: ZnodeRow,
     ) -> rusqlite::Result<()> {
-        self.last_id += 1;
         let row = Row {
-            id: self.last_id,
             path: path.clone(),
             record: znode.record.clone(),
             lock: znode.lock.clone(),
             recipe: self.intern_json(znode.recipe.as_ref())?,
             name: self.intern_json(znode.name.as_ref())?,
             since: row.since,
-            until: None,
             acquired: row.acquired,
             held_since: znode.held_since,
             stalled_since: znode.stalled_since,
             is_observed: row.is_observed,
-            end: None,
+            ..Row::default()
         };
 
-        self.open.insert(path.clone(), row.id);
-        self.changed.insert(row.id);
-        self.rows.insert(row.id, row);
+        let id = self.add_row(row);
+        self.open.insert(path.clone(), id);
         Ok(())
+    }
+
+    /// Gives a row the next id, and returns that.
+    fn add_row(&mut self, row: Row) -> i64 {
+        self.last_id += 1;
+        let id = self.last_id;
+
+        self.changed.insert(id);
+        self.rows.insert(id, Row { id, ..row });
+        id
     }
 
     /// Updates a row in place. Times are never cleared, because earlier moments need them.
@@ -387,10 +393,14 @@ impl RecordingFile {
         )
     }
 
-    pub(super) fn add_missed(&self, missed: &MissedCount) -> rusqlite::Result<()> {
-        let lock = self.intern(missed.lock.as_str().as_bytes())?;
-        let sql = "INSERT INTO missed (lock, at, count) VALUES (?, ?, ?)";
-        self.execute(sql, params![lock, missed.at.0, missed.count])
+    pub(super) fn add_missed(&mut self, missed: MissedCount) {
+        self.add_row(Row {
+            path: missed.lock,
+            since: missed.at,
+            until: Some(missed.at),
+            missed: missed.count,
+            ..Row::default()
+        });
     }
 
     pub(super) fn add_declarations<'a>(
@@ -499,7 +509,7 @@ pub(super) fn create_database(path: &Path, page_bytes: u32) -> Result<Connection
 pub(super) fn insert_blocks(connection: &Connection, mut rows: Vec<Row>) -> rusqlite::Result<()> {
     let kind = |row: &Row| {
         let is_long = row.since.millis_until(row.last_time()) > MAX_SHORT_ROW_MS;
-        (row.recipe.is_some(), is_long)
+        (row.is_znode(), row.recipe.is_some(), is_long)
     };
     rows.sort_unstable_by_key(|row| (kind(row), row.id));
 

@@ -12,10 +12,10 @@ use super::block::Row;
 const HASH_COUNT: usize = 5;
 const MIN_BYTES: usize = 8;
 
-/// The filter of the locks that the rows are, or contend for.
+/// The filter of the locks to which the rows belong.
 pub(super) fn of_rows(rows: &[&Row]) -> Vec<u8> {
     let locks = rows.iter().flat_map(|row| {
-        let own = row.recipe.map(|_| &row.path);
+        let own = (row.recipe.is_some() || !row.is_znode()).then_some(&row.path);
         own.into_iter().chain(&row.lock)
     });
     let hashes: BTreeSet<u64> = locks.map(hash).collect();

@@ -121,13 +121,14 @@ pub(super) fn read_lock(
 
     let is_lock = |row: &Row| row.recipe.is_some() && row.path == *lock;
     let is_contender = |row: &Row| row.lock.as_ref() == Some(lock) && row.last_time() > from;
+    let is_count = |row: &Row| !row.is_znode() && row.path == *lock && row.since >= from;
     let scope = Scope {
         from,
         to,
         lock: Some(lock),
     };
     let rows = read_rows(&file, &scope, |row| {
-        row.since < to && (is_lock(row) || is_contender(row))
+        row.since < to && (is_lock(row) || is_contender(row) || is_count(row))
     })?;
 
     let mut builder = RecordBuilder::new(&file);
@@ -136,30 +137,19 @@ pub(super) fn read_lock(
         moment.znodes.insert(record.path, record.znode);
     }
 
+    let counts = rows.iter().filter(|row| is_count(row));
+    let missed = counts
+        .map(|row| (row.since, u64::from(row.missed)))
+        .collect();
+
     let contenders = rows.into_iter().filter(is_contender);
     Ok(LockFile {
         contenders: contenders
             .map(|row| builder.record(row))
             .collect::<rusqlite::Result<_>>()?,
         moment,
-        missed: read_missed(&file, lock, (from, to))?,
+        missed,
     })
-}
-
-fn read_missed(
-    file: &Connection,
-    lock: &ZnodePath,
-    (from, to): (Timestamp, Timestamp),
-) -> rusqlite::Result<Vec<(Timestamp, u64)>> {
-    let sql = "SELECT at, count FROM missed WHERE lock IN (SELECT id FROM value WHERE value = ?) AND at >= ? AND at < ?";
-    let mut rows = file.prepare(sql)?;
-
-    let parameters = params![lock.as_str().as_bytes(), from.0, to.0];
-    let rows = rows.query_map(parameters, |row| {
-        let count: i64 = row.get(1)?;
-        Ok((Timestamp(row.get(0)?), count.cast_unsigned()))
-    })?;
-    rows.collect()
 }
 
 /// The nearest time at which a contender of a visible lock joined or ended.
@@ -276,7 +266,7 @@ fn read_locations(file: &Connection) -> rusqlite::Result<BTreeMap<SessionId, Arc
     rows.filter_map(Result::transpose).collect()
 }
 
-/// Visits each row of a file once, in no order. Only a few of them are in memory at a time.
+/// Visits each row of a znode once, in no order. Only a few of them are in memory at a time.
 pub(super) fn for_each_znode(
     file: &Path,
     mut visit: impl FnMut(ZnodeRecord),
@@ -286,7 +276,10 @@ pub(super) fn for_each_znode(
 
     let mut builder = RecordBuilder::new(&file);
     for_each_row(&file, &Scope::ALL, |row| {
-        builder.record(row).map(&mut visit)
+        if row.is_znode() {
+            visit(builder.record(row)?);
+        }
+        Ok(())
     })
 }
 
@@ -297,7 +290,7 @@ pub(super) fn read_znodes(
     is_wanted: impl Fn(&Row) -> bool,
 ) -> rusqlite::Result<Vec<ZnodeRecord>> {
     let mut builder = RecordBuilder::new(file);
-    let rows = read_rows(file, scope, is_wanted)?;
+    let rows = read_rows(file, scope, |row| row.is_znode() && is_wanted(row))?;
     rows.into_iter().map(|row| builder.record(row)).collect()
 }
 

@@ -359,7 +359,7 @@ fn timeline_continues_in_the_next_file() {
     let mut first = RecordingFile::create(&files[0], Timestamp(1_500), None).unwrap();
     record(&mut first, &empty, &both);
     first.add_client(SessionId(12), "10.0.0.7:5").unwrap();
-    first.add_missed(&missed(2_100, 3)).unwrap();
+    first.add_missed(missed(2_100, 3));
     first.commit(Timestamp(2_500)).unwrap();
 
     let mut next = RecordingFile::create(&files[1], Timestamp(2_500), None).unwrap();
@@ -371,8 +371,8 @@ fn timeline_continues_in_the_next_file() {
     }
 
     record(&mut next, &both, &second);
-    next.add_missed(&missed(3_100, 4)).unwrap();
-    next.add_missed(&missed(9_000, 100)).unwrap();
+    next.add_missed(missed(3_100, 4));
+    next.add_missed(missed(9_000, 100));
     next.commit(Timestamp(4_000)).unwrap();
 
     let lock = path("/l");

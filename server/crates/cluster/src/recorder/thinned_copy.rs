@@ -22,10 +22,9 @@ const PAGE_BYTES: u32 = 512;
 struct References {
     values: HashSet<i64>,
     sessions: HashSet<i64>,
-    locks: HashSet<Vec<u8>>,
 }
 
-/// Keeps the rows that `keep` accepts, with their clients, and all samples of queues. `thinned` goes into the table `period`.
+/// Keeps the znodes that `keep` accepts, with their clients, and all samples of queues. `thinned` goes into the table `period`.
 ///
 /// After an error or a crash, the file is unchanged. It must not be deleted meanwhile.
 pub(super) fn replace(
@@ -72,6 +71,10 @@ fn copy_znodes(
     let mut rows = Vec::new();
 
     for_each_row(source, &Scope::ALL, |row| {
+        if !row.is_znode() {
+            return Ok(());
+        }
+
         let record = builder.record(row.clone())?;
         if !keep(&record) {
             return Ok(());
@@ -81,9 +84,6 @@ fn copy_znodes(
             .values
             .extend(row.recipe.into_iter().chain(row.name));
         references.sessions.insert(row.record.stat.ephemeral_owner);
-        references
-            .locks
-            .extend(row.recipe.map(|_| Vec::from(row.path.as_str())));
 
         let end = record.end;
         rows.push(Row { end, ..row });
@@ -105,7 +105,6 @@ fn copy_other_tables(
     let References {
         mut values,
         sessions,
-        locks,
     } = references;
 
     for table in ["period", "gap", "declaration"] {
@@ -122,13 +121,6 @@ fn copy_other_tables(
         Ok(true)
     })?;
     copy_table(source, copy, "value", |row| {
-        let id: i64 = row.get(0)?;
-        if locks.contains(&row.get::<_, Vec<u8>>(1)?) {
-            values.insert(id);
-        }
-        Ok(values.contains(&id))
-    })?;
-    copy_table(source, copy, "missed", |row| {
         Ok(values.contains(&row.get::<_, i64>(0)?))
     })
 }

@@ -402,7 +402,7 @@ impl RecordingThread {
             .missed_contenders
             .take(&recording.revision, self.seen_until)
         {
-            recording.file.add_missed(&missed)?;
+            recording.file.add_missed(missed);
         }
 
         recording.file.commit(self.seen_until)?;

@@ -258,6 +258,31 @@ fn each_commit_is_read_from_blocks_and_journal() {
 }
 
 #[test]
+fn missed_contender_takes_less_room_than_a_hold() {
+    const COUNT: i64 = 3_000;
+
+    let mut fleet = Fleet::new(0);
+    for number in 0..COUNT {
+        fleet.file.add_missed(MissedCount {
+            lock: lock(number),
+            at: time(number),
+            count: 2,
+        });
+    }
+    let before = fleet.file.size().unwrap();
+    fleet.file.commit(time(60_000)).unwrap();
+    assert!(fleet.file.size().unwrap() - before < 5 * COUNT);
+
+    let missed = |from| {
+        read_lock(&fleet.path(), &lock(7), (time(from), time(9)))
+            .unwrap()
+            .missed
+    };
+    assert_eq!((missed(7), missed(8)), (vec![(time(7), 2)], Vec::new()));
+    for_each_znode(&fleet.path(), |record| panic!("{record:?}")).unwrap();
+}
+
+#[test]
 fn nearest_changes_are_found_across_blocks() {
     let mut fleet = Fleet::new(14);
     fleet.write_until(14);
