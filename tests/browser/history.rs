@@ -6,7 +6,7 @@ use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::console::CLUSTER;
 use harness::zookeeper::options;
-use harness::{Fixture, ObjectState, Peer, TIMEOUT, encode_query, eventually};
+use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, encode_query, eventually};
 use serde_json::json;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{ContentionMap, HistoryStep};
@@ -150,7 +150,7 @@ async fn type_a_time(browser: &Browser, moment: Timestamp) {
 
 #[tokio::test]
 async fn timeline_names_who_released_a_lock() {
-    let fixture = start_with_users("").await;
+    let mut fixture = start_with_users("").await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     kazoo
@@ -160,6 +160,7 @@ async fn timeline_names_who_released_a_lock() {
     let lock = format!("lock?path={}", encode_query(LOCK));
     open_as(&browser, &fixture.console, "ann", &lock).await;
     browser.click_selector(RELEASE_BUTTON).await;
+    let moment = zooscope::clock::now();
     confirm_plan(&browser, "the worker hangs", "billing").await;
 
     open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;
@@ -186,7 +187,35 @@ async fn timeline_names_who_released_a_lock() {
             "Released /app/billing from worker-1",
         )
         .await;
+
+    assert_thinned_time_proves_no_absence(&browser, &mut fixture.console, moment).await;
     browser.close().await;
+}
+
+/// Marks the recording as thinned out. At `moment`, worker-1 held the lock.
+async fn assert_thinned_time_proves_no_absence(
+    browser: &Browser,
+    console: &mut Console,
+    moment: Timestamp,
+) {
+    console.stop().await;
+    let file = console.data_dir().join(format!("history/{CLUSTER}/000001.db"));
+    let file = rusqlite::Connection::open(file).unwrap();
+    file.execute_batch(r#"UPDATE period SET thinned = '"long"'"#).unwrap();
+    drop(file);
+    console.restart().await;
+
+    let page = |lock: &str| console.url(&format!("/c/{CLUSTER}/lock?path={lock}&at={moment}"));
+    browser.open(&page(LOCK)).await;
+    browser.wait_for_text("[data-testid=lock-headline]", "worker-1").await;
+    browser
+        .wait_for_texts("[data-testid=detail-note]", &["Thinned out", "Every recorded hold is kept since"])
+        .await;
+    browser.wait_for_text("[data-testid=family-statistics]", "In this period").await;
+    check_appearance(browser, "lock-thinned").await;
+
+    browser.open(&page("/app/other")).await;
+    browser.wait_for_text("[data-testid=empty]", "may have been held").await;
 }
 
 #[tokio::test]
