@@ -231,12 +231,10 @@ impl Periods {
     /// The files that cannot be read, the oldest first.
     fn unreadable_files(&self, folder: &Path) -> Vec<PathBuf> {
         let mut numbers = numbers(folder);
+        // The newest one may be intact: the recording thread lists a new file only after it has written its snapshot.
+        numbers.pop_last();
         for file in &self.files {
             numbers.remove(&number(&file.path));
-        }
-        if self.files.is_empty() {
-            // The next start may be able to read the newest one.
-            numbers.pop_last();
         }
 
         numbers

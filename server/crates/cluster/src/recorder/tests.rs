@@ -433,6 +433,20 @@ fn damaged_files_are_deleted_to_make_room() {
     assert_eq!(exist(), [false, true], "the newest one stays");
 }
 
+#[test]
+fn file_that_is_being_created_is_not_deleted() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let mut first = RecordingFile::create(&folder.join("000001.db"), Timestamp(0), None).unwrap();
+    first.commit(Timestamp(1_000)).unwrap();
+    let mut periods = Periods::load(folder);
+
+    let next = periods.next_path(folder);
+    let _file = RecordingFile::create(&next, Timestamp(1_000), None).unwrap();
+    assert!(!periods.delete_unreadable(folder));
+    assert_eq!((periods.files.len(), next.exists()), (1, true));
+}
+
 fn file(since: i64, until: i64, cause: Option<GapCause>) -> RecordedFile {
     RecordedFile {
         path: "000001.db".into(),
