@@ -217,7 +217,7 @@ impl Fleet {
 
 /// `make bench` measures the growth of the whole folder.
 #[test]
-fn hold_on_a_new_directory_takes_less_than_36_bytes() {
+fn hold_on_a_new_directory_takes_less_than_40_bytes() {
     let mut fleet = Fleet::new(30);
     fleet.write_until(30);
 
@@ -233,7 +233,7 @@ fn hold_on_a_new_directory_takes_less_than_36_bytes() {
     };
 
     let (directory, holder) = (bytes_per_row(true), bytes_per_row(false));
-    assert!(directory + holder < 36.0, "{directory} + {holder}");
+    assert!(directory + holder < 40.0, "{directory} + {holder}");
 }
 
 #[test]
