@@ -345,7 +345,7 @@ impl Reader {
         directories: &[ZnodePath],
     ) -> Result<Vec<ZnodePath>, Error> {
         let mut watched = Vec::new();
-        for batch in directories.chunks(self.limits.max_single_reads()) {
+        for batch in directories.chunks(self.limits.max_watches_at_once()) {
             // No request is cancelled if another fails. The client would remove its watch later, perhaps after the retry.
             let request = || {
                 let requests: Vec<_> = batch.iter().map(|path| self.watch_one(path)).collect();

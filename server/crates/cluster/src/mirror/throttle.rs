@@ -99,6 +99,11 @@ impl ReadLimits {
         (rate * time.as_secs_f64()).ceil() as usize
     }
 
+    /// The size of a batch of new watches. It delays the read of a change by 20 ms at most, so that short holds are still seen.
+    pub(super) fn max_watches_at_once(&self) -> usize {
+        self.max_single_reads().div_ceil(5)
+    }
+
     /// How many of the [`MAX_REQUESTS_IN_FLIGHT`] permits a request needs: all of them if the rate is limited.
     pub(super) fn permits(&self) -> u32 {
         if self.requests_per_second >= Self::UNLIMITED {
