@@ -336,7 +336,7 @@ impl<'a> Updater<'a> {
 
         // It may have been private for a moment, which silently ends a child watch.
         let has_new_acl = before.is_none_or(|before| before.aversion != after.aversion);
-        if has_new_acl && self.reader.child_watches.contains(&path) {
+        if (has_new_acl || is_recreated) && self.reader.child_watches.contains(&path) {
             self.reader.child_watches.lapse(path.clone());
         }
 
