@@ -256,17 +256,15 @@ async fn lock_follows_after_its_acls_are_tightened() {
     wait_for_order(console, "/lock", &[last]).await;
 }
 
-/// Waits until the server has this many watches beside the console's recursive one.
+/// Waits until the server has at least this many watches beside the console's recursive one. A directory that is polled again may
+/// keep its watch.
 async fn wait_for_child_watches(fixture: &Fixture, expected: usize) {
-    let line = format!("zk_watch_count\t{}", expected + 1);
-    eventually(&line, TIMEOUT, async || {
+    eventually(&format!("{expected} child watches"), TIMEOUT, async || {
         let report = fixture.zookeeper.four_letter_word("mntr").await.unwrap();
-        let found = report.lines().find(|line| line.contains("zk_watch_count"));
-        if found == Some(line.as_str()) {
-            Ok(())
-        } else {
-            Err(found.map(str::to_owned))
-        }
+        let mut lines = report.lines();
+        let value = lines.find_map(|line| line.strip_prefix("zk_watch_count\t"));
+        let count: usize = value.unwrap().parse().unwrap();
+        if count > expected { Ok(()) } else { Err(count) }
     })
     .await;
 }
