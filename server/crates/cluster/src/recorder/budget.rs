@@ -155,15 +155,23 @@ impl Recorder {
         let mut thinned = self.periods.lock().files.clone();
         thinned.retain(|file| file.kept.is_some());
         let thinned_bytes: u64 = thinned.iter().map(|file| file_bytes(&file.path)).sum();
-        let others = thinned_bytes + file_bytes(&self.folder.join(summary::FILE));
-        let room = self.usable_bytes().saturating_sub(others);
-        let full_detail_ms = lasts_ms(room, bytes_per_day as f64);
+        let summary_bytes = file_bytes(&self.folder.join(summary::FILE));
+        let full_detail_beside = |thinned_bytes: u64| {
+            let others = thinned_bytes + summary_bytes;
+            let room = self.usable_bytes().saturating_sub(others);
+            lasts_ms(room, bytes_per_day as f64)
+        };
+        let full_detail_ms = full_detail_beside(thinned_bytes);
 
         // Files with contended holds can still shrink, so they only give a lower bound.
         let sparsest = thinned.iter().filter_map(|file| file.kept).min();
         thinned.retain(|file| file.kept == sparsest);
-        let thinned_ms = density(&thinned).map_or(0, |rate| lasts_ms(self.max_bytes() / 2, rate));
-        let reach_ms = keep_ms.min(full_detail_ms + thinned_ms);
+
+        // The thinned files may grow to half of the limit, and take that room from the full detail.
+        let half = self.max_bytes() / 2;
+        let thinned_ms = density(&thinned).map_or(0, |rate| lasts_ms(half, rate));
+        let final_ms = full_detail_beside(half) + thinned_ms;
+        let reach_ms = keep_ms.min(final_ms.max(full_detail_ms));
 
         Some(RecordingForecast {
             bytes_per_day,
