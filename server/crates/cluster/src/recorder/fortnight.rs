@@ -27,8 +27,6 @@ use crate::problems::Monitor;
 const START: i64 = 20_000 * DAY_MS;
 const END: i64 = START + 14 * DAY_MS;
 const HOLD_MS: i64 = 200;
-/// One in so many holds has a waiter.
-const CONTENDED_EVERY: u64 = 50;
 const SESSIONS: u64 = 60;
 const INCIDENTS: i64 = 20;
 /// A multiple of each step.
@@ -41,6 +39,8 @@ const INCIDENT_MS: i64 = 90_000;
 struct Load {
     step_ms: i64,
     holds_per_step: u64,
+    /// One in so many holds has a waiter.
+    contended_every: u64,
     /// Random data of each contender, beside its address.
     extra_bytes: usize,
     max_mib: u32,
@@ -228,7 +228,7 @@ impl Simulation {
 
             let session = 1 + (self.random() % SESSIONS).cast_signed();
             holders.push(self.join(&lock, 0, session, at));
-            if self.orders % CONTENDED_EVERY == CONTENDED_EVERY - 1 {
+            if (self.orders + 1).is_multiple_of(self.load.contended_every) {
                 waiters.push(self.join(&lock, 1, session + 100, at));
             }
             self.empty.push(lock);
@@ -379,7 +379,8 @@ impl Simulation {
         let newest = period.thinned.last().unwrap();
         assert_eq!(newest.kept, KeptHolds::Contended);
 
-        let number = self.order_at(newest.until.0) / CONTENDED_EVERY * CONTENDED_EVERY - 1;
+        let every = self.load.contended_every;
+        let number = self.order_at(newest.until.0) / every * every - 1;
         let at = START + (number / self.load.holds_per_step).cast_signed() * self.load.step_ms;
         assert!(
             self.holder(&order(number), at + 1)
@@ -397,7 +398,8 @@ impl Simulation {
         let family = family.unwrap();
 
         let orders = self.order_at(START + DAY_MS);
-        assert_eq!(family.acquisitions, orders + orders / CONTENDED_EVERY);
+        let waiters = orders / self.load.contended_every;
+        assert_eq!(family.acquisitions, orders + waiters);
 
         let (held, waited) = family.held.zip(family.waited).unwrap();
         assert!(
@@ -414,12 +416,15 @@ async fn fourteen_days_fit_and_keep_their_incidents() {
         Some(_) => Load {
             step_ms: 1_000,
             holds_per_step: 3,
+            // The contention map names up to 100 locks in each column at any rate, so its size does not shrink with the load.
+            contended_every: 500,
             extra_bytes: 0,
             max_mib: 1_024 / 50,
         },
         None => Load {
             step_ms: 40 * 60_000,
             holds_per_step: 5,
+            contended_every: 50,
             extra_bytes: 2_000,
             max_mib: 4,
         },
