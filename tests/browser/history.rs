@@ -199,23 +199,37 @@ async fn assert_thinned_time_proves_no_absence(
     moment: Timestamp,
 ) {
     console.stop().await;
-    let file = console.data_dir().join(format!("history/{CLUSTER}/000001.db"));
+    let file = console
+        .data_dir()
+        .join(format!("history/{CLUSTER}/000001.db"));
     let file = rusqlite::Connection::open(file).unwrap();
-    file.execute_batch(r#"UPDATE period SET thinned = '"long"'"#).unwrap();
+    file.execute_batch(r#"UPDATE period SET thinned = '"long"'"#)
+        .unwrap();
     drop(file);
     console.restart().await;
 
     let page = |lock: &str| console.url(&format!("/c/{CLUSTER}/lock?path={lock}&at={moment}"));
     browser.open(&page(LOCK)).await;
-    browser.wait_for_text("[data-testid=lock-headline]", "worker-1").await;
+    // The previous page has logged each failed connection to the stopped console.
+    browser.clear_console_errors().await;
     browser
-        .wait_for_texts("[data-testid=detail-note]", &["Thinned out", "Every recorded hold is kept since"])
+        .wait_for_text("[data-testid=lock-headline]", "worker-1")
         .await;
-    browser.wait_for_text("[data-testid=family-statistics]", "In this period").await;
+    browser
+        .wait_for_texts(
+            "[data-testid=detail-note]",
+            &["Thinned out", "Every recorded hold is kept since"],
+        )
+        .await;
+    browser
+        .wait_for_text("[data-testid=family-statistics]", "In this period")
+        .await;
     check_appearance(browser, "lock-thinned").await;
 
     browser.open(&page("/app/other")).await;
-    browser.wait_for_text("[data-testid=empty]", "may have been held").await;
+    browser
+        .wait_for_text("[data-testid=empty]", "may have been held")
+        .await;
 }
 
 #[tokio::test]
