@@ -33,6 +33,32 @@ pub fn visit_age(millis: i64) -> String {
     }
 }
 
+/// Marks a number that lacks the left-out znodes.
+pub fn lower_bound(is_partial: bool, number: String) -> String {
+    match is_partial {
+        true => format!("≥\u{a0}{number}"),
+        false => number,
+    }
+}
+
+pub const LEFT_OUT_BODY: &str =
+    "The console does not read the znodes below this one, and detects no problems there.";
+pub const INSIDE_LEFT_OUT_BODY: &str =
+    "This path is in a subtree that the console does not read, so it cannot tell what exists here.";
+pub const LEFT_OUT_HINT: &str = "To see these znodes, remove the pattern in the settings of the cluster, or from `leave_out` in the configuration.";
+
+/// `None` if the number of children is unknown.
+pub fn left_out_title(children: Option<u32>) -> String {
+    match children {
+        Some(count @ 1..) => format!(
+            "{} left out",
+            super::many(count.into(), "child", "children")
+        ),
+        Some(0) => "No children, and new ones are left out".to_owned(),
+        None => "Children left out".to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -57,31 +83,5 @@ mod tests {
     fn visit_age_has_one_unit() {
         let ages = [-5, 59_999, 60_000, 3_600_000, 200_000_000].map(visit_age);
         assert_eq!(ages, ["just now", "just now", "1m ago", "1h ago", "2d ago"]);
-    }
-}
-
-/// Marks a number that lacks the left-out znodes.
-pub fn lower_bound(is_partial: bool, number: String) -> String {
-    match is_partial {
-        true => format!("≥\u{a0}{number}"),
-        false => number,
-    }
-}
-
-pub const LEFT_OUT_BODY: &str =
-    "The console does not read the znodes below this one, and detects no problems there.";
-pub const INSIDE_LEFT_OUT_BODY: &str =
-    "This path is in a subtree that the console does not read, so it cannot tell what exists here.";
-pub const LEFT_OUT_HINT: &str = "To see these znodes, remove the pattern in the settings of the cluster, or from `leave_out` in the configuration.";
-
-/// `None` if the number of children is unknown.
-pub fn left_out_title(children: Option<u32>) -> String {
-    match children {
-        Some(count @ 1..) => format!(
-            "{} left out",
-            super::many(count.into(), "child", "children")
-        ),
-        Some(0) => "No children, and new ones are left out".to_owned(),
-        None => "Children left out".to_owned(),
     }
 }
