@@ -76,14 +76,18 @@ async fn left_out_subtree_is_counted_but_never_read() {
 
     // The lock was held all the time, so its past must not look free.
     let timeline = format!("/clusters/{CLUSTER}/history/lock?path={BLOCKS}/lock");
-    let is_left_out = |gap: &RecordingGap| gap.cause.code() == GapCauseCode::LeftOut;
-    eventually("the timeline has a gap", TIMEOUT, async || {
-        match console.get(&timeline).await.result::<LockTimeline>() {
-            Ok(timeline) if timeline.gaps.iter().any(is_left_out) => Ok(()),
-            other => Err(other),
-        }
+    let is_left_out = |gap: &&RecordingGap| gap.cause.code() == GapCauseCode::LeftOut;
+    let since = eventually("the timeline has a gap", TIMEOUT, async || {
+        let timeline = console.get(&timeline).await.result::<LockTimeline>();
+        let mut gaps = timeline.iter().flat_map(|timeline| &timeline.gaps);
+        let since = gaps.find(is_left_out).map(|gap| gap.since);
+        since.ok_or_else(|| format!("{timeline:?}"))
     })
     .await;
+
+    let past = format!("/clusters/{CLUSTER}/locks/at?path={BLOCKS}/lock&at={since}");
+    let code = console.get(&past).await.error_response().code;
+    assert_eq!(code, RefusalCode::LeftOut);
 }
 
 /// Changes at every depth, and a new top.

@@ -464,6 +464,11 @@ impl Recorder {
         self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
     }
 
+    /// The top of the subtree in which the children of `directory` were left out at this time.
+    pub fn left_out_top(&self, directory: &ZnodePath, at: Timestamp) -> Option<ZnodePath> {
+        self.periods.lock().file_at(at)?.leave_out.top_of(directory)
+    }
+
     /// The holds that remain of this time. `None` unless it was thinned out.
     pub fn kept_at(&self, at: Timestamp) -> Option<KeptHolds> {
         self.periods.lock().file_at(at)?.kept

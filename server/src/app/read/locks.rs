@@ -82,7 +82,11 @@ impl Read for DeadlocksRequest {
 }
 
 fn missing_lock(source: &Source, lock: &ZnodePath, at: Option<Timestamp>) -> ReadRefusal {
-    if let Some(refusal) = source.visible.left_out(lock) {
+    let left_out = match at {
+        Some(at) => left_out_then(source, lock, at),
+        None => source.visible.left_out(lock),
+    };
+    if let Some(refusal) = left_out {
         return refusal;
     }
 
@@ -94,4 +98,13 @@ fn missing_lock(source: &Source, lock: &ZnodePath, at: Option<Timestamp>) -> Rea
     } else {
         ReadRefusal::NoSuchLock { path }
     }
+}
+
+/// The patterns may have changed since. A hidden top looks like any missing znode.
+fn left_out_then(source: &Source, lock: &ZnodePath, at: Timestamp) -> Option<ReadRefusal> {
+    let top = source.unredacted.recorder().left_out_top(lock, at)?;
+    let path = Verbatim::new(top.as_str());
+
+    let is_visible = source.visible.visibility.can_see(&top);
+    is_visible.then_some(ReadRefusal::LockWasLeftOut { path })
 }

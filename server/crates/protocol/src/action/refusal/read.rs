@@ -74,6 +74,10 @@ reasons! {
         #[refusal(BeforeHistory, "the recording of this time was thinned out, and has no holds of `{path}`; the lock may have been held briefly")]
         LockThinnedOut { path: Verbatim },
 
+        /// `path` is the top of the subtree.
+        #[refusal(LeftOut, "the znodes below `{path}` were left out at this time, so the recording cannot tell whether the lock was held")]
+        LockWasLeftOut { path: Verbatim },
+
         #[refusal(BadRequest, "this time range has too many clients; choose a shorter one")]
         TooManyClients,
 

@@ -177,6 +177,9 @@ fn read_refusals() {
         LockThinnedOut {
             path: Verbatim::new("/app/config"),
         },
+        LockWasLeftOut {
+            path: Verbatim::new("/app/logs"),
+        },
         TooManyClients,
         TimeInFuture,
         MomentNotRecordedYet,
