@@ -431,7 +431,12 @@ impl Recorder {
         }
 
         let periods = self.periods.lock();
-        periods.file_at(at).cloned().ok_or_else(|| {
+        let file = periods.file_at(at);
+        if file.is_some_and(RecordedFile::is_older_format) {
+            return Err(ReadRefusal::RecordingInOlderFormat.into());
+        }
+
+        file.cloned().ok_or_else(|| {
             Refusal::from(match periods.files.iter().map(|file| file.since).min() {
                 Some(since) if since <= at => ReadRefusal::RecordingDamaged,
                 Some(since) => ReadRefusal::BeforeRecording { since },

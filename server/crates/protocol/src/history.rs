@@ -25,7 +25,7 @@ pub enum Direction {
 pub struct RecordedPeriod {
     /// The oldest moment that can be opened. `None` before anything was recorded.
     pub since: Option<Timestamp>,
-    /// From this time on, the recording has every hold. It is `since` unless older periods were thinned out.
+    /// From this time on, the recording has every hold. It is `since` unless older periods were thinned out or lost in an upgrade.
     pub full_since: Option<Timestamp>,
     /// The oldest first.
     pub thinned: Vec<ThinnedPeriod>,

@@ -11,7 +11,7 @@ use zooscope_host::resources::free_bytes;
 use zooscope_host::schema::database_version;
 use zooscope_host::storage::open_read_only;
 use zooscope_model::LeaveOut;
-use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::gap::{GapCause, GapCauseCode};
 use zooscope_protocol::history::{KeptHolds, RecordingGap, ThinnedPeriod};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
@@ -54,6 +54,14 @@ pub(super) struct RecordedFile {
     pub(super) kept: Option<KeptHolds>,
     /// The subtrees that it lacks.
     pub(super) leave_out: LeaveOut,
+}
+
+impl RecordedFile {
+    /// Whether an upgrade has discarded its rows. It then has no last known state, unlike other gaps.
+    pub(super) fn is_older_format(&self) -> bool {
+        let mut causes = self.gaps.iter().map(|gap| gap.cause.code());
+        causes.any(|cause| cause == GapCauseCode::OlderFormat)
+    }
 }
 
 impl Periods {
@@ -154,10 +162,10 @@ impl Periods {
         periods
     }
 
-    /// The start of the oldest file after which none is thinned out.
+    /// The start of the oldest file after which none is thinned out or discarded by an upgrade.
     pub(super) fn full_since(&self) -> Option<Timestamp> {
         let newest_first = self.files.iter().rev();
-        let full = newest_first.take_while(|file| file.kept.is_none());
+        let full = newest_first.take_while(|file| file.kept.is_none() && !file.is_older_format());
         full.map(|file| file.since).min()
     }
 

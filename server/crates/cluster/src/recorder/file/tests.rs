@@ -361,6 +361,8 @@ fn file_of_the_format_before_becomes_a_gap() {
         until: Some(Timestamp(200)),
         cause: GapCause::OlderFormat.into(),
     };
-    assert_eq!(Periods::load(folder.path()).gaps(), [expected]);
+    let periods = Periods::load(folder.path());
+    assert_eq!(periods.gaps(), [expected]);
+    assert!(periods.files[0].is_older_format() && periods.full_since().is_none());
     assert!(folder_bytes(folder.path()) < 200_000);
 }

@@ -99,6 +99,9 @@ reasons! {
         #[refusal(BeforeHistory, "the recording for this time is damaged")]
         RecordingDamaged,
 
+        #[refusal(BeforeHistory, "an earlier version of Zooscope recorded this time, in a format that this one cannot read")]
+        RecordingInOlderFormat,
+
         #[refusal(Internal, "the console cannot read the recording for this time; see the server's log")]
         RecordingUnreadable,
 

@@ -189,6 +189,7 @@ fn read_refusals() {
         RecordingEmpty,
         RecordingDisabled,
         RecordingDamaged,
+        RecordingInOlderFormat,
         RecordingUnreadable,
         TreeNotRecorded,
         NotDataDirectory,
