@@ -14,7 +14,7 @@ use zooscope_protocol::memory::{LimitSource, MemoryLimit, MemoryUse};
 /// A first scan leaves room for the journal, the earlier values and the browsers, which come later.
 const SCAN_PERCENT: u64 = 75;
 const LIVE_PERCENT: u64 = 85;
-/// Above this, a mirror does not wait for memory to be freed.
+/// Above this, the first mirror to stop does not wait for memory to be freed, and the others stop reading.
 const EMERGENCY_PERCENT: u64 = 92;
 /// If all mirrors together are smaller, they are not the cause of a shortage.
 const NEGLIGIBLE_PERCENT: u64 = 2;
@@ -163,9 +163,14 @@ impl MemoryShare {
             true => budget.percent(SCAN_PERCENT),
             false => budget.percent(LIVE_PERCENT),
         };
-        let must_give_way = used + need.upcoming_bytes > ceiling
-            && state.total_bytes() + need.upcoming_bytes > budget.percent(NEGLIGIBLE_PERCENT)
+        let negligible = budget.percent(NEGLIGIBLE_PERCENT);
+        let is_first = used + need.upcoming_bytes > ceiling
+            && state.total_bytes() + need.upcoming_bytes > negligible
             && state.first_to_stop(self.id, need.upcoming_bytes) == Some(self.id);
+
+        // A disconnected mirror makes no checks, so the others cannot rely on it to give way.
+        let is_emergency = used > budget.percent(EMERGENCY_PERCENT);
+        let must_give_way = is_first || (is_emergency && need.bytes > negligible);
         let is_releasing = state
             .released_at
             .is_some_and(|at| now < at + RELEASE_TIMEOUT);
@@ -177,8 +182,7 @@ impl MemoryShare {
         }
 
         let has_lasted = now >= *own.short_since.get_or_insert(now) + SHORTAGE_TIMEOUT;
-        let is_emergency = used > budget.percent(EMERGENCY_PERCENT);
-        if (has_lasted || is_emergency) && !is_releasing {
+        if (has_lasted || (is_first && is_emergency)) && !is_releasing {
             Verdict::Stop
         } else {
             Verdict::Wait
@@ -340,6 +344,20 @@ mod tests {
             Wait,
             "the memory is about to come back"
         );
+    }
+
+    #[test]
+    fn mirror_gives_way_if_the_first_one_does_not() {
+        let budget = budget();
+        let [silent, other] = [(); 2].map(|()| budget.share());
+        silent.finish_scan(10);
+        other.finish_scan(100);
+        assert_eq!(lasting(&silent, live(600), 750), Continue);
+
+        let now = Instant::now();
+        assert_eq!(other.judge(live(250), 900, now), Continue);
+        assert_eq!(other.judge(live(280), 930, now), Wait);
+        assert_eq!(other.judge(live(280), 930, now + LATER), Stop);
     }
 
     #[test]
