@@ -41,7 +41,7 @@ struct State {
 #[derive(Debug, Default)]
 struct MirrorSize {
     bytes: u64,
-    /// `bytes` at the end of its last scan.
+    /// `bytes` at the end of its last scan. It is 0 without a tree.
     scanned_bytes: u64,
     is_stopped: bool,
     short_since: Option<Instant>,
@@ -127,12 +127,14 @@ impl State {
         self.mirrors.values().map(|mirror| mirror.bytes).sum()
     }
 
-    /// The mirror that has grown most since its scan, so that a new cluster does not push out one that works. Small mirrors are
-    /// skipped, because they would free too little. `upcoming_bytes` belong to the mirror `asking`.
+    /// A mirror in its first scan, so that a new cluster does not push out one that works, or else the one that has grown most since
+    /// its scan. Small mirrors are skipped, because they would free too little. `upcoming_bytes` belong to the mirror `asking`.
     fn first_to_stop(&self, asking: u64, upcoming_bytes: u64) -> Option<u64> {
         let sizes = self.mirrors.iter().map(|(&id, mirror)| {
             let bytes = mirror.bytes + if id == asking { upcoming_bytes } else { 0 };
-            (bytes.saturating_sub(mirror.scanned_bytes), bytes, id)
+            let is_new = mirror.scanned_bytes == 0;
+            let growth = bytes.saturating_sub(mirror.scanned_bytes);
+            ((is_new, growth), bytes, id)
         });
 
         let largest = sizes.clone().map(|(_, bytes, _)| bytes).max()?;
@@ -344,6 +346,17 @@ mod tests {
             Wait,
             "the memory is about to come back"
         );
+    }
+
+    #[test]
+    fn first_scan_gives_way_to_a_mirror_that_has_grown() {
+        let budget = budget();
+        let [grown, new] = [(); 2].map(|()| budget.share());
+        grown.finish_scan(10);
+
+        assert_eq!(lasting(&grown, live(600), 650), Continue);
+        assert_eq!(lasting(&new, scan(150, 0), 800), Stop);
+        assert_eq!(lasting(&grown, live(600), 860), Continue);
     }
 
     #[test]

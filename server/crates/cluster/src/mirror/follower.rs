@@ -275,7 +275,12 @@ impl Follower {
 
                 interruption
             }
-            Err(ScanError::Failed(error)) => Interruption::Failed(error),
+            Err(ScanError::Failed(error)) => {
+                if !self.has_tree {
+                    self.memory.release(false);
+                }
+                Interruption::Failed(error)
+            }
             Err(ScanError::NoRoom(no_room)) => {
                 drop(active);
                 return self.stop_scan(no_room).await;
