@@ -106,11 +106,15 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     let config = format!("[limits]\nmemory_mib = {limit_mib}\n{clusters}");
     console.write_config(&config);
     console.restart().await;
+
+    // The console has served no browser now, so it needs less than before.
+    console.wait_until_live(SCAN_TIMEOUT).await;
+    let used_mib = idle_mib.min(console.resident_kib().unwrap() * 1_024 / MIB);
     let mut scene = Scene {
         console,
         client,
         limit_mib,
-        tables: limit_mib * 9 / 10 - idle_mib,
+        tables: limit_mib * 9 / 10 - used_mib,
     };
     scene.wait_for(ClusterStatus::Live).await;
 
