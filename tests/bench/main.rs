@@ -43,13 +43,7 @@ fn main() -> ExitCode {
     }
 
     let machine = table::describe_machine();
-    let rows = match runtime.block_on(rows::measure(&selected)) {
-        Ok(rows) => rows,
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::FAILURE;
-        }
-    };
+    let rows = runtime.block_on(rows::measure(&selected));
     print!("\n{}", table::plain(&rows));
 
     let markdown = table::markdown(&rows, &machine);

@@ -13,8 +13,11 @@ mod tree;
 mod tree_writes;
 
 use std::error::Error;
-use std::time::Duration;
+use std::panic::AssertUnwindSafe;
+use std::time::{Duration, Instant};
 
+use futures::FutureExt as _;
+use futures::future::LocalBoxFuture;
 use harness::wait;
 
 use crate::table::Row;
@@ -53,90 +56,64 @@ pub(crate) const WALK_COMMAND: &str = "walk-a-tree";
 
 const NO_MEMORY_REPORT: &str = "the operating system does not report memory";
 
+type Outcome = Result<Vec<Row>, Box<dyn Error>>;
+
 /// Measures the selected rows, or all, and prints each when it is ready.
-pub(crate) async fn measure(selected: &[String]) -> Result<Vec<Row>, Box<dyn Error>> {
+pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
     let is_selected = |name: &str| selected.is_empty() || selected.iter().any(|row| row == name);
-    let mut rows = Vec::new();
-    let mut add = |new_rows: Vec<Row>| {
-        print!("{}", crate::table::plain(&new_rows));
-        rows.extend(new_rows);
-    };
-
-    if is_selected("demo") {
-        add(demo::rows().await);
-    }
-
-    if is_selected("first-screen") {
-        add(screens::first_screen().await?);
-    }
-    if is_selected("screens") {
-        add(screens::rows().await?);
-    }
-    if is_selected("busy") {
-        add(busy_pages::rows().await?);
-    }
-    if is_selected("busy-lock") {
-        add(busy_pages::busy_lock().await?);
-    }
-    if is_selected("caches") {
-        add(tree::library_caches().await?);
-    }
-
-    if is_selected("directory") {
-        add(tree::large_directory().await?);
-    }
-    if is_selected("command") {
-        add(tree::command_line().await?);
-    }
-
-    if is_selected("latency") {
-        add(stream::latency().await?);
-    }
-    if is_selected("recorder") {
-        add(stream::recorder().await?);
-    }
-
-    if is_selected("writes") {
-        add(stream::write_rate().await?);
-    }
-    if is_selected("browsers") {
-        add(stream::many_browsers().await?);
-    }
-
-    if is_selected("change") {
-        add(change::rows());
-    }
-    if is_selected("undo") {
-        add(tree_writes::rows().await?);
-    }
-    if is_selected("files") {
-        add(files::rows().await?);
-    }
-    if is_selected("open") {
-        add(large_files::rows().await?);
-    }
-
-    if is_selected("fleet") {
-        add(fleet::rows().await?);
-    }
-    if is_selected("fleet-3.8") {
-        add(fleet::previous_version().await?);
-    }
-    if is_selected("fleet-speed") {
-        add(fleet::speed().await?);
-    }
-
-    if is_selected("oversize") {
-        add(oversize::rows().await?);
-    }
+    let mut measurements: Vec<(&str, LocalBoxFuture<'_, Outcome>)> = vec![
+        ("demo", demo::rows().map(Ok).boxed_local()),
+        ("first-screen", screens::first_screen().boxed_local()),
+        ("screens", screens::rows().boxed_local()),
+        ("busy", busy_pages::rows().boxed_local()),
+        ("busy-lock", busy_pages::busy_lock().boxed_local()),
+        ("caches", tree::library_caches().boxed_local()),
+        ("directory", tree::large_directory().boxed_local()),
+        ("command", tree::command_line().boxed_local()),
+        ("latency", stream::latency().boxed_local()),
+        ("recorder", stream::recorder().boxed_local()),
+        ("writes", stream::write_rate().boxed_local()),
+        ("browsers", stream::many_browsers().boxed_local()),
+        ("change", async { Ok(change::rows()) }.boxed_local()),
+        ("undo", tree_writes::rows().boxed_local()),
+        ("files", files::rows().boxed_local()),
+        ("open", large_files::rows().boxed_local()),
+        ("fleet", fleet::rows().boxed_local()),
+        ("fleet-3.8", fleet::previous_version().boxed_local()),
+        ("fleet-speed", fleet::speed().boxed_local()),
+        ("oversize", oversize::rows().boxed_local()),
+    ];
+    measurements.retain(|(name, _)| is_selected(name));
 
     if ["scan", "rescan", "search", "compare", "impact", "memory"]
         .into_iter()
         .any(is_selected)
     {
-        add(tree::large_tree(is_selected).await?);
+        measurements.push(("large tree", tree::large_tree(is_selected).boxed_local()));
     }
-    Ok(rows)
+
+    let mut rows = Vec::new();
+    for (name, measurement) in measurements {
+        let start = Instant::now();
+        let new_rows = rows_or_failure(name, measurement).await;
+
+        print!("{}", crate::table::plain(&new_rows));
+        println!("`{name}` took {} s", start.elapsed().as_secs());
+        rows.extend(new_rows);
+    }
+    rows
+}
+
+/// An error or a panic becomes a missed row, so that the other measurements still run.
+async fn rows_or_failure(name: &str, measurement: impl Future<Output = Outcome>) -> Vec<Row> {
+    match AssertUnwindSafe(measurement).catch_unwind().await {
+        Ok(Ok(rows)) => return rows,
+        Ok(Err(error)) => eprintln!("`{name}` failed: {error}"),
+        // The panic has printed its message.
+        Err(_) => {}
+    }
+
+    vec![Row::new(name, "failed".to_owned(), "a result", false)]
 }
 
 fn znode_count() -> usize {

@@ -13,7 +13,8 @@ use zooscope_protocol::search::SearchPage;
 
 use super::tree_writes::comparison_row;
 use super::{
-    WALK_COMMAND, format_count, format_mebibytes, format_seconds, measurement_time, znode_count,
+    WALK_COMMAND, format_count, format_mebibytes, format_seconds, measurement_time,
+    rows_or_failure, znode_count,
 };
 use crate::table::Row;
 
@@ -206,26 +207,30 @@ pub(super) async fn large_tree(
     }
 
     if is_selected("rescan") {
-        rows.push(rescan_row(
-            &rescan::measure(&seeded, SCAN_TIMEOUT).await,
-            &count,
-        ));
+        let rescan = async {
+            let rescanned = rescan::measure(&seeded, SCAN_TIMEOUT).await;
+            Ok(vec![rescan_row(&rescanned, &count)])
+        };
+        rows.extend(rows_or_failure("rescan", rescan).await);
     }
 
     if is_selected("search") {
-        rows.extend(search_rows(&seeded, &count).await);
+        let search = async { Ok(Vec::from(search_rows(&seeded, &count).await)) };
+        rows.extend(rows_or_failure("search", search).await);
     }
 
     if is_selected("compare") {
-        rows.push(comparison_row(&seeded, &count).await);
+        let compare = async { Ok(vec![comparison_row(&seeded, &count).await]) };
+        rows.extend(rows_or_failure("compare", compare).await);
     }
 
     if is_selected("impact") {
-        rows.extend(impact_rows(&seeded, &count).await);
+        let impact = async { Ok(Vec::from(impact_rows(&seeded, &count).await)) };
+        rows.extend(rows_or_failure("impact", impact).await);
     }
 
     if is_selected("memory") {
-        rows.extend(memory_rows(&seeded, &count).await?);
+        rows.extend(rows_or_failure("memory", memory_rows(&seeded, &count)).await);
     }
     Ok(rows)
 }
