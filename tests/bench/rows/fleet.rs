@@ -59,8 +59,9 @@ struct Phase {
 }
 
 pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
+    let reference = reference()?;
     let (costs, rewind) = measure_day(&binary(), MOMENTS).await?;
-    let older = match reference()? {
+    let older = match reference {
         Some(reference) => measure_day(&reference, 0).await?.0.map(Some),
         None => [None; 3],
     };
@@ -97,8 +98,9 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
 
 /// Shorter, and without the recording, which needs three minutes and does not depend on the server.
 pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
+    let reference = reference()?;
     let [idle, busy] = measure_short_day(&binary()).await?;
-    let [older_idle, older_busy] = match reference()? {
+    let [older_idle, older_busy] = match reference {
         Some(reference) => measure_short_day(&reference).await?.map(Some),
         None => [None; 2],
     };
@@ -163,8 +165,12 @@ async fn measure_day(
     };
 
     let idle = fleet.measure_idle(span).await?;
+    print_costs(binary, "idle", &idle);
     let (busy, load) = fleet.measure_busy(span * 3).await?;
+    print_costs(binary, "busy", &busy);
     let churn = fleet.measure_churn(&load).await?;
+    print_costs(binary, "busy with churn", &churn);
+
     Ok(([idle, busy, churn], fleet.rewind(&load, moments).await))
 }
 
@@ -179,8 +185,15 @@ async fn measure_short_day(binary: &Path) -> Result<[Costs; 2], Box<dyn Error>> 
     };
 
     let idle = fleet.measure_idle(span / 2).await?;
+    print_costs(binary, "idle", &idle);
     let (busy, _load) = fleet.measure_busy(span).await?;
+    print_costs(binary, "busy", &busy);
     Ok([idle, busy])
+}
+
+/// The rows come only after the last period of both consoles, and not at all if one of them fails.
+fn print_costs(binary: &Path, state: &str, costs: &Costs) {
+    println!("{}, {state}: {costs:.2?}", binary.display());
 }
 
 async fn start_server(version: &str) -> Result<Server, Box<dyn Error>> {
@@ -206,9 +219,10 @@ fn flaw(costs: &Costs) -> Option<String> {
     }
 }
 
-fn reference() -> std::io::Result<Option<PathBuf>> {
+fn reference() -> Result<Option<PathBuf>, String> {
     let binary = std::env::var_os("ZOOSCOPE_BENCH_REFERENCE");
-    binary.map(std::path::absolute).transpose()
+    let found = binary.map(std::fs::canonicalize).transpose();
+    found.map_err(|error| format!("ZOOSCOPE_BENCH_REFERENCE: {error}"))
 }
 
 impl Quantity {

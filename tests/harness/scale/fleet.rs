@@ -110,8 +110,12 @@ impl Fleet<'_> {
         for hold in positions.filter_map(|position| holds.get(position)) {
             let at = hold.middle;
             let start = Instant::now();
-            let _: Value = self.console.get_json(&format!("{locks}?at={at}")).await;
+            let list = self.console.get(&format!("{locks}?at={at}")).await;
             result.slowest = result.slowest.max(start.elapsed());
+            if list.status != 200 {
+                print_line(&format!("Rewind to {at} fails: {}", list.text));
+                continue;
+            }
 
             let url = format!("{locks}/at?path={}&at={at}", hold.lock);
             let lock: Value = self.console.get(&url).await.json();
