@@ -252,12 +252,19 @@ async fn scan(options: Arc<Options>, memory: Arc<MemoryBudget>, clock: Clock) ->
 
     mirror
         .wait_for(READ_TIMEOUT, |revision| {
-            revision.info.status == ClusterStatus::Live
+            matches!(
+                revision.info.status,
+                ClusterStatus::Live | ClusterStatus::TooLarge
+            )
         })
         .await
 }
 
 fn describe_tree(revision: &Revision) -> ConnectionCheck {
+    if revision.info.status == ClusterStatus::TooLarge {
+        return ConnectionCheck::TreeTooLarge;
+    }
+
     let znodes = revision.info.znodes;
     if revision.info.status != ClusterStatus::Live {
         return ConnectionCheck::TreePartlyRead { znodes };

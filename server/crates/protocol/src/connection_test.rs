@@ -66,6 +66,8 @@ fact!(
         TreePartlyRead {
             znodes: u64,
         },
+        /// The tree did not fit into the memory that the running clusters have left.
+        TreeTooLarge,
         PrivateZnodes,
         /// The four-letter word `cons` is not in the whitelist.
         ClientsUnknown,
@@ -131,6 +133,7 @@ impl ConnectionCheck {
             }
             | Self::PasswordUnencrypted
             | Self::DigestUnconfirmed
+            | Self::TreeTooLarge
             | Self::PrivateZnodes => Some(Severity::Warn),
             Self::ServersFail { is_fatal: true, .. }
             | Self::KnownCluster { .. }

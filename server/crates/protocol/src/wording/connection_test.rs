@@ -5,6 +5,9 @@ use crate::connection_test::{ConnectCause, ConnectionCheck};
 use crate::fact::Verbatim;
 use crate::notice;
 
+const TREE_TOO_LARGE: &str = "The connection works, but the tree does not fit into the console's free memory. Leave out large \
+    subtrees, add a chroot, or raise the memory limit. If you save the cluster and it does not fit, the Overview suggests subtrees.";
+
 impl ConnectionCheck {
     /// The headline above its sentence.
     #[rustfmt::skip]
@@ -21,6 +24,7 @@ impl ConnectionCheck {
             Self::ChrootUnreadable { .. } => "The tree is not readable".into(),
             Self::TreeRead { znodes, .. } => format!("Found {}", counted(*znodes, "znode")),
             Self::TreePartlyRead { .. } => "The root is readable".into(),
+            Self::TreeTooLarge => "The tree is too large".into(),
             Self::PrivateZnodes => "Some znodes are not readable".into(),
             Self::ClientsUnknown => "Hosts of clients may stay unknown".into(),
             Self::KnownCluster { cluster } => format!("This is the cluster {} again", cluster.text()),
@@ -44,6 +48,7 @@ impl Wording for ConnectionCheck {
             Self::ChrootUnreadable { chroot } => format!("The ACL on `{}` denies the console access. Check the authentication method and the password.", chroot.text()),
             Self::TreeRead { locks, queues, applications, .. } => contents(*locks, *queues, applications),
             Self::TreePartlyRead { znodes } => format!("The test stopped after {}. The console reads the rest later.", counted(*znodes, "znode")),
+            Self::TreeTooLarge => TREE_TOO_LARGE.into(),
             Self::PrivateZnodes => "Their ACLs deny the console access, so it cannot see their children. Check the authentication settings.".into(),
             Self::ClientsUnknown => "They need an AdminServer, or `cons` in `zoo.cfg`.".into(),
             Self::KnownCluster { .. } => "A second name or a chroot would escape its protection and its masks, so it cannot be saved.".into(),

@@ -88,6 +88,7 @@ fn connection_checks() {
             applications: vec![text("Kafka"), text("HBase")],
         },
         TreePartlyRead { znodes: 80_000 },
+        TreeTooLarge,
         PrivateZnodes,
         ClientsUnknown,
         KnownCluster {
