@@ -379,6 +379,7 @@ impl Client {
             freshness,
             info,
             files,
+            is_in_process: matches!(self.transport, Transport::InProcess { .. }),
         })
     }
 

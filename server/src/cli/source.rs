@@ -11,11 +11,17 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, Zxid, notice};
 use super::terminal::{Tone, visible_json};
 use super::{Failure, one_line};
 
+/// Replaces the mirror's own error, which points to a page of a running console.
+const TOO_LARGE_FOR_COMMAND: &str = "The tree does not fit into the memory of this command. Add a chroot to the address, set \
+    `leave_out` in a file for --config, or give the command more memory.";
+
 pub(super) struct Source {
     pub(super) freshness: Freshness,
     /// The cluster shortly after the answers.
     pub(super) info: Option<ClusterInfo>,
     pub(super) files: Option<FilesMoment>,
+    /// Whether this process has mirrored the tree itself.
+    pub(super) is_in_process: bool,
 }
 
 /// The moment of an answer from a data directory.
@@ -212,6 +218,9 @@ impl Source {
             }
             DataStatus::Mirror(ClusterStatus::Scanning) => {
                 "The console is still reading the znodes."
+            }
+            DataStatus::Mirror(ClusterStatus::TooLarge) if self.is_in_process => {
+                TOO_LARGE_FOR_COMMAND
             }
             DataStatus::Mirror(
                 ClusterStatus::Live
