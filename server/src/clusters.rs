@@ -574,6 +574,13 @@ pub async fn remove_saved(data_dir: &Path, name: &str) -> anyhow::Result<()> {
         return Err(no_such_cluster(name).into());
     };
 
+    let mut patterns = accepted::AcceptedPatterns::load(data_dir);
+    let stored = if patterns.remove(name) {
+        patterns.store(data_dir)
+    } else {
+        Ok(())
+    };
+
     let log = AuditLog::open(data_dir, &config::Audit::default());
     let log = log.context("the cluster was removed, but the audit log does not say so")?;
     let author = Author::unauthenticated("the command line", Ipv4Addr::LOCALHOST.into());
@@ -583,7 +590,7 @@ pub async fn remove_saved(data_dir: &Path, name: &str) -> anyhow::Result<()> {
         AuditDetail::ClusterRemoved { cluster },
     )
     .await;
-    Ok(())
+    stored.context("the cluster was removed, but its accepted patterns are still saved")
 }
 
 fn no_such_cluster(name: &str) -> Refusal {
