@@ -308,6 +308,7 @@ impl Recorder {
         is_visible: impl Fn(&ZnodePath) -> bool + Send + 'static,
     ) -> Result<Option<Timestamp>, Refusal> {
         let mut files = self.periods.lock().readable_files(self.clock.now());
+        files.retain(|file| !file.is_older_format());
         match direction {
             Direction::Next => files.retain(|file| file.until > from),
             Direction::Previous => {

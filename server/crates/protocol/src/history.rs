@@ -23,7 +23,7 @@ pub enum Direction {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordedPeriod {
-    /// The oldest moment that can be opened. `None` before anything was recorded.
+    /// The start of the recording, including times that were lost in an upgrade. `None` before anything was recorded.
     pub since: Option<Timestamp>,
     /// From this time on, the recording has every hold. It is `since` unless older periods were thinned out or lost in an upgrade.
     pub full_since: Option<Timestamp>,
