@@ -86,8 +86,11 @@ async fn left_out_subtree_is_counted_but_never_read() {
     .await;
 
     let past = format!("/clusters/{CLUSTER}/locks/at?path={BLOCKS}/lock&at={since}");
-    let code = console.get(&past).await.error_response().code;
-    assert_eq!(code, RefusalCode::LeftOut);
+    let unseen = format!("/clusters/{CLUSTER}/history/lock?path={BLOCKS}/unseen");
+    for read in [past, unseen] {
+        let code = console.get(&read).await.error_response().code;
+        assert_eq!(code, RefusalCode::LeftOut, "{read}");
+    }
 }
 
 /// Changes at every depth, and a new top.

@@ -475,6 +475,23 @@ impl Recorder {
         self.periods.lock().file_at(at)?.leave_out.top_of(directory)
     }
 
+    /// Like [`Self::left_out_top`], for any part of a range.
+    pub fn left_out_top_between(
+        &self,
+        directory: &ZnodePath,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> Option<ZnodePath> {
+        let periods = self.periods.lock();
+        let later = periods
+            .files
+            .iter()
+            .filter(|file| from < file.since && file.since < to);
+
+        let mut files = periods.file_at(from).into_iter().chain(later);
+        files.find_map(|file| file.leave_out.top_of(directory))
+    }
+
     /// The holds that remain of this time. `None` unless it was thinned out.
     pub fn kept_at(&self, at: Timestamp) -> Option<KeptHolds> {
         self.periods.lock().file_at(at)?.kept

@@ -69,7 +69,7 @@ impl Read for LockTimelineRequest {
         // Otherwise a refusal because of too many clients would reveal a hidden lock.
         let recorder = source.unredacted.recorder();
         if !source.visible.visibility.can_see(&lock) {
-            return Err(not_recorded(&lock, recorder.is_thinned(from, to)));
+            return Err(not_recorded(&source, &lock, from, to));
         }
 
         let mut records = recorder.lock_records(lock.clone(), from, to).await?;
@@ -91,8 +91,7 @@ impl Read for LockTimelineRequest {
             let revision = Arc::new(records.revision());
             let revision = VisibleRevisions::default().get(revision, &source.visible.visibility);
             if !revision.get(&IsLockQuery(&lock)) {
-                let is_thinned = source.unredacted.recorder().is_thinned(from, to);
-                return Err(not_recorded(&lock, is_thinned));
+                return Err(not_recorded(&source, &lock, from, to));
             }
 
             let lock = &lock;
@@ -209,9 +208,17 @@ fn time_range(
     }
 }
 
-fn not_recorded(lock: &ZnodePath, is_thinned: bool) -> Refusal {
+/// A hidden lock gets the same refusal as a missing one, and a hidden top is not named.
+fn not_recorded(source: &Source, lock: &ZnodePath, from: Timestamp, to: Timestamp) -> Refusal {
+    let recorder = source.unredacted.recorder();
+    let top = recorder.left_out_top_between(lock, from, to);
+    if let Some(top) = top.filter(|top| source.visible.visibility.can_see(top)) {
+        let path = Verbatim::new(top.as_str());
+        return ReadRefusal::LockLeftOutInRange { path }.into();
+    }
+
     let path = Verbatim::new(lock.as_str());
-    match is_thinned {
+    match recorder.is_thinned(from, to) {
         true => ReadRefusal::LockThinnedOut { path }.into(),
         false => ReadRefusal::LockNotRecorded { path }.into(),
     }

@@ -78,6 +78,10 @@ reasons! {
         #[refusal(LeftOut, "the znodes below `{path}` were left out at this time, so the recording cannot tell whether the lock was held")]
         LockWasLeftOut { path: Verbatim },
 
+        /// `path` is the top of the subtree.
+        #[refusal(LeftOut, "the znodes below `{path}` were left out for all or part of this time range; the lock may have been held then")]
+        LockLeftOutInRange { path: Verbatim },
+
         #[refusal(BadRequest, "this time range has too many clients; choose a shorter one")]
         TooManyClients,
 

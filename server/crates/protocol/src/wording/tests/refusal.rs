@@ -180,6 +180,9 @@ fn read_refusals() {
         LockWasLeftOut {
             path: Verbatim::new("/app/logs"),
         },
+        LockLeftOutInRange {
+            path: Verbatim::new("/app/logs"),
+        },
         TooManyClients,
         TimeInFuture,
         MomentNotRecordedYet,
