@@ -108,17 +108,20 @@ impl Source {
         }
     }
 
-    /// The limits of the present mirror.
+    /// The limits of the present mirror. Of these, only left-out subtrees are mentioned for the past.
     fn notices(&self) -> Vec<String> {
+        let Some(info) = &self.info else {
+            return Vec::new();
+        };
         if matches!(
             self.freshness.status,
             DataStatus::Past | DataStatus::Thinned
         ) {
-            return Vec::new();
+            let left_out = info
+                .has_left_out_subtrees
+                .then(|| notice::LEFT_OUT_SUBTREES_IN_PAST.to_owned());
+            return left_out.into_iter().collect();
         }
-        let Some(info) = &self.info else {
-            return Vec::new();
-        };
 
         let fallback = info.fallback.map(|fallback| {
             let age = format_duration(fallback.scanned_at.millis_until(clock::now()));
