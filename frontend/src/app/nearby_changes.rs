@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::history::{LockChange, NearbyChanges};
+use zooscope_protocol::history::{LockChange, NearbyChanges, ThinnedPeriod};
 use zooscope_protocol::request::NearbyChangesRequest;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::is_narrow;
 use crate::components::{dynamic, path_text, prose, short_time, time_of_day, when};
 use crate::router::{MOMENT, Page, Router};
-use crate::state::{Load, Stream, use_request};
+use crate::state::{ClusterState, Load, Rewind, Stream, use_request};
+use crate::text;
 
 /// On each side of the moment.
 const MAX_CHANGES: usize = 4;
@@ -53,11 +54,24 @@ fn panel() -> AnyView {
         has_room != Some(false) && at().millis_until(clock.present()) < RECENT_MS
     });
 
+    let cluster = expect_context::<ClusterState>();
+    let rewind = expect_context::<Rewind>();
+    let is_thinned = Memo::new(move |_| {
+        let periods = rewind.thinned();
+        let covers = changes.value(|changes| covers_any(changes, &periods));
+        covers.is_some_and(|covers| covers || cluster.thinned().is_some())
+    });
+    let thinned_note = || view! { <p class="quiet">{text::THINNED_CHANGES}</p> };
+
     let body = move || {
         changes.with(|load| match load {
             Load::Pending => ().into_any(),
             Load::Failed(error) => {
                 view! { <p class="quiet">{prose(&error.message())}</p> }.into_any()
+            }
+            Load::Ready(changes) if is_empty(changes) => {
+                let note = || view! { <p class="quiet">"No changes were recorded."</p> };
+                when(move || !is_thinned.get(), note).into_any()
             }
             Load::Ready(changes) => change_list(router, changes, at()),
         })
@@ -67,16 +81,28 @@ fn panel() -> AnyView {
         <details class="nearby-changes" open=!is_narrow() data-testid="nearby-changes">
             <summary>{dynamic(move || format!("Changes of locks around {}", short_time(at())))}</summary>
             {dynamic(body)}
+            {when(move || is_thinned.get(), thinned_note)}
         </details>
     }
     .into_any()
 }
 
-fn change_list(router: Router, changes: &NearbyChanges, at: Timestamp) -> AnyView {
-    if changes.before.is_empty() && changes.after.is_empty() {
-        return view! { <p class="quiet">"No changes were recorded."</p> }.into_any();
-    }
+fn is_empty(changes: &NearbyChanges) -> bool {
+    changes.before.is_empty() && changes.after.is_empty()
+}
 
+/// Whether the list covers a part of any period. A side that is not full reaches to the end of the recording.
+fn covers_any(changes: &NearbyChanges, periods: &[ThinnedPeriod]) -> bool {
+    let first = changes.before.iter().rev().nth(MAX_CHANGES - 1);
+    let last = changes.after.get(MAX_CHANGES - 1);
+
+    periods.iter().any(|period| {
+        first.is_none_or(|first| first.at < period.until)
+            && last.is_none_or(|last| period.since < last.at)
+    })
+}
+
+fn change_list(router: Router, changes: &NearbyChanges, at: Timestamp) -> AnyView {
     let line = |change: &LockChange| {
         let lock = router.link(Page::Lock(change.lock.to_string()));
         let href = lock.with(MOMENT, &change.at.to_string()).href();

@@ -19,6 +19,8 @@ pub const CHART_KEYS: &str =
 pub const CHART_HINT: &str = "Drag to zoom, click to rewind";
 pub const NO_CONTENDERS_BODY: &str = "No client held or waited for this lock in this period.";
 pub const THINNED_NOTE: &str = "Unknown, because this time was thinned out.";
+pub const THINNED_CHANGES: &str =
+    "Changes may be missing, because short holds were thinned out of the recording.";
 pub const THINNED_PROBLEMS: &str =
     "This time was thinned out. Its incidents were kept, but shorter problems may be missing.";
 
