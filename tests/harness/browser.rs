@@ -52,10 +52,12 @@ pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];
 
 /// An open dialog plans again every few seconds. That is refused once its target has changed, also by the action itself. A form also
 /// plans half-typed input.
-const REFUSED_PLANS: [&str; 3] = [
+const EXPECTED_REFUSALS: [&str; 4] = [
     "/plans?dry_run=true - Failed to load resource: the server responded with a status of 4",
     "/plans - Failed to load resource: the server responded with a status of 404",
     "/plans - Failed to load resource: the server responded with a status of 409",
+    // The page of a missing lock asks whether it was left out at the shown time.
+    "/locks/at?",
 ];
 
 /// A test's page is short-lived, so it does not pay to validate all of its WebAssembly in advance, or to optimise any.
@@ -182,7 +184,7 @@ impl Browser {
             session,
             driver,
             console_errors: Mutex::default(),
-            ignored_failures: Mutex::new(REFUSED_PLANS.to_vec()),
+            ignored_failures: Mutex::new(EXPECTED_REFUSALS.to_vec()),
             defects: Mutex::default(),
         }
     }

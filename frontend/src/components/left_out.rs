@@ -1,14 +1,15 @@
 //! Explains why the znodes of a subtree are not shown.
 
 use leptos::prelude::*;
+use zooscope_protocol::request::LockRequest;
 use zooscope_protocol::view::ChildList;
-use zooscope_protocol::{ChildRange, LeftOut, View, ZnodePath};
+use zooscope_protocol::{ChildRange, LeftOut, RefusalCode, View, ZnodePath};
 
-use super::placeholder::empty_state_with;
+use super::placeholder::{empty_state_with, loading_state_of};
 use crate::components::{Icon, dynamic, loading_state, prose, wrapping_code};
 use crate::format::visible_name;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, use_view};
+use crate::state::{ClusterState, Stream, use_request, use_view};
 use crate::text;
 
 /// Whether the open cluster leaves out any subtree.
@@ -43,6 +44,49 @@ pub(crate) fn unless_left_out(
         _ if is_loading.get() => loading_state(view, 3),
         Some(top) => left_out_state("Left out", text::INSIDE_LEFT_OUT_BODY, top_link(&top)),
         None => untrack(&absence),
+    })
+    .into_any()
+}
+
+/// Like [`unless_left_out`], but a recorded moment is judged by the patterns of its time.
+pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
+    let clock = expect_context::<Stream>().clock;
+    let is_recorded =
+        Memo::new(move |_| clock.moment.get().is_some() && clock.tree_moment.get().is_none());
+
+    dynamic(move || match is_recorded.get() {
+        true => untrack(|| unless_left_out_then(path.clone(), absence)),
+        false => untrack(|| unless_left_out(path.clone(), absence)),
+    })
+    .into_any()
+}
+
+/// The recording has no tree, so only the refusal of the lock can tell.
+fn unless_left_out_then(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
+    let moment = expect_context::<Stream>().clock.moment;
+    let lock = use_request(move || {
+        Some(LockRequest {
+            path: path.clone(),
+            at: Some(moment.get()?),
+        })
+    });
+    let is_left_out = Memo::new(move |_| match lock.last_error() {
+        Some(error) => Some(error.code() == Some(RefusalCode::LeftOut)),
+        None => lock.last_value(|_| false),
+    });
+
+    dynamic(move || match is_left_out.get() {
+        None => loading_state_of(|| None, 3),
+        Some(true) => {
+            let state = empty_state_with(
+                Icon::FOLDER,
+                "Left out",
+                text::WAS_LEFT_OUT_BODY,
+                ().into_any(),
+            );
+            view! { <div data-testid="left-out">{state}</div> }.into_any()
+        }
+        Some(false) => untrack(absence),
     })
     .into_any()
 }

@@ -13,7 +13,7 @@ use zooscope_protocol::{Finding, Lock, Member, ZnodePath};
 use crate::components::{
     DetailState, Icon, absence_note, absence_state, blind_spots, button, command_line_copies,
     detection_note, dynamic, error_state, loading_state, protection_note, team_note,
-    unless_left_out, when,
+    unless_lock_left_out, when,
 };
 use crate::pages::family_statistics::family_statistics;
 use crate::pages::lanes::{LanesOptions, LockState, lanes_panel};
@@ -70,7 +70,7 @@ fn missing_lock(state: LockState, path: ZnodePath) -> AnyView {
 
     view! {
         <div class="lock-missing">
-            {unless_left_out(path, absence)}
+            {unless_lock_left_out(path, absence)}
             {when(can_load_past, past_button)}
         </div>
     }

@@ -45,6 +45,7 @@ pub const LEFT_OUT_BODY: &str =
     "The console does not read the znodes below this one, and detects no problems there.";
 pub const INSIDE_LEFT_OUT_BODY: &str =
     "This path is in a subtree that the console does not read, so it cannot tell what exists here.";
+pub const WAS_LEFT_OUT_BODY: &str = "At this time, the path was in a subtree that the console did not read. The lock may have been held.";
 pub const LEFT_OUT_HINT: &str = "To see these znodes, remove the pattern in the settings of the cluster, or from `leave_out` in the configuration.";
 
 /// `None` if the number of children is unknown.
