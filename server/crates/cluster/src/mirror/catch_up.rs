@@ -68,6 +68,7 @@ impl Mirror {
     /// [`Error::NoAnswer`] after `limit`, and the error that ends the mirror's session.
     pub async fn catch_up(&self, limit: Duration) -> Result<(), Error> {
         let reader = self.reader().ok_or(Error::NotConnected)?;
+        reader.session.hurry_events();
 
         let waiting = async {
             // The server sends the events of earlier writes before this answer.

@@ -602,7 +602,7 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
 
                 // It was gone before it could be read. The next short hold must not be lost to a delay.
                 if kind == EventKind::Deleted && mirror.current().tree.get(&path).is_none() {
-                    watch.hurry();
+                    reader.session.hurry_events();
                 }
 
                 // The parent's stat changes with its children.

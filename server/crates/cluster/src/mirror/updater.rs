@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use futures::future::{BoxFuture, OptionFuture};
 use futures::{FutureExt as _, TryFutureExt as _};
 use tokio::sync::watch;
+use tokio::time::sleep_until;
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock;
 use zooscope_model::{Place, PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
@@ -115,9 +116,12 @@ impl<'a> Updater<'a> {
                 Ok(has_room) => has_room,
                 Err(no_room) => return Interruption::NoRoom(no_room),
             };
-            if has_room && reading.is_none() {
+            let is_ready = has_room && reading.is_none();
+            let bunch_end = is_ready.then(|| self.end_of_bunch()).flatten();
+            if is_ready && bunch_end.is_none() {
                 reading = self.next_read();
             }
+            let bunch = bunch_end.map(|end| sleep_until(end.into()));
 
             self.health = *health.borrow();
             self.update_status();
@@ -136,7 +140,8 @@ impl<'a> Updater<'a> {
                         return Interruption::Failed(error);
                     }
                 }
-                () = dirty.changed(), if has_room && reading.is_none() => {}
+                () = dirty.changed(), if has_room && reading.is_none() && bunch_end.is_none() => {}
+                Some(()) = OptionFuture::from(bunch) => {}
                 _ = listing_ticks.tick(), if !self.listings.is_empty() => {
                     self.listings.verify(&self.reader.child_events, &self.writer.tree, Instant::now());
                 }
@@ -182,6 +187,14 @@ impl<'a> Updater<'a> {
             tokio::spawn(LockPoller::new(poller).run()),
         ];
         (tasks.map(AbortOnDropHandle::new), scans)
+    }
+
+    /// When the rest of the current bunch of events will be there. Reading before that would cost a request and a revision more.
+    fn end_of_bunch(&mut self) -> Option<Instant> {
+        let since = self.reader.dirty.since()?;
+        let end = self.reader.session.bunch_complete_at(since)?;
+        self.reading_since = Some(since);
+        Some(end)
     }
 
     /// Starts to read the znodes or the listings, whichever have waited longer.

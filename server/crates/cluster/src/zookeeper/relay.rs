@@ -25,7 +25,7 @@ use tokio::io::{
 };
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_host::error_chain;
 use zooscope_host::socket_owner::{PeerUser, peer_user};
@@ -33,7 +33,7 @@ use zooscope_protocol::Zxid;
 use zooscope_protocol::connection_test::ConnectCause;
 
 use self::handshake::ConnectFailure;
-use self::pace::{EventPace, MAX_EVENT_DELAY};
+use self::pace::EventPace;
 use self::replies::{PendingReads, mark_null_data};
 pub(super) use self::requests::NULL_DATA;
 use self::requests::forward_requests;
@@ -306,18 +306,17 @@ impl Upstream {
         unanswered: &watch::Sender<u64>,
     ) -> io::Result<()> {
         let events = self.state.backlog.total();
-        let should_collect = self
-            .state
-            .pace
-            .lock()
-            .should_collect(events, Instant::now());
-        if !should_collect || server.fill_buf().now_or_never().transpose()?.is_some() {
+        let until = self.state.pace.lock().collect_until(events, Instant::now());
+        let Some(until) = until else {
+            return Ok(());
+        };
+        if server.fill_buf().now_or_never().transpose()?.is_some() {
             return Ok(());
         }
 
         let mut unanswered = unanswered.subscribe();
         let request = unanswered.wait_for(|count| *count > 0);
-        timeout(MAX_EVENT_DELAY, request).await.ok();
+        timeout_at(until.into(), request).await.ok();
         Ok(())
     }
 

@@ -340,6 +340,18 @@ impl SessionHandle {
         self.relay.state.backlog.total()
     }
 
+    /// On a busy ensemble, events arrive in bunches, about 40 ms apart. Returns when the bunch of an event that has arrived at that time
+    /// will be complete, if that is still ahead.
+    pub(crate) fn bunch_complete_at(&self, arrived: Instant) -> Option<Instant> {
+        let pace = self.relay.state.pace.lock();
+        pace.complete_at(arrived, Instant::now())
+    }
+
+    /// Suspends the bunches for ten seconds.
+    pub(crate) fn hurry_events(&self) {
+        self.relay.state.pace.lock().hurry(Instant::now());
+    }
+
     /// The root of the ensemble if the connect string names none.
     pub fn chroot(&self) -> &ZnodePath {
         self.options.connect.chroot()
@@ -793,11 +805,6 @@ impl ChildWatch {
 }
 
 impl Watch {
-    /// On a busy ensemble, events arrive in bunches, up to 40 ms late. After this call, each arrives at once for ten seconds.
-    pub(crate) fn hurry(&self) {
-        self.relay.pace.lock().hurry(Instant::now());
-    }
-
     pub(crate) async fn next(&mut self) -> WatchEvent {
         let event = self.watcher.changed().await;
         let kind = match event.event_type {

@@ -1,12 +1,13 @@
 //! Decides when the relay collects events for a moment, instead of forwarding each one at once.
 //!
 //! Each delivery wakes three tasks, and costs a request and a revision. On a busy ensemble that is most of the console's processor time.
-//! Replies are never delayed, and they bring all earlier events with them.
+//! Replies are never delayed, and they bring all earlier events with them. So the mirror waits for the end of the bunch, too.
 
 use std::time::{Duration, Instant};
 
-/// How long events wait in the socket, unless a request is sent.
-pub(super) const MAX_EVENT_DELAY: Duration = Duration::from_millis(40);
+const BUNCH_INTERVAL: Duration = Duration::from_millis(40);
+/// The time that the last events of a bunch need from the relay to the mirror.
+const DELIVERY_TIME: Duration = Duration::from_millis(3);
 /// With fewer events per second, each is forwarded at once.
 const MIN_COLLECTED_RATE: f64 = 400.0;
 const RATE_WINDOW: Duration = Duration::from_secs(1);
@@ -14,6 +15,8 @@ const HURRY_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(in crate::zookeeper) struct EventPace {
+    /// The start of the first bunch.
+    origin: Option<Instant>,
     /// The start of the current window, and the number of events before it.
     window: Option<(Instant, u64)>,
     /// Whether the previous window had many events.
@@ -22,8 +25,9 @@ pub(in crate::zookeeper) struct EventPace {
 }
 
 impl EventPace {
-    /// `events` is the number of all events so far.
-    pub(super) fn should_collect(&mut self, events: u64, now: Instant) -> bool {
+    /// Until when the next events may wait in the socket. `events` is the number of all events so far.
+    pub(super) fn collect_until(&mut self, events: u64, now: Instant) -> Option<Instant> {
+        self.origin.get_or_insert(now);
         let (start, earlier_events) = *self.window.get_or_insert((now, events));
         let elapsed = now.saturating_duration_since(start);
         if elapsed >= RATE_WINDOW {
@@ -32,7 +36,28 @@ impl EventPace {
             self.window = Some((now, events));
         }
 
-        self.is_busy && self.hurries_until.is_none_or(|until| until <= now)
+        self.end_of_bunch(now, now)
+    }
+
+    /// When the mirror will have the rest of the bunch of an event that it got at `arrived`. `None` if there is nothing to wait for.
+    pub(in crate::zookeeper) fn complete_at(
+        &self,
+        arrived: Instant,
+        now: Instant,
+    ) -> Option<Instant> {
+        let forwarded = arrived.checked_sub(DELIVERY_TIME)?;
+        let complete = self.end_of_bunch(forwarded, now)? + DELIVERY_TIME;
+        (complete > now).then_some(complete)
+    }
+
+    fn end_of_bunch(&self, at: Instant, now: Instant) -> Option<Instant> {
+        if !self.is_busy || self.hurries_until.is_some_and(|until| until > now) {
+            return None;
+        }
+
+        let age = at.checked_duration_since(self.origin?)?;
+        let passed = u64::try_from(age.as_nanos() % BUNCH_INTERVAL.as_nanos()).ok()?;
+        Some(at + BUNCH_INTERVAL.saturating_sub(Duration::from_nanos(passed)))
     }
 
     /// Forwards each event at once for a while.
@@ -52,7 +77,8 @@ mod tests {
 
         let totals = [(0, 0), (1, 100), (2, 1_100), (3, 2_100), (13, 3_100)];
         let collects = totals.map(|(second, events)| {
-            pace.should_collect(events, start + Duration::from_secs(second))
+            let now = start + Duration::from_secs(second);
+            pace.collect_until(events, now).is_some()
         });
         assert_eq!(collects, [false, false, true, true, false]);
     }
@@ -61,10 +87,26 @@ mod tests {
     fn hurry_suspends_collecting_for_a_while() {
         let mut pace = EventPace::default();
         let start = Instant::now();
-        pace.should_collect(0, start);
+        pace.collect_until(0, start);
         pace.hurry(start);
 
-        assert!(!pace.should_collect(1_000, start + RATE_WINDOW));
-        assert!(pace.should_collect(10_000, start + HURRY_TIME));
+        let hurried = start + RATE_WINDOW;
+        assert_eq!(pace.collect_until(1_000, hurried), None);
+        assert_eq!(pace.complete_at(hurried, hurried), None);
+        assert!(pace.collect_until(10_000, start + HURRY_TIME).is_some());
+    }
+
+    #[test]
+    fn mirror_waits_for_the_same_bunch_as_the_relay() {
+        let mut pace = EventPace::default();
+        let start = Instant::now();
+        let at = |millis| start + Duration::from_millis(millis);
+        pace.collect_until(0, start);
+
+        assert_eq!(pace.collect_until(1_000, at(1_010)), Some(at(1_040)));
+        assert_eq!(pace.complete_at(at(1_010), at(1_010)), Some(at(1_043)));
+        assert_eq!(pace.complete_at(at(1_041), at(1_041)), Some(at(1_043)));
+        assert_eq!(pace.complete_at(at(1_044), at(1_044)), Some(at(1_083)));
+        assert_eq!(pace.complete_at(at(1_010), at(1_043)), None, "overdue");
     }
 }
