@@ -156,8 +156,8 @@ fn only_a_top_that_may_have_marks_protects_its_siblings() {
     for path in ["/app/brokers/x", "/app/logs/1", "/app/core", "/app/config"] {
         whole.dir(path);
     }
-    whole.kazoo("/app/lock", &[1, 2]);
-    let holder = whole.nth_child("/app/lock", 0);
+    whole.kazoo("/app/config/lock", &[1, 2]);
+    let holder = whole.nth_child("/app/config/lock", 0);
 
     let outcome = |pattern| {
         let revision = leaving_out(&whole.revision(), &[pattern]);
@@ -165,7 +165,7 @@ fn only_a_top_that_may_have_marks_protects_its_siblings() {
         (
             barrier(&revision, &edit(&revision, "/app/config")),
             barrier(&revision, &release),
-            lock_at(&revision, "/app/lock").protection.is_some(),
+            lock_at(&revision, "/app/config/lock").protection.is_some(),
             revision.application_top(&at("/app/config")),
         )
     };
