@@ -15,9 +15,10 @@ use super::Check;
 use crate::catalog::list_bytes;
 use crate::members::MemberKind;
 use crate::observations::{QueueFlow, ReturningItem};
-use crate::recipes::{DetectedQueue, TakenItems};
+use crate::recipes::{DetectedQueue, TakenItems, counterparts};
 use crate::saturating_u32;
 use crate::state::ClusterState;
+use crate::tree::Znode;
 
 pub(super) const CHECKS: &[Check] = &[
     orphaned_claim,
@@ -107,6 +108,16 @@ fn stall_severity(queue: &DetectedQueue) -> Severity {
     }
 }
 
+/// A consumer may then be working on the first item, unseen.
+fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
+    let mut candidates = queue
+        .claims
+        .clone()
+        .into_iter()
+        .chain(counterparts(&queue.items));
+    candidates.any(|path| state.tree.get(&path).is_some_and(Znode::is_partial))
+}
+
 fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         let since = flow
@@ -118,7 +129,7 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        let Some(since) = since else {
+        let Some(since) = since.filter(|_| !has_left_out_claims(state, queue)) else {
             continue;
         };
         let Some(item) = first_due(state, queue) else {
@@ -140,7 +151,8 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         let since = flow
             .head_passed_over()
-            .filter(|since| is_past_threshold(state, *since));
+            .filter(|since| is_past_threshold(state, *since))
+            .filter(|_| !has_left_out_claims(state, queue));
         let Some(since) = since else { continue };
         // An item that a consumer has taken leaves when it is done.
         let Some(item) = first_due(state, queue).filter(|item| item.taken_by.is_none()) else {
@@ -167,7 +179,7 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
         let is_stalled = flow
             .stalled_since
             .is_some_and(|since| is_past_threshold(state, since));
-        if is_stalled || first_due(state, queue).is_none() {
+        if (is_stalled && !has_left_out_claims(state, queue)) || first_due(state, queue).is_none() {
             continue;
         }
 
