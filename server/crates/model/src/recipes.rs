@@ -493,7 +493,7 @@ pub(crate) fn counterparts(directory: &ZnodePath) -> Vec<ZnodePath> {
 }
 
 /// The names of the subdirectories of semaphores and locking queues, each with its counterpart.
-const PARTS: [(&str, &str); 4] = [
+pub(crate) const PARTS: [(&str, &str); 4] = [
     ("leases", "locks"),
     ("locks", "leases"),
     ("entries", "taken"),

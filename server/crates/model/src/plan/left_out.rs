@@ -5,8 +5,8 @@ use std::iter::successors;
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::{Refusal, Step, ZnodePath};
 
-use crate::members::sequence;
-use crate::recipes::counterparts;
+use crate::members::{INNER_LOCK_SUFFIX, sequence};
+use crate::recipes::{PARTS, counterparts};
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
@@ -47,19 +47,17 @@ pub(super) fn check_parts(state: &ClusterState, path: &ZnodePath) -> Result<(), 
         return Ok(());
     }
 
-    let is_left_out = |path: &ZnodePath| state.tree.get(path).is_some_and(Znode::is_left_out);
-    let left_out_part = |directory: ZnodePath| {
-        if !may_hold_members(state.tree.get(&directory)?) {
-            return None;
-        }
-
-        counterparts(&directory).into_iter().find(is_left_out)
-    };
-
-    let is_member = is_numbered(path.name()) && is_left_out(path);
-    let mut directories = successors(Some(path.clone()), ZnodePath::parent);
-    let own = is_member.then(|| path.clone());
-    let Some(top) = own.or_else(|| directories.find_map(left_out_part)) else {
+    let is_member = is_numbered(path.name()) && is_left_out(state, path);
+    let directories = || successors(Some(path.clone()), ZnodePath::parent);
+    let top = is_member
+        .then(|| path.clone())
+        .or_else(|| directories().find_map(|directory| left_out_sibling(state, &directory)))
+        .or_else(|| {
+            directories()
+                .take(2)
+                .find_map(|outer| left_out_child(state, &outer))
+        });
+    let Some(top) = top else {
         return Ok(());
     };
 
@@ -83,6 +81,30 @@ pub(super) fn check_steps(state: &ClusterState, steps: &[Step]) -> Result<(), Re
     }
 
     Ok(())
+}
+
+/// The left-out directory that may form one recipe with this one.
+fn left_out_sibling(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
+    let has_members = may_hold_members(state.tree.get(directory)?);
+
+    // Salt's leases are persistent and have no numbers, but only a semaphore has this inner lock.
+    let mut siblings = counterparts(directory).into_iter();
+    siblings.find(|sibling| {
+        is_left_out(state, sibling) && (has_members || sibling.name().ends_with(INNER_LOCK_SUFFIX))
+    })
+}
+
+/// The left-out half of a semaphore or a locking queue at this path.
+fn left_out_child(state: &ClusterState, outer: &ZnodePath) -> Option<ZnodePath> {
+    let mut parts = PARTS.iter().filter_map(|(name, _)| outer.child(name).ok());
+    parts.find_map(|part| {
+        left_out_sibling(state, &part)
+            .filter(|top| PARTS.iter().any(|(name, _)| top.name() == *name))
+    })
+}
+
+fn is_left_out(state: &ClusterState, path: &ZnodePath) -> bool {
+    state.tree.get(path).is_some_and(Znode::is_left_out)
 }
 
 /// The directory of an idle recipe is empty.
