@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::files::{Certainty, OpeningStage};
-use zooscope_protocol::history::KeptHolds;
+use zooscope_protocol::gap::KeptHolds;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
 
 use crate::connection_status::ConnectionStatus;

@@ -280,7 +280,8 @@ pub(super) mod tests {
 
     #[test]
     fn thinned_moment_is_partial() {
-        use zooscope_protocol::history::{KeptHolds, ThinnedPeriod};
+        use zooscope_protocol::gap::KeptHolds;
+        use zooscope_protocol::history::ThinnedPeriod;
 
         let mut timeline = timeline();
         let until = Timestamp(timeline.from.0 + 1);

@@ -48,9 +48,8 @@ use zooscope_host::schema::VersionError;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::cluster::MirrorError;
-use zooscope_protocol::history::{
-    Direction, KeptHolds, RecordedPeriod, RecordingGap, ThinnedPeriod,
-};
+use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
 
 use self::blocked_time::BlockedTime;

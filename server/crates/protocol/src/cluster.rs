@@ -4,8 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fact::{Statement, Verbatim, fact};
 use crate::files::{FilesInfo, Opening};
-use crate::gap::GapCause;
-use crate::history::KeptHolds;
+use crate::gap::{GapCause, KeptHolds};
 use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::ensemble::EnsembleMark;
 use crate::event::{ContenderEnd, EventNote};
 use crate::fact::Statement;
-use crate::gap::GapCause;
+use crate::gap::{GapCause, KeptHolds};
 use crate::location::Location;
 use crate::redact::{Reader, Redact};
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
@@ -66,34 +66,6 @@ impl ThinnedPeriod {
     /// Includes `since`, excludes `until`.
     pub fn contains(&self, at: Timestamp) -> bool {
         (self.since..self.until).contains(&at)
-    }
-}
-
-/// The holds that remain in a thinned period, each with the clients that waited meanwhile. Members of groups do not remain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum KeptHolds {
-    /// Holds and waits of at least ten seconds, and those that an action or an expired session has ended.
-    Long,
-    /// Also all holds for which a client waited.
-    Contended,
-}
-
-impl KeptHolds {
-    /// From the arrival of a client to its end. Every incident lasts at least as long.
-    pub const LONG_MS: u64 = 10_000;
-
-    /// What a thinned period shows, and what it lacks.
-    pub fn explanation(self) -> &'static str {
-        match self {
-            Self::Long => {
-                "Only holds and waits of at least 10\u{a0}s were kept, so a lock without a holder may have been held briefly."
-            }
-            Self::Contended => {
-                "Only holds that had waiters or lasted at least 10\u{a0}s were kept, so a lock without a holder may have been held briefly."
-            }
-        }
     }
 }
 

@@ -12,7 +12,8 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::resources::free_bytes;
 use zooscope_host::{clock, error_chain};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::history::{KeptHolds, RecordingForecast};
+use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::history::RecordingForecast;
 
 use super::file::Error;
 use super::periods::{

@@ -12,7 +12,8 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{Record, Revision, Tree, views};
-use zooscope_protocol::history::{KeptHolds, LockTimeline};
+use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::periods::{DAY_MS, folder_bytes};

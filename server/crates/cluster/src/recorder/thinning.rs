@@ -11,7 +11,7 @@ use foldhash::quality::RandomState;
 use zooscope_host::storage::open_read_only;
 use zooscope_model::RecordedMoment;
 use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::history::KeptHolds;
+use zooscope_protocol::gap::KeptHolds;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::file::Error;
