@@ -6,7 +6,7 @@ use zooscope_protocol::gap::KeptHolds;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
 
 use crate::connection_status::ConnectionStatus;
-use crate::state::stream::ClusterUnavailable;
+use crate::state::stream::{ClusterUnavailable, use_recorded_status};
 use crate::state::{ConnectionState, CurrentUser, Permissions, Rewind, Stream, use_view};
 use crate::text;
 use crate::timeline::TimeRange;
@@ -35,8 +35,11 @@ impl ClusterState {
         let info = Memo::new(move |_| view.read(ClusterInfo::clone));
         follow_source(stream, info);
 
-        let status =
-            Memo::new(move |_| connection_status(stream, rewind, &name.get(), info.get().as_ref()));
+        let recorded = use_recorded_status();
+        let kept = recorded.select(|info: &ClusterInfo| info.thinned);
+        let status = Memo::new(move |_| {
+            connection_status(stream, rewind, &name.get(), info.get().as_ref(), kept.get())
+        });
 
         let disabled_reason = Memo::new(move |_| disabled_reason(stream, user, status.get()));
 
@@ -162,6 +165,7 @@ fn connection_status(
     rewind: Rewind,
     name: &str,
     info: Option<&ClusterInfo>,
+    kept: Option<KeptHolds>,
 ) -> ConnectionStatus {
     match stream.connection.get() {
         ConnectionState::Offline => return ConnectionStatus::Offline,
@@ -181,7 +185,7 @@ fn connection_status(
     // The past can also be viewed without ZooKeeper.
     if let Some(moment) = stream.clock.moment.get() {
         let in_gap = rewind.gap_at(moment).is_some();
-        let kept = info.and_then(|info| info.thinned).filter(|_| !in_gap);
+        let kept = kept.filter(|_| !in_gap);
         return kept.map_or(ConnectionStatus::Past { in_gap }, ConnectionStatus::Thinned);
     }
 

@@ -644,15 +644,6 @@ pub(crate) fn use_cluster_view(
     view: impl Fn() -> Option<(String, View)> + Send + Sync + 'static,
 ) -> ViewHandle {
     let stream = expect_context::<Stream>();
-    let unavailable = use_context().map(|ClusterUnavailable(unavailable)| unavailable);
-
-    let handle = ViewHandle {
-        stream,
-        shown_id: RwSignal::new(None),
-        requested_id: RwSignal::new(None),
-        unavailable,
-    };
-
     let wanted = Memo::new(move |_| {
         let (cluster, view) = view()?;
         let at = if has_past(&view) {
@@ -664,6 +655,37 @@ pub(crate) fn use_cluster_view(
         };
         Some((cluster, view, at))
     });
+
+    follow_view(stream, wanted)
+}
+
+/// The status that the recording has for the shown moment. It has no content in the present, and for a data directory.
+pub(super) fn use_recorded_status() -> ViewHandle {
+    let router = expect_context::<Router>();
+    let stream = expect_context::<Stream>();
+    let wanted = Memo::new(move |_| {
+        let moment = stream.clock.moment.get()?;
+        let cluster = router.route()?.cluster;
+        let is_recorded = stream.clock.files().is_none();
+        is_recorded.then_some((cluster, View::Status, Some(moment)))
+    });
+
+    follow_view(stream, wanted)
+}
+
+/// `wanted` has the cluster, the view and the moment.
+fn follow_view(
+    stream: Stream,
+    wanted: Memo<Option<(String, View, Option<Timestamp>)>>,
+) -> ViewHandle {
+    let unavailable = use_context().map(|ClusterUnavailable(unavailable)| unavailable);
+
+    let handle = ViewHandle {
+        stream,
+        shown_id: RwSignal::new(None),
+        requested_id: RwSignal::new(None),
+        unavailable,
+    };
 
     Effect::new(move || {
         let next = wanted
