@@ -98,8 +98,9 @@ pub(crate) fn blind_spots() -> AnyView {
         let info = cluster.info.read();
         let info = info.as_ref()?;
         let private = info.has_private_znodes.then_some(notice::PRIVATE_ZNODES);
-        let left_out = info
-            .has_left_out_subtrees
+        let left_out = cluster
+            .lacks_subtrees
+            .get()
             .then_some(notice::LEFT_OUT_SUBTREES);
         let scans = info.fallback.map(|_| notice::FALLBACK_EFFECT);
 

@@ -19,6 +19,8 @@ pub(crate) struct ClusterState {
     pub(crate) unavailable: Memo<bool>,
     /// Whether the page shows live or fully recorded data. Only then may it say that something does not exist.
     pub(crate) has_evidence: Memo<bool>,
+    /// Whether subtrees were left out at the shown moment.
+    pub(crate) lacks_subtrees: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,
     permissions: Permissions,
@@ -62,12 +64,19 @@ impl ClusterState {
             )
         });
 
+        let lacks_subtrees = Memo::new(move |_| {
+            let lacks = |info: &ClusterInfo| info.has_left_out_subtrees;
+            let known = recorded.read(lacks).or_else(|| view.read(lacks));
+            known.unwrap_or_default()
+        });
+
         provide_context(ClusterUnavailable(unavailable));
         Self {
             status,
             info,
             unavailable,
             has_evidence,
+            lacks_subtrees,
             disabled_reason,
             permissions: expect_context(),
         }
