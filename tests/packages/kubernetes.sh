@@ -119,6 +119,8 @@ kubectl create token zooscope >$account/token
 within 20 prints '"pod":{"name":"billing-first","namespace":"shop","node":"node-1"}' api "$lock"
 prints '"command":"kubectl delete pod billing-first -n shop"' api "$lock"
 within 5 prints 'billing-first holds /billing' api problems
+# The incident takes the name with its next sample.
+within 5 prints billing-first api incidents
 within 20 prints '"identity":"zk1"' api 'locks/at?path=/mail'
 lacks agent api 'locks/at?path=/mail'
 first_hold=$(date -u +%FT%T.%3NZ)
