@@ -163,7 +163,7 @@ async fn assert_hidden_znodes_withhold_sizes(scene: &Scene, config: &str) {
     console
         .wait_for_json("/clusters/test/oversize", has_state("measured"))
         .await;
-    assert_eq!(scene.accept(&["/tables/**"]).await, RefusalCode::Busy);
+    assert_eq!(scene.accept(&["/tables/**"]).await, RefusalCode::Changed);
 
     console
         .add_rules("[[policy]]\npath = '/tables/1'\ndeny = { admin = ['view'] }\n")
@@ -171,7 +171,7 @@ async fn assert_hidden_znodes_withhold_sizes(scene: &Scene, config: &str) {
     console
         .wait_for_json("/clusters/test/oversize", has_state("withheld"))
         .await;
-    assert_eq!(scene.accept(&[PATTERN]).await, RefusalCode::Busy);
+    assert_eq!(scene.accept(&[PATTERN]).await, RefusalCode::Changed);
 
     console.reload_config(config);
     console

@@ -85,7 +85,7 @@ reasons! {
         #[refusal(Busy, "the list of clusters has just changed; try again")]
         ClustersChanged,
 
-        #[refusal(Busy, "the console no longer suggests these patterns; review its current suggestion")]
+        #[refusal(Changed, "the console no longer suggests these patterns; review its current suggestion")]
         SuggestionChanged,
 
         #[refusal(ReadOnly, "actions are disabled, because this cluster is set to read-only")]
