@@ -10,6 +10,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 /// How long a request is valid. Open pages renew theirs with each heartbeat.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
+/// Sessions are queried every five seconds, so this is enough for two queries.
+const BRIEF_LIFETIME: Duration = Duration::from_secs(8);
 /// The maximum number of locks, and of single znodes, whose watches are queried at once.
 const MAX_PATHS: usize = 64;
 
@@ -27,6 +29,7 @@ struct DemandState {
 #[derive(Debug, Default)]
 struct Requests {
     sessions: Option<Instant>,
+    brief_sessions: Option<Instant>,
     session_interval: Option<Duration>,
     locks: RequestedPaths,
     znodes: RequestedPaths,
@@ -69,6 +72,12 @@ impl Demand {
         self.request_watches(None, Timestamp::default(), Instant::now());
     }
 
+    /// Requests two reports about all sessions, so that the second can confirm the first. With 3,000 sessions, each has over 1 MB.
+    pub(crate) fn request_sessions_briefly(&self, now: Instant) {
+        self.0.requests.lock().brief_sessions = Some(now);
+        self.0.changed.notify_one();
+    }
+
     /// Has the sessions queried at this interval until the next call, without any watches. It cannot shorten the usual interval.
     pub(crate) fn set_session_interval(&self, interval: Option<Duration>) {
         let old = std::mem::replace(&mut self.0.requests.lock().session_interval, interval);
@@ -109,9 +118,11 @@ impl Demand {
 
     pub(crate) fn current(&self, now: Instant) -> RequestedInfo {
         let mut requests = self.0.requests.lock();
-        let sessions = requests
-            .sessions
-            .is_some_and(|at| now.duration_since(at) < REQUEST_LIFETIME);
+        let is_valid =
+            |at: Option<Instant>, lifetime| at.is_some_and(|at| now.duration_since(at) < lifetime);
+        let sessions = is_valid(requests.sessions, REQUEST_LIFETIME)
+            || is_valid(requests.brief_sessions, BRIEF_LIFETIME);
+
         RequestedInfo {
             sessions,
             session_interval: requests.session_interval,
@@ -149,6 +160,7 @@ impl RequestedPaths {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::servers::POLL_INTERVAL;
 
     fn request_sessions(demand: &Demand, now: Instant) {
         demand.request_watches(None, Timestamp::default(), now);
@@ -183,6 +195,16 @@ mod tests {
             demand.current(later + REQUEST_LIFETIME),
             RequestedInfo::default()
         );
+    }
+
+    #[test]
+    fn brief_request_lasts_for_two_queries() {
+        let demand = Demand::default();
+        let start = Instant::now();
+        demand.request_sessions_briefly(start);
+
+        let is_valid = |queries| demand.current(start + POLL_INTERVAL * queries).sessions;
+        assert_eq!([0, 1, 2].map(is_valid), [true, true, false]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Queries the servers for the client address, expiry and watches of each session.
 //!
-//! Sessions are queried at most every five seconds: while a page needs them, while the recorder follows a hold, and otherwise once a
+//! Sessions are queried at most every five seconds: while a page needs them, while the recorder follows a hold, and otherwise twice a
 //! minute. Watches are queried only for the locks and znodes of open pages, for znodes that may be locks, for locks that several
 //! libraries share, and before a forced release. The members of the ensemble are read from `/zookeeper/config` with each query for
 //! sessions.

@@ -329,7 +329,7 @@ impl RecordingThread {
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
             // The recording stores the addresses of clients, and the report shows holders without a session.
-            self.demand.request_sessions();
+            self.demand.request_sessions_briefly(Instant::now());
         }
 
         let result = self.write_causes().and_then(|()| {
