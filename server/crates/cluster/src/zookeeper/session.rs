@@ -340,7 +340,7 @@ impl SessionHandle {
         self.relay.state.backlog.total()
     }
 
-    /// On a busy ensemble, events arrive in bunches, about 40 ms apart. Returns when the bunch of an event that has arrived at that time
+    /// On a busy ensemble, events arrive in bunches, about 50 ms apart. Returns when the bunch of an event that has arrived at that time
     /// will be complete, if that is still ahead.
     pub(crate) fn bunch_complete_at(&self, arrived: Instant) -> Option<Instant> {
         let pace = self.relay.state.pace.lock();

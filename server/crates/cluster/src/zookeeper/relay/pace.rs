@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-const BUNCH_INTERVAL: Duration = Duration::from_millis(40);
+const BUNCH_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that the last events of a bunch need from the relay to the mirror.
 const DELIVERY_TIME: Duration = Duration::from_millis(3);
 /// With fewer events per second, each is forwarded at once.
@@ -103,10 +103,10 @@ mod tests {
         let at = |millis| start + Duration::from_millis(millis);
         pace.collect_until(0, start);
 
-        assert_eq!(pace.collect_until(1_000, at(1_010)), Some(at(1_040)));
-        assert_eq!(pace.complete_at(at(1_010), at(1_010)), Some(at(1_043)));
-        assert_eq!(pace.complete_at(at(1_041), at(1_041)), Some(at(1_043)));
-        assert_eq!(pace.complete_at(at(1_044), at(1_044)), Some(at(1_083)));
-        assert_eq!(pace.complete_at(at(1_010), at(1_043)), None, "overdue");
+        assert_eq!(pace.collect_until(1_000, at(1_010)), Some(at(1_050)));
+        assert_eq!(pace.complete_at(at(1_010), at(1_010)), Some(at(1_053)));
+        assert_eq!(pace.complete_at(at(1_051), at(1_051)), Some(at(1_053)));
+        assert_eq!(pace.complete_at(at(1_054), at(1_054)), Some(at(1_103)));
+        assert_eq!(pace.complete_at(at(1_010), at(1_053)), None, "overdue");
     }
 }
