@@ -8,6 +8,7 @@ use harness::history::{
     LOCK, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_recording,
 };
 use harness::queue_fixture::create_items;
+use harness::scale::seeded_zookeeper;
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
 use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually};
@@ -284,8 +285,13 @@ async fn hidden_lock_has_no_past() {
 
 #[tokio::test]
 async fn recording_is_thinned_out_when_it_is_too_large() {
-    let zookeeper = zookeeper::start(zookeeper::options()).await;
-    let client = zookeeper::client(&zookeeper.connect()).await;
+    // The long names are a heavy load for the server, and on a busy machine it may not answer for seconds.
+    let options = zookeeper::Options {
+        heap_mib: 512,
+        ..zookeeper::long_session_options()
+    };
+    let zookeeper = zookeeper::start(options).await;
+    let client = seeded_zookeeper::client(&zookeeper.connect()).await;
     hold_lock(&client).await;
     let mut console = Console::start_with_config(&zookeeper.connect(), "[history]\n").await;
     let since = wait_for_recording(&console).await.since;
@@ -300,7 +306,7 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     console.wait_for_lock("/short", Lock::is_free).await;
 
     // The names of ephemeral znodes are recorded, and random ones do not compress.
-    let noisy = zookeeper::client(&zookeeper.connect()).await;
+    let noisy = seeded_zookeeper::client(&zookeeper.connect()).await;
     let random = RandomState::new();
     for number in 0..700 {
         let part = |index| format!("{:016x}", random.hash_one((number, index)));
