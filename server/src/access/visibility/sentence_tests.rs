@@ -302,6 +302,10 @@ proptest! {
     /// The administrator looks at a tree in which the masked values are the placeholder itself.
     #[test]
     fn masks_change_only_the_masked_values(scene in scene(), reader in masks()) {
+        // With more znodes, a session gets another name in place of one that all contenders share, as they do the placeholder.
+        let count = |session| scene.contenders.iter().filter(|contender| contender.session == session).count();
+        prop_assume!((1..=SESSIONS).all(|session| count(session) <= 4));
+
         let original = scene.revision(|_, text| text.to_owned());
         let replaced = scene.revision(|path, text| if reader.can_see_data(path) { text } else { "(masked)" }.to_owned());
 
