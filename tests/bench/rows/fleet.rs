@@ -184,7 +184,8 @@ async fn measure_short_day(binary: &Path) -> Result<[Costs; 2], Box<dyn Error>> 
         span,
     };
 
-    let idle = fleet.measure_idle(span / 2).await?;
+    // The sessions are queried once in each minute, so a shorter period would get none of these queries, or too many.
+    let idle = fleet.measure_idle(span).await?;
     print_costs(binary, "idle", &idle);
     let (busy, _load) = fleet.measure_busy(span).await?;
     print_costs(binary, "busy", &busy);
