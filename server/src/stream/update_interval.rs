@@ -20,7 +20,7 @@ impl UpdateInterval {
     /// Ten updates a second still look smooth.
     const MAX_WITH_MANY_BROWSERS: Duration = Duration::from_millis(100);
     /// The minimum interval, as a multiple of the time that the last update took.
-    const COST_FACTOR: u32 = 20;
+    const COST_FACTOR: u32 = 10;
     /// From this number of revisions per update on, the interval grows.
     const BURST_REVISIONS: u64 = 3;
 
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn expensive_updates_are_sent_less_often() {
-        assert_eq!(after(1, MS, 1).0, 20 * MS);
+        assert_eq!(after(1, MS, 1).0, 10 * MS);
         assert_eq!(after(1, 100 * MS, 1).0, 50 * MS);
     }
 
