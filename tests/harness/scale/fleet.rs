@@ -84,7 +84,7 @@ impl Fleet<'_> {
         self.measure(period).await
     }
 
-    /// The load goes on until it is dropped.
+    /// Dropping the returned load stops it.
     pub async fn measure_busy(self, period: Duration) -> Result<(Costs, Load), Box<dyn Error>> {
         let load = Load::start(self.server);
 

@@ -39,7 +39,7 @@ pub struct RecordedPeriod {
     pub gaps: Vec<RecordingGap>,
 }
 
-/// How far the recording will reach if it goes on growing as in the last 24 hours, or since the console started.
+/// The time that the recording will cover, at its growth rate of the last 24 hours, or since the console started if that is later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RecordingForecast {
