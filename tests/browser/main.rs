@@ -11,6 +11,7 @@ mod behind_nginx;
 mod blind_spots;
 mod busy_lists;
 mod charts;
+mod clicks;
 mod clusters;
 mod code_editor;
 mod connection;

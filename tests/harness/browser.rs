@@ -1,12 +1,12 @@
 //! A headless Chromium with a new profile, driven by chromedriver.
 
+mod clicks;
 mod devtools;
 mod driver;
 mod editor;
 mod performance;
 mod queries;
 
-use std::error::Error;
 use std::path::PathBuf;
 
 use fantoccini::elements::Element;
@@ -229,28 +229,6 @@ impl Browser {
         text.ok()
             .and_then(|text| serde_json::from_value(text).ok())
             .unwrap_or_default()
-    }
-
-    /// Clicks the element with this `data-testid` as soon as it is enabled.
-    pub async fn click(&self, id: &str) {
-        self.click_selector(&format!("[data-testid=\"{id}\"]"))
-            .await;
-    }
-
-    /// Clicks the first match as soon as it is enabled. Retries if the element moves.
-    pub async fn click_selector(&self, selector: &str) {
-        self.wait_for(
-            &format!("{selector} can be clicked"),
-            async || -> Result<(), Box<dyn Error>> {
-                let element = self.find(selector).await;
-                if element.is_enabled().await? {
-                    Ok(element.click().await?)
-                } else {
-                    Err("disabled".into())
-                }
-            },
-        )
-        .await;
     }
 
     /// Replaces the text of the field with this `data-testid`. Retries if the page replaces the field.

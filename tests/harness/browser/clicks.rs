@@ -1,0 +1,71 @@
+//! Clicks that reach their element, also on a page that changes.
+//!
+//! WebDriver looks up the position of an element, and clicks there some milliseconds later. By then a list may have got a new row or
+//! another row height, and chromedriver still reports success. So the page discards a click that misses, and the harness repeats it.
+
+use std::error::Error;
+
+use fantoccini::elements::Element;
+use serde_json::json;
+
+use super::Browser;
+
+/// Its argument is the element. A press may remove it, and a label passes its click on, so neither counts as a miss.
+const START_GUARD: &str = "
+    const element = arguments[0];
+    const guard = (window.clickGuard = {listeners: new AbortController(), missed: false});
+
+    const check = event => {
+        if (!event.isTrusted) return;
+        guard.missed ||= element.isConnected ? !event.composedPath().includes(element) : event.type === 'pointerdown';
+
+        if (guard.missed) {
+            event.preventDefault();
+            event.stopImmediatePropagation();
+        }
+        if (event.type === 'click') guard.listeners.abort();
+    };
+
+    for (const type of ['pointerdown', 'click']) {
+        addEventListener(type, check, {capture: true, signal: guard.listeners.signal});
+    }";
+
+/// Returns whether the click has missed. A page that the click has loaded has no guard.
+const END_GUARD: &str = "
+    window.clickGuard?.listeners.abort();
+    return window.clickGuard?.missed === true;";
+
+impl Browser {
+    /// Clicks the element with this `data-testid` as soon as it is enabled.
+    pub async fn click(&self, id: &str) {
+        self.click_selector(&format!("[data-testid=\"{id}\"]"))
+            .await;
+    }
+
+    /// Clicks the first match as soon as it is enabled. Retries if the element moves.
+    pub async fn click_selector(&self, selector: &str) {
+        self.wait_for(&format!("{selector} can be clicked"), async || {
+            self.try_click(&self.find(selector).await).await
+        })
+        .await;
+    }
+
+    async fn try_click(&self, element: &Element) -> Result<(), Box<dyn Error>> {
+        if !element.is_enabled().await? {
+            return Err("disabled".into());
+        }
+
+        self.client
+            .execute(START_GUARD, vec![json!(element)])
+            .await?;
+        let clicked = element.click().await;
+
+        // The script fails while a page loads, and that needed a hit.
+        let missed = self.client.execute(END_GUARD, Vec::new()).await;
+        if missed.is_ok_and(|missed| missed == true) {
+            return Err("the element has moved away from the pointer".into());
+        }
+
+        Ok(clicked?)
+    }
+}
