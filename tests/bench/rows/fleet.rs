@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 use harness::console::binary;
 use harness::requirements::{DEFAULT_VERSION, installed};
 use harness::scale::Quantiles;
-use harness::scale::fleet::{Costs, Fleet, RewindResult, Server, start_console, time_waiters};
+use harness::scale::fleet::{
+    Costs, Fleet, Load, RewindResult, Server, start_console, time_waiters,
+};
 use harness::scale::quantiles::format_millis;
 use harness::wait::env_count;
 
@@ -132,7 +134,9 @@ pub(super) async fn speed() -> Result<Vec<Row>, Box<dyn Error>> {
         for (index, binary) in binaries.iter().enumerate() {
             let start = Instant::now();
             let console = start_console(binary, &server).await;
-            scans[index] = scans[index].min(start.elapsed());
+            let scan = start.elapsed();
+            println!("{}, first scan: {scan:.2?}", binary.display());
+            scans[index] = scans[index].min(scan);
 
             changes[index].extend(time_waiters(&server, &console, measurement_time() / 15).await?);
         }
@@ -150,46 +154,57 @@ pub(super) async fn speed() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
-/// Idle, busy, and busy with churn. Each console gets a new server, so that it meets no leftovers of another.
+/// Idle, busy, and busy with churn.
 async fn measure_day(
     binary: &Path,
     moments: usize,
 ) -> Result<([Costs; 3], RewindResult), Box<dyn Error>> {
-    let span = measurement_time();
-    let server = &start_server(DEFAULT_VERSION).await?;
-    let console = &start_console(binary, server).await;
-    let fleet = Fleet {
-        server,
-        console,
-        span,
-    };
+    with_fleet(binary, DEFAULT_VERSION, async |fleet| {
+        let ([idle, busy], load) = measure_idle_and_busy(binary, fleet, fleet.span * 3).await?;
+        let churn = fleet.measure_churn(&load).await?;
+        print_costs(binary, "busy with churn", &churn);
 
-    let idle = fleet.measure_idle(span).await?;
-    print_costs(binary, "idle", &idle);
-    let (busy, load) = fleet.measure_busy(span * 3).await?;
-    print_costs(binary, "busy", &busy);
-    let churn = fleet.measure_churn(&load).await?;
-    print_costs(binary, "busy with churn", &churn);
-
-    Ok(([idle, busy, churn], fleet.rewind(&load, moments).await))
+        Ok(([idle, busy, churn], fleet.rewind(&load, moments).await))
+    })
+    .await
 }
 
 async fn measure_short_day(binary: &Path) -> Result<[Costs; 2], Box<dyn Error>> {
-    let span = measurement_time();
-    let server = &start_server(PREVIOUS_VERSION).await?;
+    with_fleet(binary, PREVIOUS_VERSION, async |fleet| {
+        Ok(measure_idle_and_busy(binary, fleet, fleet.span).await?.0)
+    })
+    .await
+}
+
+/// Each console gets a new server, so that it meets no leftovers of another.
+async fn with_fleet<T>(
+    binary: &Path,
+    version: &str,
+    measure: impl AsyncFnOnce(Fleet<'_>) -> Result<T, Box<dyn Error>>,
+) -> Result<T, Box<dyn Error>> {
+    let server = &start_server(version).await?;
     let console = &start_console(binary, server).await;
-    let fleet = Fleet {
+
+    measure(Fleet {
         server,
         console,
-        span,
-    };
+        span: measurement_time(),
+    })
+    .await
+}
 
+async fn measure_idle_and_busy(
+    binary: &Path,
+    fleet: Fleet<'_>,
+    busy_period: Duration,
+) -> Result<([Costs; 2], Load), Box<dyn Error>> {
     // The sessions are queried once in each minute, so a shorter period would get none of these queries, or too many.
-    let idle = fleet.measure_idle(span).await?;
+    let idle = fleet.measure_idle(fleet.span).await?;
     print_costs(binary, "idle", &idle);
-    let (busy, _load) = fleet.measure_busy(span).await?;
+
+    let (busy, load) = fleet.measure_busy(busy_period).await?;
     print_costs(binary, "busy", &busy);
-    Ok([idle, busy])
+    Ok(([idle, busy], load))
 }
 
 /// The rows come only after the last period of both consoles, and not at all if one of them fails.
