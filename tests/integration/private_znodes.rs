@@ -143,6 +143,37 @@ async fn waiter_behind_a_new_private_holder_never_holds() {
 }
 
 #[tokio::test]
+async fn private_holder_shows_in_a_recreated_directory() {
+    let (fixture, owner) = start(zookeeper::options()).await;
+    let console = &fixture.console;
+
+    // A private directory sends no event when it is deleted.
+    for (lock, was_private) in [("/lock", false), ("/private-lock", true)] {
+        let [earlier, holder, waiter] =
+            [0, 1, 2].map(|number| format!("{lock}/{}", kazoo_contender(number)));
+        zookeeper::put(&owner, lock, b"").await;
+        owner.create(&earlier, b"", &EPHEMERAL).await.unwrap();
+        wait_for_order(console, lock, std::slice::from_ref(&earlier)).await;
+        if was_private {
+            tighten(&owner, lock).await;
+        }
+
+        // The new directory counts one change of its children, and the only such event is about the old directory.
+        let mut all = owner.new_multi_writer();
+        all.add_delete(&earlier, None).unwrap();
+        all.add_delete(lock, None).unwrap();
+        all.add_create(lock, b"", &zookeeper::PERSISTENT).unwrap();
+        all.add_create(&holder, b"", &private::options(CreateMode::Ephemeral))
+            .unwrap();
+        all.commit().await.unwrap();
+        wait_for_order(console, lock, std::slice::from_ref(&holder)).await;
+
+        owner.create(&waiter, b"", &EPHEMERAL).await.unwrap();
+        wait_for_order(console, lock, &[holder, waiter]).await;
+    }
+}
+
+#[tokio::test]
 async fn private_lock_without_dump_is_no_warning() {
     let options = Options {
         extra: vec!["4lw.commands.whitelist=srvr".to_owned()],

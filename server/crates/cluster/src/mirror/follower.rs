@@ -609,6 +609,8 @@ async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
                 if kind != EventKind::DataChanged
                     && let Some(parent) = path.parent()
                 {
+                    // A recreated directory counts from zero. Earlier events would make up for changes that have sent none.
+                    reader.child_events.forget(&path);
                     reader.child_events.record(parent.clone(), previous_zxid);
                     dirty.mark(parent);
                 }

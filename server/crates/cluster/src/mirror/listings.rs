@@ -100,6 +100,12 @@ impl Listings {
         before: Option<Stat>,
         after: Stat,
     ) {
+        // The counts of an earlier directory with this name say nothing about this one.
+        let is_earlier = |changes: &ChildChanges| changes.after.czxid != after.czxid;
+        if self.unverified.get(path).is_some_and(is_earlier) {
+            self.unverified.remove(path);
+        }
+
         let before = before.unwrap_or_default();
         if before.cversion != after.cversion || events.has_any(path) {
             let changes = ChildChanges {
