@@ -200,18 +200,21 @@ impl RecordingFile {
 
     /// Commits, and extends the period of the file to `until`.
     pub(super) fn commit(&mut self, until: Timestamp) -> rusqlite::Result<()> {
-        const IDLE_COMMIT_MS: u64 = 5_000;
-
         self.write_rows(until)?;
-        if self.connection.is_autocommit()
-            && self.written_until.millis_until(until) < IDLE_COMMIT_MS
-        {
-            return Ok(());
-        }
-
         self.execute("UPDATE period SET until = ?", params![until.0])?;
         self.written_until = until;
         self.connection.execute_batch("COMMIT")
+    }
+
+    /// Like [`Self::commit`], but writes only every few seconds while nothing changes. It must not be the last commit of a file.
+    pub(super) fn commit_if_due(&mut self, until: Timestamp) -> rusqlite::Result<()> {
+        const IDLE_COMMIT_MS: u64 = 5_000;
+
+        let is_idle = self.changed.is_empty() && self.connection.is_autocommit();
+        if is_idle && self.written_until.millis_until(until) < IDLE_COMMIT_MS {
+            return Ok(());
+        }
+        self.commit(until)
     }
 
     fn write_rows(&mut self, now: Timestamp) -> rusqlite::Result<()> {

@@ -147,9 +147,17 @@ impl RecordingThread {
             }
         }
 
-        if let Err(error) = self.commit() {
+        if let Err(error) = self.finish() {
             self.fail(&error);
         }
+    }
+
+    fn finish(&mut self) -> Result<(), Error> {
+        self.commit()?;
+        if let Some(recording) = &mut self.recording {
+            recording.file.commit(recording.until)?;
+        }
+        Ok(())
     }
 
     /// Records the next revision. Without `ends`, the causes of its deletions are inferred later.
@@ -387,7 +395,7 @@ impl RecordingThread {
             return Ok(());
         };
         if self.newest.info.status != ClusterStatus::Live {
-            return Ok(recording.file.commit(recording.until)?);
+            return Ok(recording.file.commit_if_due(recording.until)?);
         }
         if self.ticks.is_multiple_of(TICKS_PER_MINUTE) && !self.recorder.make_room() {
             return Err(Error::DiskFull);
@@ -405,7 +413,7 @@ impl RecordingThread {
             recording.file.add_missed(missed);
         }
 
-        recording.file.commit(self.seen_until)?;
+        recording.file.commit_if_due(self.seen_until)?;
         let is_full = recording.is_full(self.recorder.limits.max_mib, self.seen_until)?;
         recording.until = self.seen_until;
         if let Some(file) = self.recorder.periods.lock().files.last_mut() {
