@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use harness::browser::Browser;
 use harness::console::CLUSTER;
+use harness::history::wait_for_gap_causes;
 use harness::proxy::Proxy;
 use harness::scale::memory::{read_peak_kib, wait_for_status};
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, create_children};
 use harness::{Console, private};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
+use zooscope_protocol::gap::GapCauseCode;
+use zooscope_protocol::history::RecordedPeriod;
 use zooscope_protocol::{ClusterStatus, RefusalCode};
 
 use crate::appearance::check_appearance;
@@ -143,6 +146,9 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
         scene.console.wait_for_holder(LOCK).await.path.as_str(),
         holder
     );
+    let causes = wait_for_gap_causes(&scene.console).await;
+    assert!(!causes.contains(&GapCauseCode::Reconfigured), "{causes:?}");
+    assert_eq!(causes.last(), Some(&GapCauseCode::MemoryShort));
 
     scene.console.restart().await;
     scene.wait_for(ClusterStatus::Live).await;
@@ -154,6 +160,15 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
         .await;
     browser.click("mirror-again").await;
     scene.wait_for(ClusterStatus::TooLarge).await;
+
+    let is_memory_short = |period: &RecordedPeriod| {
+        let open = period.gaps.iter().find(|gap| gap.until.is_none());
+        open.is_some_and(|gap| gap.cause.code() == GapCauseCode::MemoryShort)
+    };
+    scene
+        .console
+        .wait_for_json("/clusters/test/history", is_memory_short)
+        .await;
     browser.close().await;
 }
 

@@ -2,6 +2,7 @@
 
 use zookeeper_client::Client;
 use zooscope_protocol::api::LockBody;
+use zooscope_protocol::gap::GapCauseCode;
 use zooscope_protocol::history::RecordedPeriod;
 use zooscope_protocol::{Lock, Timestamp};
 
@@ -79,4 +80,14 @@ pub async fn block_lock(clients: &[Client; 2], lock: &str) {
             .await
             .unwrap();
     }
+}
+
+/// Waits until the recording has a gap and runs again. Returns the causes of all gaps, the oldest first.
+pub async fn wait_for_gap_causes(console: &Console) -> Vec<GapCauseCode> {
+    let has_resumed =
+        |period: &RecordedPeriod| period.gaps.last().is_some_and(|gap| gap.until.is_some());
+    let period = console
+        .wait_for_json("/clusters/test/history", has_resumed)
+        .await;
+    period.gaps.iter().map(|gap| gap.cause.code()).collect()
 }

@@ -1,6 +1,7 @@
 //! Subtrees that the console leaves out.
 
 use harness::console::{CLUSTER, run_command};
+use harness::history::wait_for_gap_causes;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender};
 use harness::{Console, TIMEOUT, eventually};
 use zookeeper_client::Client;
@@ -84,6 +85,9 @@ async fn left_out_subtree_is_counted_but_never_read() {
         since.ok_or_else(|| format!("{timeline:?}"))
     })
     .await;
+
+    let causes = wait_for_gap_causes(&console).await;
+    assert_eq!(causes, [GapCauseCode::Reconfigured]);
 
     let past = format!("/clusters/{CLUSTER}/locks/at?path={BLOCKS}/lock&at={since}");
     let unseen = format!("/clusters/{CLUSTER}/history/lock?path={BLOCKS}/unseen");

@@ -1,6 +1,6 @@
 //! Starts and stops clusters, and tells the other parts of the server about them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use tokio_util::task::TaskTracker;
@@ -8,6 +8,7 @@ use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services};
 use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
+use zooscope_protocol::gap::GapCause;
 
 use super::overlap::Candidate;
 use crate::access::authorizer::ClusterRules;
@@ -104,9 +105,10 @@ impl RunningClusters {
             .all
             .extract_if(.., |running| !wanted.contains(running.config()))
             .collect();
+        let mut gap_causes = HashMap::new();
         for running in outdated {
             // A successor for the same tree continues the incidents, as after a restart.
-            let old = running.config();
+            let old = running.config().clone();
             let is_continued = wanted.iter().any(|new| {
                 new.name == old.name
                     && new
@@ -116,7 +118,10 @@ impl RunningClusters {
             });
 
             let cluster = self.stop(running).await;
-            if !is_continued {
+            if is_continued {
+                let cause = cluster.recorder().open_gap_cause();
+                gap_causes.insert(old.name, cause.unwrap_or(GapCause::Reconfigured));
+            } else {
                 tokio::task::spawn_blocking(move || cluster.monitor().close_incidents())
                     .await
                     .ok();
@@ -126,7 +131,8 @@ impl RunningClusters {
         let mut result = Ok(());
         for config in wanted {
             if !self.all.iter().any(|running| running.config() == config) {
-                result = result.and(self.start(config).await);
+                let gap_cause = gap_causes.remove(&config.name);
+                result = result.and(self.start(config, gap_cause).await);
             }
         }
         self.all
@@ -246,7 +252,12 @@ impl RunningClusters {
         }
     }
 
-    async fn start(&mut self, config: &config::Cluster) -> Result<(), StartError> {
+    /// `gap_cause` is set if the cluster continues one that has just stopped.
+    async fn start(
+        &mut self,
+        config: &config::Cluster,
+        gap_cause: Option<GapCause>,
+    ) -> Result<(), StartError> {
         let app = &self.app;
         let services = Services {
             tasks: TaskTracker::new(),
@@ -257,7 +268,9 @@ impl RunningClusters {
         // The tasks end if the start fails, and a replay also if the caller stops waiting for it.
         let stop_on_drop = services.stop.clone().drop_guard();
         let declarations = app.recipes.declarations();
-        let options = app.config.cluster_options(config, declarations.clone());
+        let mut options = app.config.cluster_options(config, declarations.clone());
+        options.gap_cause = gap_cause.unwrap_or(options.gap_cause);
+
         let cluster = match &self.source {
             Source::Servers => Cluster::start(options, &services)?,
             Source::Files(files) => open_files(options, services.clone(), files.clone()).await?,

@@ -20,6 +20,7 @@ use zooscope_host::certificates::{Store, is_store};
 use zooscope_host::secret::Secret;
 use zooscope_model::{Declarations, LeaveOut, Thresholds};
 use zooscope_protocol::cluster_settings::ClusterOrigin;
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::{Colour, Environment};
 
 use self::kubernetes::{KubernetesTable, parse_directories};
@@ -131,6 +132,7 @@ impl Config {
                 keep_days: self.history.keep_days,
                 max_mib: self.history.max_mib,
             },
+            gap_cause: GapCause::ConsoleNotRunning,
             masks: self.audit.masks.clone(),
         }
     }

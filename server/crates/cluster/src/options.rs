@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use http::Uri;
 use zooscope_model::{Declarations, LeaveOut, Thresholds};
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::{Environment, PathPattern};
 
 use crate::zookeeper::{ConnectOptions, Server, TlsOptions};
@@ -46,6 +47,8 @@ pub struct Options {
     /// The recording is in `history/NAME` below this folder.
     pub data_dir: PathBuf,
     pub history: HistoryLimits,
+    /// Why nothing was recorded since the end of the existing recording.
+    pub gap_cause: GapCause,
     /// Znodes whose data is never written to disk.
     pub masks: Vec<PathPattern>,
 }
@@ -181,6 +184,7 @@ impl Options {
                 keep_days: 0,
                 max_mib: 1,
             },
+            gap_cause: GapCause::ConsoleNotRunning,
             masks: Vec::new(),
         }
     }

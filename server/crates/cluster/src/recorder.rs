@@ -48,7 +48,7 @@ use zooscope_host::schema::VersionError;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::cluster::MirrorError;
-use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::gap::{GapCause, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
 
@@ -104,8 +104,8 @@ impl Recorder {
         let recorder = Self::open(options, mirror, retention, None);
 
         let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
-        let masks = options.masks.clone();
-        let writer = RecordingThread::new(recorder.clone(), mirror.clone(), demand.clone(), masks);
+        let writer =
+            RecordingThread::new(recorder.clone(), mirror.clone(), demand.clone(), options);
         mirror.record_to(sender);
         if options.history.keep_days > 0 {
             tasks.spawn(recorder.clone().enforce_limit(stop.clone()));
@@ -462,6 +462,11 @@ impl Recorder {
             Some(_) => Timestamp::default(),
             None => self.retention.now(),
         }
+    }
+
+    /// Why nothing is recorded now. `None` while the recording runs, and before its first file.
+    pub fn open_gap_cause(&self) -> Option<GapCause> {
+        self.periods.lock().open_gap.as_ref()?.cause.fact().cloned()
     }
 
     /// Why nothing was recorded at this time. `None` if it was recorded, or is before the recording.

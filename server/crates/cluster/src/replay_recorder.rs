@@ -49,12 +49,11 @@ impl ReplayRecorder {
         clock: ReplayClock,
         files: &FilesReader,
     ) -> Self {
-        let masks = options.masks.clone();
         let start = mirror.clock().read();
 
         // The journal begins with the first change that the replay passes on.
         let mut writer =
-            RecordingThread::new(recorder.clone(), mirror.clone(), Demand::default(), masks);
+            RecordingThread::new(recorder.clone(), mirror.clone(), Demand::default(), options);
         writer.writes_journal = false;
         *recorder.blocked.lock() = BlockedTime::for_replay(files.end());
 

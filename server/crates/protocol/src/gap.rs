@@ -11,6 +11,8 @@ fact!(
         /// The time is before the start of the recording.
         BeforeRecording,
         ConsoleNotRunning,
+        /// The mirror has started again with new settings.
+        Reconfigured,
         Disconnected,
         /// The mirror has dropped its tree.
         MemoryShort,

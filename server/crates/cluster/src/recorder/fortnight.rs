@@ -126,7 +126,7 @@ impl Simulation {
             recorder.clone(),
             mirror.clone(),
             Demand::default(),
-            Vec::new(),
+            &options,
         );
         writer.writes_journal = false;
 

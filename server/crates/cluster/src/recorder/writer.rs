@@ -30,6 +30,7 @@ use super::periods::{RecordedFile, remove_file};
 use crate::demand::Demand;
 use crate::files::Ends;
 use crate::mirror::Mirror;
+use crate::options::Options;
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// A thread that woke up for each revision would compete with the stream for a processor.
@@ -89,9 +90,9 @@ impl RecordingThread {
         recorder: Arc<Recorder>,
         mirror: Mirror,
         demand: Demand,
-        masks: Vec<PathPattern>,
+        options: &Options,
     ) -> Self {
-        let cause = GapCause::ConsoleNotRunning;
+        let cause = options.gap_cause.clone();
         let now = recorder.clock.read();
         let mut periods = recorder.periods.lock();
         let last = periods.file_at(now.time).map(|file| file.until);
@@ -107,7 +108,7 @@ impl RecordingThread {
             newest: mirror.current(),
             mirror,
             demand,
-            masks,
+            masks: options.masks.clone(),
             seen_until: Timestamp::default(),
             recording: None,
             cause: Some(cause),
@@ -568,14 +569,22 @@ impl RecordingThread {
     /// Ends the file if the mirror has dropped its tree, because the recorded revision would keep it in memory.
     fn check_dropped_tree(&mut self) {
         let is_dropped = self.newest.info.status.is_without_tree();
-        let Some(mut recording) = self.recording.take_if(|_| is_dropped) else {
+        let is_too_large = self.newest.info.status == ClusterStatus::TooLarge;
+
+        let since = if let Some(mut recording) = self.recording.take_if(|_| is_dropped) {
+            recording.file.commit(recording.until).ok();
+            Some(recording.until)
+        } else if is_too_large && self.cause == Some(GapCause::Reconfigured) {
+            // New settings explain only the length of a scan.
+            let periods = self.recorder.periods.lock();
+            periods.open_gap.as_ref().map(|gap| gap.since)
+        } else {
             return;
         };
 
-        recording.file.commit(recording.until).ok();
         self.cause = Some(GapCause::MemoryShort);
-        self.recorder.periods.lock().open_gap = Some(RecordingGap {
-            since: recording.until,
+        self.recorder.periods.lock().open_gap = since.map(|since| RecordingGap {
+            since,
             until: None,
             cause: GapCause::MemoryShort.into(),
         });

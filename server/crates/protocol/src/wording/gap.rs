@@ -10,8 +10,9 @@ impl Wording for GapCause {
         match self {
             Self::BeforeRecording => "The recording starts later.".into(),
             Self::ConsoleNotRunning => "The console was not running.".into(),
+            Self::Reconfigured => "The settings of the cluster changed, so the console read its tree again.".into(),
             Self::Disconnected => "The console was not connected to ZooKeeper.".into(),
-                        Self::MemoryShort => "The console had too little memory for the tree.".into(),
+            Self::MemoryShort => "The console had too little memory for the tree.".into(),
             Self::NotComputedYet => "This time is still being computed.".into(),
             Self::FilesNotExact => "The files do not show the exact tree of this time.".into(),
             Self::DiskTooSlow { revisions } => format!("The disk was too slow to record {revisions} revisions."),

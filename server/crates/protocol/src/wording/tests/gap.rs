@@ -7,6 +7,7 @@ fn gap_causes() {
     let examples = vec![
         GapCause::BeforeRecording,
         GapCause::ConsoleNotRunning,
+        GapCause::Reconfigured,
         GapCause::Disconnected,
         GapCause::MemoryShort,
         GapCause::FilesNotExact,
