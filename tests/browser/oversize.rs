@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::browser::Browser;
-use harness::console::CLUSTER;
+use harness::console::{CLUSTER, run_command};
 use harness::history::wait_for_gap_causes;
 use harness::proxy::Proxy;
 use harness::scale::memory::{read_peak_kib, wait_for_status};
@@ -129,6 +129,17 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
         unmirrored.status, 200,
         "the masks of applications are unknown"
     );
+
+    assert!(unmirrored.text.contains("memory"), "{}", unmirrored.text);
+    let ready = reqwest::get(scene.console.url("/readyz")).await.unwrap();
+    assert_eq!(
+        ready.text().await.unwrap(),
+        "ready\ntoo large for the memory limit: test\n"
+    );
+
+    let url = scene.console.url("");
+    let (_, history) = run_command(&["history", LOCK, "--url", &url, "--cluster", CLUSTER]).await;
+    assert!(history.contains("last seen holding"), "{history}");
 
     scene.empty().await;
     scene.wait_for(ClusterStatus::Live).await;

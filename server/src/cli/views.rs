@@ -582,14 +582,19 @@ fn history(mut timeline: LockTimeline) -> String {
         let time_of_day = day.as_ref().and_then(|day| text.strip_prefix(day.as_str()));
         time_of_day.unwrap_or(&text).trim_start().to_owned()
     };
+    let open_gap = timeline.gaps.iter().find(|gap| gap.until.is_none());
+    let seen_until = open_gap.map_or(timeline.to, |gap| gap.since);
+
     let rows = timeline.contenders.into_iter().map(|row| {
-        let end = row.ended.unwrap_or(timeline.to);
+        let end = row.ended.unwrap_or(seen_until);
         let ends_in_gap = timeline.gaps.iter().any(|gap| gap.until == Some(end));
+        let is_cut_off = row.end.is_none() && timeline.gaps.iter().any(|gap| gap.since == end);
 
         // The client may have been there before the recording, and may have left at any time during a gap.
         let measured = |from: Timestamp, until: Timestamp| {
             let duration = format_duration(from.millis_until(until));
-            match (row.observed, ends_in_gap && until == end) {
+            let is_whole = row.observed && !(is_cut_off && until == end);
+            match (is_whole, ends_in_gap && until == end) {
                 (true, false) => duration,
                 (true, true) => format!("≤ {duration}"),
                 (false, false) => format!("≥ {duration}"),
@@ -605,8 +610,8 @@ fn history(mut timeline: LockTimeline) -> String {
             waited,
             time(row.acquired),
             held,
-            time(row.ended),
-            result(&row),
+            time(row.ended.filter(|_| !is_cut_off)),
+            result(&row, is_cut_off),
         ]
     });
 
@@ -653,10 +658,13 @@ fn common_day(times: impl Iterator<Item = Timestamp>) -> Option<String> {
     days.all(|day| day == first).then_some(first).flatten()
 }
 
-fn result(contender: &RecordedContender) -> String {
+/// `is_cut_off` if a gap of the recording began while the contender was there, and it was not seen again.
+fn result(contender: &RecordedContender, is_cut_off: bool) -> String {
     let has_held = contender.acquired.is_some();
 
     let result = match (contender.ended, contender.end) {
+        _ if is_cut_off && has_held => "last seen holding",
+        _ if is_cut_off => "last seen waiting",
         (None, _) if has_held => "holds",
         (None, _) => "waits",
         (_, Some(ContenderEnd::Released)) if has_held => "released",
