@@ -318,13 +318,7 @@ impl VisibleCluster {
             return Ok(((!node.is_null).then_some(node.data.0), node.stat));
         }
 
-        self.cluster
-            .unredacted
-            .mirror()
-            .reader()
-            .ok_or(zookeeper::Error::NotConnected)?
-            .data(path)
-            .await
+        self.cluster.unredacted.mirror().reader()?.data(path).await
     }
 
     /// Reads the ACL of a znode from ZooKeeper, within the same limits as [`Self::read_data`].
@@ -341,11 +335,8 @@ impl VisibleCluster {
             let node = self.read_unredacted(path).await?;
             (node.acl.ok_or(zookeeper::Error::NoAuth)?, node.stat)
         } else {
-            let reader = self.cluster.unredacted.mirror().reader();
-            reader
-                .ok_or(zookeeper::Error::NotConnected)?
-                .acl(path)
-                .await?
+            let reader = self.cluster.unredacted.mirror().reader()?;
+            reader.acl(path).await?
         };
 
         redact_acl(&mut acl, self.role);

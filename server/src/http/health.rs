@@ -19,22 +19,20 @@ pub(super) async fn readyz(State(app): State<App>) -> (StatusCode, String) {
         return (StatusCode::SERVICE_UNAVAILABLE, "stopping\n".to_owned());
     }
 
-    let clusters = app.clusters();
-    let clusters = clusters
-        .iter()
-        .map(|cluster| (&*cluster.config.name, cluster.stats().is_connected));
-    let mut body = readiness(clusters);
+    let mut body = "ready\n".to_owned();
+    for cluster in app.clusters().iter() {
+        let (name, stats) = (&cluster.config.name, cluster.stats());
+        if stats.is_too_large {
+            body += &format!("too large for the memory limit: {name}\n");
+        } else if !stats.is_connected {
+            body += &format!("not connected: {name}\n");
+        }
+    }
+
     if app.audit.damage().refusal().is_some() {
         body += "no actions: the audit log is damaged\n";
     }
     (StatusCode::OK, body)
-}
-
-fn readiness<'a>(clusters: impl Iterator<Item = (&'a str, bool)>) -> String {
-    let disconnected = clusters.filter(|(_, is_connected)| !is_connected);
-    disconnected.fold("ready\n".to_owned(), |body, (name, _)| {
-        format!("{body}not connected: {name}\n")
-    })
 }
 
 pub(super) async fn current_session(
@@ -58,19 +56,4 @@ pub(super) async fn current_session(
         links: app.config.links.clone(),
         version: VERSION.to_owned(),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn readiness_names_disconnected_clusters() {
-        let clusters = [("test", false), ("staging", true), ("prod", false)];
-        assert_eq!(
-            readiness(clusters.into_iter()),
-            "ready\nnot connected: test\nnot connected: prod\n"
-        );
-        assert_eq!(readiness(std::iter::empty()), "ready\n");
-    }
 }

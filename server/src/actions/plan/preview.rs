@@ -53,7 +53,7 @@ async fn whole_data(caller: &Caller, path: &ZnodePath, znode: &Znode) -> ShownDa
     if !mirrored.is_truncated() {
         return mirrored;
     }
-    let Some(reader) = caller.mirror.reader() else {
+    let Ok(reader) = caller.mirror.reader() else {
         return mirrored;
     };
 

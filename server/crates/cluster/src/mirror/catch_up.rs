@@ -67,7 +67,7 @@ impl Mirror {
     /// # Errors
     /// [`Error::NoAnswer`] after `limit`, and the error that ends the mirror's session.
     pub async fn catch_up(&self, limit: Duration) -> Result<(), Error> {
-        let reader = self.reader().ok_or(Error::NotConnected)?;
+        let reader = self.reader()?;
         reader.session.hurry_events();
 
         let waiting = async {
@@ -83,7 +83,7 @@ impl Mirror {
     async fn try_refresh(&self, reread: Reread<'_>) -> Result<(), Error> {
         self.catch_up(APPLY_TIMEOUT).await?;
 
-        let reader = self.reader().ok_or(Error::NotConnected)?;
+        let reader = self.reader()?;
         let poller = Poller {
             reader,
             mirror: self.clone(),

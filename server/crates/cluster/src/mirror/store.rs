@@ -92,6 +92,8 @@ pub struct MirrorStats {
     pub revision: RevisionId,
     pub znodes: u64,
     pub is_connected: bool,
+    /// Whether the tree does not fit into memory. The mirror then counts as not connected.
+    pub is_too_large: bool,
     /// Whether the mirror follows every change.
     pub is_live: bool,
     /// How long ago the mirror was last known to be up to date; `None` before ZooKeeper's first answer.
@@ -227,16 +229,23 @@ impl Mirror {
 
     /// The mirror's own session, for single reads that bypass its rate limits. `None` while there is no session.
     pub fn session(&self) -> Option<SessionHandle> {
-        self.reader().map(|reader| reader.session.clone())
+        self.reader().ok().map(|reader| reader.session.clone())
     }
 
     pub(crate) fn session_state(&self) -> SessionState {
         *self.state.session_state.lock()
     }
 
-    /// Reads from ZooKeeper no faster than the cluster's limits allow. `None` while there is no session.
-    pub fn reader(&self) -> Option<Arc<Reader>> {
-        self.state.reader.lock().clone()
+    /// Reads from ZooKeeper no faster than the cluster's limits allow.
+    ///
+    /// # Errors
+    /// [`Error::NotConnected`] while there is no session, and [`Error::NotMirrored`] while the tree is too large.
+    pub fn reader(&self) -> Result<Arc<Reader>, Error> {
+        let reader = self.state.reader.lock().clone();
+        reader.ok_or_else(|| match self.current().info.status {
+            ClusterStatus::TooLarge => Error::NotMirrored,
+            _ => Error::NotConnected,
+        })
     }
 
     /// `None` unless the status is [`ClusterStatus::TooLarge`]. Each change comes with a new revision.
@@ -253,6 +262,7 @@ impl Mirror {
             revision: revision.id,
             znodes: revision.tree.len(),
             is_connected: self.session().is_some(),
+            is_too_large: revision.info.status == ClusterStatus::TooLarge,
             is_live: revision.info.status.allows_actions(),
             stale_ms: self
                 .state
@@ -287,7 +297,7 @@ impl Mirror {
     /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL and no stat.
     ///
     /// # Errors
-    /// [`Error::NotConnected`] while there is no session, [`Error::NoNode`], or the error of a request.
+    /// Those of [`Self::reader`], [`Error::NoNode`], or the error of a request.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, Error> {
         if let Some(files) = self.files().cloned() {
             let path = path.clone();
@@ -298,7 +308,7 @@ impl Mirror {
             return node.ok_or(Error::NoNode);
         }
 
-        let reader = self.reader().ok_or(Error::NotConnected)?;
+        let reader = self.reader()?;
         let session = &reader.session;
         let acl = session.acl(path).await.ok();
         let (data, stat, readable) = match session.data(path).await {
@@ -356,7 +366,7 @@ impl Mirror {
     /// Rereads znodes after an ACL change, which fires no watch.
     pub async fn read_again(&self, paths: Vec<ZnodePath>) {
         // The next session scans the whole tree anyway.
-        let Some(reader) = self.reader() else { return };
+        let Ok(reader) = self.reader() else { return };
         reader.session.sync().await.ok();
         paths.into_iter().for_each(|path| reader.dirty.mark(path));
     }

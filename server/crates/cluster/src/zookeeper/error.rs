@@ -67,6 +67,9 @@ pub enum Error {
     /// The mirror has no session to send the request on.
     #[error("the console is not connected to ZooKeeper; see the status of the cluster")]
     NotConnected,
+    /// ZooKeeper may be well, but without a tree the console cannot tell which znodes hold secrets.
+    #[error("the tree does not fit into the console's memory; see the status of the cluster")]
+    NotMirrored,
     /// The request may have been executed or not.
     #[error("ZooKeeper does not answer")]
     NoAnswer,
@@ -151,6 +154,7 @@ impl Error {
             | Self::UnknownSession
             | Self::ConnectionLost
             | Self::NotConnected
+            | Self::NotMirrored
             | Self::NoAnswer
             | Self::ServerTimeout
             | Self::System
