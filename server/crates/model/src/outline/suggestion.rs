@@ -47,8 +47,19 @@ impl Outline {
     /// Patterns with which the rest takes clearly less than `room_bytes`. Empty if there are none.
     pub fn suggest(&self, room_bytes: u64) -> Vec<SuggestedPattern> {
         let candidates = self.candidates();
+
+        // A pattern for all children of a directory is often enough alone, but takes the small ones with the large ones.
+        let mut narrow = candidates.clone();
+        narrow.retain(|top| top.last().is_some_and(|glob| glob != "*"));
+
         let choose = |(loss, percent): (Loss, u64)| {
-            self.choose(&candidates, loss, room_bytes / 100 * percent)
+            let max_bytes = room_bytes / 100 * percent;
+            let suggestions = [&candidates, &narrow].map(|tops| self.choose(tops, loss, max_bytes));
+            suggestions.into_iter().flatten().min_by_key(|suggestion| {
+                let mut lost = SubtreeSize::default();
+                suggestion.iter().for_each(|effect| lost.add(effect.size));
+                (lost.locks, lost.memory_bytes)
+            })
         };
 
         ATTEMPTS.into_iter().find_map(choose).unwrap_or_default()

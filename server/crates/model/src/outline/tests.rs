@@ -105,6 +105,23 @@ fn smaller_subtree_without_locks_is_preferred() {
 }
 
 #[test]
+fn small_subtree_stays_if_all_large_ones_must_go() {
+    let mut tree = Tree::default();
+    for (top, leaves) in [
+        ("/logs", 3_000),
+        ("/orders", 900),
+        ("/cache", 600),
+        ("/locks", 3),
+    ] {
+        add_leaves(&mut tree, top, leaves);
+    }
+    add_lock(&mut tree, "/orders/import");
+
+    let expected = rows(&[("/logs/**", 0), ("/orders/**", 1), ("/cache/**", 0)]);
+    assert_eq!(suggest(&tree, MANY_DIRECTORIES, 5), expected);
+}
+
+#[test]
 fn pattern_keeps_the_lock_of_each_table() {
     let mut tree = Tree::default();
     for table in 0..40_u8 {
