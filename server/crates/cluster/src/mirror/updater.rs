@@ -335,6 +335,7 @@ impl<'a> Updater<'a> {
         let known = self.writer.tree.get(&path).filter(|znode| znode.readable());
         let before = known.map(|znode| *znode.stat());
         let after = record.stat;
+        let known_children = known.map(Znode::child_count);
         self.reader.transactions.record_stat(&after);
 
         let is_recreated = before.is_some_and(|before| before.czxid != after.czxid);
@@ -351,6 +352,16 @@ impl<'a> Updater<'a> {
         let has_new_acl = before.is_none_or(|before| before.aversion != after.aversion);
         if (has_new_acl || is_recreated) && self.reader.child_watches.contains(&path) {
             self.reader.child_watches.lapse(path.clone());
+        }
+
+        // A listing in that moment was refused, and no stat would ask for another.
+        let children = after.num_children.unsigned_abs() as usize;
+        if has_new_acl && known_children.is_some_and(|known| known != children) {
+            let reason = Reason {
+                needs_watch: false,
+                missed_changes: 1,
+            };
+            self.listings.request(path.clone(), reason, Instant::now());
         }
 
         // A new sibling of a lock may become one.
