@@ -14,7 +14,7 @@ const SORTED_CHILD_BYTES: u64 = 64;
 /// A changed znode in the differences that the model, the journal and the recorder compute after a second scan.
 const DIFFERENCE_BYTES: u64 = 400;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// The updater checks the memory this often, and whenever its tree has grown by [`CHECK_STEP_BYTES`].
+/// The memory is checked this often, and whenever the estimate has grown by [`CHECK_STEP_BYTES`].
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const CHECK_STEP_BYTES: u64 = 512 * 1024;
 
@@ -39,6 +39,7 @@ pub(super) struct ScanMemory<'a> {
     /// The children that the stats have announced.
     known_znodes: u64,
     max_children: u64,
+    passed: Option<PassedCheck>,
 }
 
 /// The tree that a second scan replaces. Both share their unchanged znodes.
@@ -58,8 +59,27 @@ pub(super) struct LiveMemory<'a> {
     scanned_rough_bytes: u64,
     /// The children that are about to be listed or read, until a check has passed with them.
     expected_children: u64,
-    /// The time and the estimate of the last check that has passed.
-    passed: Option<(Instant, u64)>,
+    passed: Option<PassedCheck>,
+}
+
+/// A check reads a file of the kernel, which is too slow for each batch or change.
+#[derive(Debug, Clone, Copy)]
+struct PassedCheck {
+    at: Instant,
+    bytes: u64,
+}
+
+impl PassedCheck {
+    fn now(bytes: u64) -> Self {
+        Self {
+            at: Instant::now(),
+            bytes,
+        }
+    }
+
+    fn covers(self, bytes: u64) -> bool {
+        self.at.elapsed() < CHECK_INTERVAL && bytes < self.bytes + CHECK_STEP_BYTES
+    }
 }
 
 impl<'a> ScanMemory<'a> {
@@ -74,6 +94,7 @@ impl<'a> ScanMemory<'a> {
             changed_znodes: 0,
             known_znodes: 1,
             max_children: 0,
+            passed: None,
         }
     }
 
@@ -99,7 +120,7 @@ impl<'a> ScanMemory<'a> {
     }
 
     /// Call it before each batch. It waits while a shortage may pass.
-    pub(super) async fn check_reading(&self) -> Result<(), NoRoom> {
+    pub(super) async fn check_reading(&mut self) -> Result<(), NoRoom> {
         let lists = match self.earlier {
             None => {
                 let unread = self.known_znodes.saturating_sub(self.read_znodes);
@@ -111,7 +132,7 @@ impl<'a> ScanMemory<'a> {
     }
 
     /// Like [`Self::check_reading`], for the complete tree.
-    pub(super) async fn check_publishing(&self) -> Result<(), NoRoom> {
+    pub(super) async fn check_publishing(&mut self) -> Result<(), NoRoom> {
         let deleted = self.earlier.map_or(0, |earlier| {
             (earlier.znodes + self.created_znodes).saturating_sub(self.read_znodes)
         });
@@ -123,7 +144,7 @@ impl<'a> ScanMemory<'a> {
         self.read.total()
     }
 
-    async fn wait_for_room(&self, upcoming_bytes: u64) -> Result<(), NoRoom> {
+    async fn wait_for_room(&mut self, upcoming_bytes: u64) -> Result<(), NoRoom> {
         let (earlier_bytes, differences) = match self.earlier {
             Some(earlier) => (earlier.bytes, self.changed_znodes * DIFFERENCE_BYTES),
             None => (0, 0),
@@ -134,9 +155,17 @@ impl<'a> ScanMemory<'a> {
             is_first_scan: self.earlier.is_none(),
         };
 
+        let bytes = need.bytes + need.upcoming_bytes;
+        if self.passed.is_some_and(|passed| passed.covers(bytes)) {
+            return Ok(());
+        }
+
         loop {
             match self.share.check(need) {
-                Verdict::Continue => return Ok(()),
+                Verdict::Continue => {
+                    self.passed = Some(PassedCheck::now(bytes));
+                    return Ok(());
+                }
                 Verdict::Wait => tokio::time::sleep(RETRY_INTERVAL).await,
                 Verdict::Stop => break,
             }
@@ -169,9 +198,9 @@ impl<'a> LiveMemory<'a> {
         let bytes = (self.scanned_bytes + Footprint::rough_bytes(tree))
             .saturating_sub(self.scanned_rough_bytes);
         let upcoming_bytes = self.expected_children * LISTED_CHILD_BYTES;
-        let is_recent = self.passed.is_some_and(|(at, checked)| {
-            at.elapsed() < CHECK_INTERVAL && bytes + upcoming_bytes < checked + CHECK_STEP_BYTES
-        });
+        let is_recent = self
+            .passed
+            .is_some_and(|passed| passed.covers(bytes + upcoming_bytes));
 
         if !is_recent {
             let need = MemoryNeed {
@@ -181,7 +210,7 @@ impl<'a> LiveMemory<'a> {
             };
             self.passed = None;
             match self.share.check(need) {
-                Verdict::Continue => self.passed = Some((Instant::now(), bytes)),
+                Verdict::Continue => self.passed = Some(PassedCheck::now(bytes)),
                 Verdict::Wait => return Ok(false),
                 Verdict::Stop => {
                     let own_bytes = Footprint::of_tree(tree).total();
