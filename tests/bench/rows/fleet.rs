@@ -20,7 +20,8 @@ use crate::table::Row;
 /// Its events have no zxid.
 const PREVIOUS_VERSION: &str = "3.8.6";
 const MOMENTS: usize = 20;
-const SPEED_ROUNDS: usize = 5;
+/// One scan beside thousands of sessions takes up to twice as long as another of the same console.
+const SPEED_ROUNDS: usize = 10;
 const MIN_LOAD_SHARE: f64 = 0.97;
 /// The default limit of the container.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
@@ -130,8 +131,10 @@ pub(super) async fn speed() -> Result<Vec<Row>, Box<dyn Error>> {
 
     let mut scans = [Duration::MAX; 2];
     let mut changes = [Vec::new(), Vec::new()];
-    for _ in 0..SPEED_ROUNDS {
-        for (index, binary) in binaries.iter().enumerate() {
+    for round in 0..SPEED_ROUNDS {
+        // The server gets faster as it warms up, so each console goes first in half of the rounds.
+        for index in [round % 2, 1 - round % 2] {
+            let binary = &binaries[index];
             let start = Instant::now();
             let console = start_console(binary, &server).await;
             let scan = start.elapsed();
